@@ -8,7 +8,7 @@ import { OptionError } from './options.js'
  * Version of everything below the data root. Raise it when an older skepd could no longer read, or would damage, what
  * this one writes. Backups hold the same files, so raise the version in `node/backup/format.ts` with it.
  */
-const currentFormat = 1
+const currentFormat = 2
 
 const FormatSchema = Type.Object({
   format: Type.Integer({ minimum: 1 }),

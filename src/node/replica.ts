@@ -16,6 +16,7 @@ import {
   type StateMachine,
 } from '../raft/index.js'
 import { PeerTransport } from '../raft/transport/index.js'
+import { convertFormat1 } from '../store/convert-format-1.js'
 import { ObjectPersistence, encodeSnapshot, loadObjects, objectSchema } from '../store/persistence.js'
 import { Store } from '../store/store.js'
 import { databaseFailure } from './damage.js'
@@ -142,6 +143,7 @@ async function openParts(
   sealer: Sealer,
   { state, identity, keys, isFounder, onRemoved }: ReplicaOptions,
 ): Promise<Parts> {
+  await convertFormat1(db, sealer)
   const stored = await loadObjects(db, sealer)
   // The store proposes to the log and the log applies to the store: the log comes second.
   const log: { raft?: RaftDriver } = {}

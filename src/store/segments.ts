@@ -13,14 +13,14 @@ import { SpecSharing, type StoredObject } from './spec-sharing.js'
 
 /**
  * The store's objects in SQLite. Every write-back ("flush") adds segments: sealed JSON with the objects that have
- * changed since the flush before. The newest segment that names an object has its state. `stored_state` says which
+ * changed since the flush before. The newest segment that names an object has its state. `segment_state` says which
  * flushes count: from `base` to `flush`. So a large flush can be written in many small transactions, between which the
  * log gets its turn, and becomes valid as a whole with one row.
  */
 export const objectSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS segments (
     flush INTEGER NOT NULL, number INTEGER NOT NULL, data BLOB NOT NULL, PRIMARY KEY (flush, number))`,
-  `CREATE TABLE IF NOT EXISTS stored_state (
+  `CREATE TABLE IF NOT EXISTS segment_state (
     id INTEGER PRIMARY KEY CHECK (id = 1), applied_index INTEGER NOT NULL, base INTEGER NOT NULL,
     flush INTEGER NOT NULL, entries INTEGER NOT NULL)`,
 ]
@@ -214,7 +214,7 @@ async function* readSegments(
 }
 
 export async function readSegmentState(db: ObjectDatabase): Promise<SegmentState> {
-  const [row] = await db.read('SELECT * FROM stored_state')
+  const [row] = await db.read('SELECT * FROM segment_state')
   if (row === undefined) return { appliedIndex: 0, base: 0, flush: 0, entries: 0 }
   return {
     appliedIndex: numberColumn(row, 'applied_index'),
@@ -226,7 +226,7 @@ export async function readSegmentState(db: ObjectDatabase): Promise<SegmentState
 
 export function putSegmentState({ appliedIndex, base, flush, entries }: SegmentState): SqlOp {
   return {
-    sql: 'INSERT OR REPLACE INTO stored_state (id, applied_index, base, flush, entries) VALUES (1, ?, ?, ?, ?)',
+    sql: 'INSERT OR REPLACE INTO segment_state (id, applied_index, base, flush, entries) VALUES (1, ?, ?, ?, ?)',
     params: [appliedIndex, base, flush, entries],
   }
 }

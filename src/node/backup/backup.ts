@@ -47,7 +47,7 @@ export async function createBackup(
     const certificates = await copyTogether(source, copy, backupKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
-      version: 1,
+      version: 2,
       createdAt: formatTime(env.nowMs()),
       clusterId,
       nodeId,

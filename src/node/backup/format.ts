@@ -13,7 +13,8 @@ import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
 
 const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
-  version: Type.Literal(1),
+  /** The data format of its files. A manager converts older ones when it starts. */
+  version: Type.Union([Type.Literal(1), Type.Literal(2)]),
   /** RFC 3339. */
   createdAt: Type.String(),
   clusterId: Type.String(),

@@ -79,7 +79,7 @@ test('other files, and backups of another version, are refused', async () => {
   const content = Buffer.from('something')
   const other = [tarHeader('file', content.length, 0o600, 0), content, tarPadding(content.length), tarEnd]
   await assert.rejects(read(Buffer.concat(other)), /it is none/)
-  const newer = await collect(writeBackup({ ...manifest, version: 2 as 1 }, files, 0))
+  const newer = await collect(writeBackup({ ...manifest, version: 3 as 1 }, files, 0))
   await assert.rejects(read(newer), /its backup.json is none that this version reads/)
 })
 
