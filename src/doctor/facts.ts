@@ -1,3 +1,5 @@
+import type { EngineInfo } from '../engine/answers.js'
+
 /** Input of the checks. Each member is measured on its own. */
 export interface Facts {
   readonly engine: EngineState
@@ -36,14 +38,6 @@ export interface EngineState {
   readonly url: string
   /** Why it does not answer. Else its answer to `GET /info`. */
   readonly answer: { readonly problem: string } | EngineInfo
-}
-
-export interface EngineInfo {
-  readonly Swarm?: { readonly LocalNodeState?: string }
-  readonly CgroupDriver?: string
-  readonly CgroupVersion?: string
-  readonly MemoryLimit?: boolean
-  readonly CpuCfsQuota?: boolean
 }
 
 export interface NetworkState {

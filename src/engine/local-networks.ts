@@ -1,6 +1,6 @@
+import { networkShape, readAnswer } from './answers.js'
 import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
-import type { NetworkSummary } from './types.js'
 
 /**
  * The name of the engine's own network that is called `nameOrId`, if there is one. Those that carry a network of
@@ -9,6 +9,6 @@ import type { NetworkSummary } from './types.js'
 export async function findLocalNetwork(engine: HostEngine, nameOrId: string): Promise<string | undefined> {
   const { status, body } = await engine.ask(`/networks/${encodeURIComponent(nameOrId)}`)
   if (status !== 200) return undefined
-  const { Name, Labels } = JSON.parse(body.toString()) as Partial<NetworkSummary>
+  const { Name, Labels } = readAnswer(networkShape, 'GET /networks/{id}', body)
   return Labels?.[swarmNetworkIdLabel] === undefined ? Name : undefined
 }

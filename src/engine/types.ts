@@ -1,5 +1,5 @@
 /**
- * The parts of Docker's JSON that Skep writes to and reads from an engine, in Docker's spelling.
+ * The parts of Docker's JSON that Skep writes to an engine, in Docker's spelling. `answers.ts` has those that it reads.
  * Shapes: Docker Engine API v1.41.
  */
 
@@ -137,20 +137,6 @@ export interface NetworkCreateBody {
   readonly Labels: Readonly<Record<string, string>>
 }
 
-/** The part of `GET /networks` that Skep reads. */
-export interface NetworkSummary {
-  readonly Id: string
-  readonly Name: string
-  readonly Driver?: string
-  readonly Labels: Readonly<Record<string, string>> | null
-  readonly Internal?: boolean
-  readonly EnableIPv6?: boolean
-  /** It only holds a configuration for others. */
-  readonly ConfigOnly?: boolean
-  readonly Options?: Readonly<Record<string, string>> | null
-  readonly IPAM?: { readonly Driver?: string; readonly Config?: readonly SubnetConfig[] | null } | null
-}
-
 interface SubnetConfig {
   readonly Subnet?: string
   readonly Gateway?: string
@@ -158,43 +144,6 @@ interface SubnetConfig {
 }
 
 export type HealthStatus = 'starting' | 'healthy' | 'unhealthy' | 'none'
-
-/** The part of `GET /containers/{id}/json` that Skep reads. */
-export interface ContainerInspect {
-  readonly Id: string
-  readonly Name: string
-  readonly Image: string
-  readonly Created: string
-  readonly State: {
-    readonly Status: string
-    readonly Running: boolean
-    readonly Pid: number
-    readonly ExitCode: number
-    readonly Error: string
-    readonly OOMKilled: boolean
-    readonly StartedAt: string
-    readonly FinishedAt: string
-    /** `Log` has the latest runs of the check, oldest first. */
-    readonly Health?: {
-      readonly Status: string
-      readonly Log?: readonly { readonly End?: string }[] | null
-    } | null
-  }
-  readonly Config: {
-    readonly Image: string
-    readonly Tty: boolean
-    readonly Labels: Readonly<Record<string, string>> | null
-    readonly Healthcheck?: HealthConfig | null
-  }
-  readonly HostConfig?: { readonly NetworkMode?: string } | null
-  readonly NetworkSettings: {
-    /** Path of the container's network namespace. */
-    readonly SandboxKey?: string
-    readonly Ports?: Readonly<Record<string, readonly PortBinding[] | null>> | null
-    /** By the name of the network. */
-    readonly Networks?: Readonly<Record<string, object>> | null
-  }
-}
 
 /** One object of `GET /events`. */
 export interface EngineEvent {

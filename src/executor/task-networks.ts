@@ -1,6 +1,7 @@
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
-import type { EndpointSettings, HostConfig, NetworkCreateBody, NetworkSummary } from '../engine/types.js'
+import type { NetworkSummary } from '../engine/answers.js'
+import type { EndpointSettings, HostConfig, NetworkCreateBody } from '../engine/types.js'
 import { mtuOption } from '../model/data-path-network.js'
 import { predefinedNetworkLabel } from '../model/objects.js'
 import type { AssignedTask } from './interface.js'

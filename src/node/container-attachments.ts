@@ -1,10 +1,13 @@
+import type { TSchema } from 'typebox'
 import { namespacePath } from '../dataplane/attach/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import { swarmNetworkIdLabel } from '../engine/swarm-networks.js'
-import type { ContainerInspect, EndpointSettings, NetworkSummary } from '../engine/types.js'
+import { containerShape, containersShape, networksShape, readAnswer } from '../engine/answers.js'
+import type { EndpointSettings } from '../engine/types.js'
 import type { Env } from '../env/env.js'
 import type { AssignedTask, Executor, NetworkPlan } from '../executor/interface.js'
 import { errorText, SwarmError } from '../model/errors.js'
+import type { Shape } from '../model/shape.js'
 import type { PortConfig } from '../model/spec/index.js'
 import {
   attachCall,
@@ -166,31 +169,28 @@ export class ContainerAttachments {
    * began in a namespace.
    */
   async #heldAddresses(): Promise<ReadonlySet<string>> {
-    const networks = (await this.#ask('/networks')) as readonly NetworkSummary[]
+    const networks = await this.#ask(networksShape, '/networks')
     const ids = new Map(networks.map(({ Name, Labels }) => [Name, Labels?.[swarmNetworkIdLabel] ?? '']))
-    const containers = (await this.#ask('/containers/json?all=true')) as readonly {
-      readonly Id: string
-      readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, object>> | null }
-    }[]
+    const containers = await this.#ask(containersShape, '/containers/json?all=true')
     const held = new Set<string>()
     for (const { Id, NetworkSettings } of containers) {
       const names = Object.keys(NetworkSettings?.Networks ?? {})
       // A container in a namespace has no network that its engine knows.
       if (names.length > 0 && !names.some((name) => (ids.get(name) ?? '') !== '')) continue
-      const container = (await this.#ask(`/containers/${Id}/json`)) as ContainerInspect
+      const container = await this.#ask(containerShape, `/containers/${Id}/json`)
       held.add(container.HostConfig?.NetworkMode ?? '')
       for (const [name, endpoint] of Object.entries(container.NetworkSettings.Networks ?? {})) {
-        const { IPv4Address = '' } = (endpoint as EndpointSettings).IPAMConfig ?? {}
+        const { IPv4Address = '' } = endpoint.IPAMConfig ?? {}
         held.add(`${ids.get(name)} ${IPv4Address}`)
       }
     }
     return held
   }
 
-  async #ask(path: string): Promise<unknown> {
+  async #ask<S extends TSchema>(shape: Shape<S>, path: string) {
     const { status, body } = await this.#options.engine.call({ method: 'GET', path })
     if (status !== 200) throw new SwarmError('Unavailable', `the engine answers ${status} to ${path}`)
-    return JSON.parse(body.toString())
+    return readAnswer(shape, `GET ${path}`, body)
   }
 }
 

@@ -1,4 +1,5 @@
-import type { EngineInfo, EngineState } from '../facts.js'
+import type { EngineInfo } from '../../engine/answers.js'
+import type { EngineState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 

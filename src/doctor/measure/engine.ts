@@ -1,6 +1,7 @@
+import { containersShape, infoShape, readAnswer } from '../../engine/answers.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../model/errors.js'
-import type { EngineInfo, EngineState } from '../facts.js'
+import type { EngineState } from '../facts.js'
 
 /** @param url empty for the simulated engine. */
 export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
@@ -11,7 +12,7 @@ async function infoOf(engine: HostEngine): Promise<EngineState['answer']> {
   try {
     const { status, body, isOld } = await engine.ask('/info')
     if (status !== 200) return { problem: `status ${status} for GET /info` }
-    return isOld ? { problem: 'it is too slow' } : (JSON.parse(body.toString()) as EngineInfo)
+    return isOld ? { problem: 'it is too slow' } : readAnswer(infoShape, 'GET /info', body)
   } catch (error) {
     return { problem: errorText(error) }
   }
@@ -27,7 +28,7 @@ export async function leftovers(engine: HostEngine, nodeId: string): Promise<Rea
     path: `/containers/json?all=1&filters=${filters}`,
   })
   if (status !== 200) throw new Error(`the engine does not list its containers: status ${status}`)
-  const containers = JSON.parse(body.toString()) as readonly { readonly Labels?: Record<string, string> }[]
+  const containers = readAnswer(containersShape, 'GET /containers/json', body)
   const counts = new Map<string, number>()
   for (const { Labels } of containers) {
     const owner = Labels?.[nodeIdLabel] ?? nodeId

@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../model/errors.js'
+import { infoShape, readAnswer } from '../answers.js'
 import type { EngineRequest, EngineResponse, HostEngine, LatestAnswer } from '../interface.js'
 import { clampApiVersion } from './api-version.js'
 import { EngineConnection, readAll, type EngineStream } from './connection.js'
@@ -13,7 +14,6 @@ import {
   unknownEngine,
   type EngineFacts,
   type HostIds,
-  type InfoAnswer,
   type KnownEngine,
 } from './facts.js'
 import { LatestAnswers } from './latest-answers.js'
@@ -212,7 +212,7 @@ export class DockerEngine implements HostEngine {
     this.#isStale = false
     try {
       const { body } = await this.ask('/info')
-      const info = JSON.parse(body.toString()) as InfoAnswer | null
+      const info = readAnswer(infoShape, 'GET /info', body)
       refuseSwarm(info, this.description)
       this.#facts = { ...this.#facts, containerRoot: containerRootOf(info) }
       this.#isExpected = false

@@ -1,5 +1,6 @@
 import Type, { type Static } from 'typebox'
-import { errorText, SwarmError } from '../../model/errors.js'
+import { SwarmError } from '../../model/errors.js'
+import { readAnswer, versionShape, type EngineInfo, type EngineVersion } from '../answers.js'
 import { compareApiVersions } from './api-version.js'
 import { readAll, type EngineConnection, type EngineStream } from './connection.js'
 
@@ -51,19 +52,6 @@ export function unknownEngine(socketPath: string): KnownEngine {
   return { socketPath, facts }
 }
 
-export interface InfoAnswer {
-  readonly Swarm?: { readonly LocalNodeState?: string }
-  readonly SecurityOptions?: readonly string[] | null
-  readonly DockerRootDir?: string
-}
-
-interface VersionAnswer {
-  readonly Version?: string
-  readonly ApiVersion?: string
-  readonly MinAPIVersion?: string
-  readonly Components?: readonly { readonly Name?: string }[] | null
-}
-
 /**
  * Asks an engine for its versions. Does not need `/info`, which can take long.
  * @throws {SwarmError} Unavailable when it cannot be reached; FailedPrecondition when Skep cannot work with it.
@@ -72,28 +60,21 @@ export async function askVersions(
   connection: EngineConnection,
   signal: AbortSignal,
 ): Promise<Omit<EngineFacts, 'containerRoot'>> {
-  const version = (await readVersion(connection, signal)) as VersionAnswer | null
-  if (typeof version !== 'object' || typeof version?.ApiVersion !== 'string') {
-    throw new SwarmError(
-      'FailedPrecondition',
-      `unix://${connection.socketPath} is not the socket of a container engine`,
-    )
-  }
+  const version = await readVersion(connection, signal)
   const ping = await connection.send({ method: 'GET', path: '/_ping' }, signal)
   ping.body.resume()
-  return factsOf(version, version.ApiVersion, connection.socketPath, ping.headers)
+  return factsOf(version, connection.socketPath, ping.headers)
 }
 
 /** Nothing in the API says it but the name of dockerd's root folder: `/var/lib/docker/165536.165536`. */
-export function containerRootOf(info: InfoAnswer | null): HostIds {
-  const isMapped = info?.SecurityOptions?.includes('name=userns') === true
+export function containerRootOf(info: EngineInfo): HostIds {
+  const isMapped = info.SecurityOptions?.includes('name=userns') === true
   const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []
   return { uid: Number(uid), gid: Number(gid) }
 }
 
 function factsOf(
-  answer: VersionAnswer,
-  apiVersion: string,
+  { ApiVersion: apiVersion, ...answer }: EngineVersion,
   socketPath: string,
   headers: EngineStream['headers'],
 ): Omit<EngineFacts, 'containerRoot'> {
@@ -130,8 +111,8 @@ const textOf = (header: string | string[] | undefined): string | undefined =>
   typeof header === 'string' ? header : undefined
 
 /** @throws {SwarmError} FailedPrecondition for an engine in a swarm of its own. */
-export function refuseSwarm(info: InfoAnswer | null, description: string): void {
-  const state = info?.Swarm?.LocalNodeState ?? ''
+export function refuseSwarm(info: EngineInfo, description: string): void {
+  const state = info.Swarm?.LocalNodeState ?? ''
   if (state === '' || state === 'inactive') return
   throw new SwarmError(
     'FailedPrecondition',
@@ -140,15 +121,15 @@ export function refuseSwarm(info: InfoAnswer | null, description: string): void 
   )
 }
 
-async function readVersion(connection: EngineConnection, signal: AbortSignal): Promise<unknown> {
+async function readVersion(connection: EngineConnection, signal: AbortSignal): Promise<EngineVersion> {
   const answer = await connection.send({ method: 'GET', path: '/version' }, signal)
-  const body = (await readAll(answer.body)).toString('utf8')
+  const body = await readAll(answer.body)
   try {
-    return JSON.parse(body) as unknown
+    return readAnswer(versionShape, 'GET /version', body)
   } catch (error) {
     throw new SwarmError(
       'FailedPrecondition',
-      `unix://${connection.socketPath} is not the socket of a container engine: ${errorText(error)}`,
+      `unix://${connection.socketPath} is not the socket of a container engine`,
       { cause: error },
     )
   }

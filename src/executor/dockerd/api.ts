@@ -1,14 +1,24 @@
+import type { TSchema } from 'typebox'
 import type { DockerEngine } from '../../engine/index.js'
 import type { EngineRequest } from '../../engine/interface.js'
 import { readAll, type EngineStream } from '../../engine/docker/connection.js'
 import { readLines } from '../../engine/docker/multiplexed.js'
-import type {
-  ContainerCreateBody,
-  ContainerInspect,
-  EndpointSettings,
-  NetworkCreateBody,
-  NetworkSummary,
-} from '../../engine/types.js'
+import {
+  containerShape,
+  containersShape,
+  createdShape,
+  infoShape,
+  networksShape,
+  pullProgressShape,
+  readAnswer,
+  type ContainerInspect,
+  type ContainerSummary,
+  type EngineInfo,
+  type NetworkSummary,
+} from '../../engine/answers.js'
+import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
+import type { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/schema.js'
 import { SwarmError, type ErrorCode, hasCode } from '../../model/errors.js'
 import { forPodman } from './podman.js'
 
@@ -20,27 +30,6 @@ const codes: Readonly<Record<number, ErrorCode>> = {
   409: 'AlreadyExists',
   501: 'Unimplemented',
   503: 'Unavailable',
-}
-
-export interface EngineInfo {
-  readonly NCPU?: number
-  readonly MemTotal?: number
-  readonly Architecture?: string
-  readonly OSType?: string
-  readonly ServerVersion?: string
-  readonly Labels?: readonly string[] | null
-  readonly Plugins?: Readonly<Record<string, readonly string[] | null>> | null
-  /** `name=rootless` and the like. */
-  readonly SecurityOptions?: readonly string[] | null
-}
-
-export interface ContainerSummary {
-  readonly Id: string
-  readonly Labels: Readonly<Record<string, string>> | null
-  /** `created`, `running`, `exited` … */
-  readonly State?: string
-  /** By the name of the network. */
-  readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, object>> | null } | null
 }
 
 /**
@@ -62,11 +51,12 @@ export class EngineApi {
   async info(): Promise<EngineInfo> {
     const { status, body } = await this.engine.ask('/info')
     if (status >= 400) throw refusal(status, body)
-    return JSON.parse(body.toString()) as EngineInfo
+    return readAnswer(infoShape, 'GET /info', body)
   }
 
   inspectContainer(id: string, signal?: AbortSignal): Promise<ContainerInspect> {
-    return this.#json<ContainerInspect>(
+    return this.#json(
+      containerShape,
       { method: 'GET', path: `/containers/${encodeURIComponent(id)}/json` },
       signal,
     )
@@ -74,7 +64,10 @@ export class EngineApi {
 
   /** Containers in every state. @param label those that carry it, `key` or `key=value`; else all. */
   listContainers(label?: string): Promise<readonly ContainerSummary[]> {
-    return this.#json({ method: 'GET', path: `/containers/json?all=1&${labelFilter(label)}` })
+    return this.#json(containersShape, {
+      method: 'GET',
+      path: `/containers/json?all=1&${labelFilter(label)}`,
+    })
   }
 
   /** @returns the container's ID. */
@@ -84,7 +77,7 @@ export class EngineApi {
       path: `/containers/create?name=${encodeURIComponent(name)}`,
       body: this.engine.kind === 'podman' ? forPodman(body) : body,
     }
-    const { Id } = await this.#json<{ Id: string }>(request, signal)
+    const { Id } = await this.#json(createdShape, request, signal)
     return Id
   }
 
@@ -141,7 +134,7 @@ export class EngineApi {
     for await (const line of readLines(body)) {
       const text = line.toString('utf8').trim()
       if (text === '') continue
-      const { error } = JSON.parse(text) as { error?: string }
+      const { error } = readAnswer(pullProgressShape, 'POST /images/create', text)
       if (error !== undefined) throw new SwarmError('Unknown', error)
     }
   }
@@ -161,7 +154,7 @@ export class EngineApi {
 
   /** @param label those that carry it; else all. */
   listNetworks(label?: string): Promise<readonly NetworkSummary[]> {
-    return this.#json({ method: 'GET', path: `/networks?${labelFilter(label)}` })
+    return this.#json(networksShape, { method: 'GET', path: `/networks?${labelFilter(label)}` })
   }
 
   async createNetwork(body: NetworkCreateBody, signal: AbortSignal): Promise<void> {
@@ -203,9 +196,13 @@ export class EngineApi {
     return readLines(body)
   }
 
-  async #json<T>(request: EngineRequest, signal?: AbortSignal): Promise<T> {
+  async #json<S extends TSchema>(
+    shape: Shape<S>,
+    request: EngineRequest,
+    signal?: AbortSignal,
+  ): Promise<Spec<S>> {
     const { body } = await this.#open(request, signal)
-    return JSON.parse((await readBody(body, signal)).toString('utf8')) as T
+    return readAnswer(shape, `${request.method} ${request.path}`, await readBody(body, signal))
   }
 
   async #done(request: EngineRequest, signal?: AbortSignal): Promise<void> {

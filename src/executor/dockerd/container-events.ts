@@ -1,3 +1,4 @@
+import { eventShape, readAnswer } from '../../engine/answers.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
@@ -5,12 +6,6 @@ import type { EngineApi } from './api.js'
 
 const firstRetryMs = 100
 const lastRetryMs = 5000
-
-interface ContainerEvent {
-  readonly id?: string
-  readonly Action?: string
-  readonly Actor?: { readonly ID?: string; readonly Attributes?: Readonly<Record<string, string>> }
-}
 
 /** @param diedWith the exit code, where the event was the container's end. */
 export type ContainerListener = (diedWith?: number) => void
@@ -95,7 +90,7 @@ export class ContainerEvents {
 
   #onEvent(text: string): void {
     if (text.trim() === '') return
-    const { id, Action, Actor } = JSON.parse(text) as ContainerEvent
+    const { id, Action, Actor } = readAnswer(eventShape, 'GET /events', text)
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
     if (Action === 'start') this.#tellOfRunning(Actor?.Attributes)
     const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined

@@ -1,3 +1,4 @@
+import type { EngineInfo } from '../../engine/answers.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../env/env.js'
@@ -6,7 +7,7 @@ import type { GenericResource, NodeDescription } from '../../model/spec/index.js
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
-import { EngineApi, type EngineInfo } from './api.js'
+import { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
 import { ContainerEvents } from './container-events.js'
 import { DockerController, type ControllerHost } from './controller.js'

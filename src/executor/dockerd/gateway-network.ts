@@ -1,7 +1,7 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { legGateway, legGateway6, legSubnet, legSubnet6 } from '../../dataplane/addresses.js'
 import { driverName, driverOptions, hostHasIpv6 } from '../../dataplane/attach/index.js'
-import type { NetworkSummary } from '../../engine/types.js'
+import type { NetworkSummary } from '../../engine/answers.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { gatewayNetworkName } from '../data-path-driver.js'

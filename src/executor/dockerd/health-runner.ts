@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/types.js'
+import type { ContainerInspect } from '../../engine/answers.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { parseTime } from '../../model/time.js'

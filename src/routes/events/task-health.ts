@@ -1,3 +1,4 @@
+import { eventShape, readAnswer } from '../../engine/answers.js'
 import type { HostEngine } from '../../engine/interface.js'
 import type { SwarmEvent } from '../../events/event.js'
 import { engineEvents } from './engine.js'
@@ -11,11 +12,6 @@ const query = {
 }
 
 /** What the engine writes, as far as it is needed. */
-interface HealthLine {
-  readonly Action?: string
-  readonly Actor?: { readonly ID?: string; readonly Attributes?: Readonly<Record<string, string>> }
-}
-
 /**
  * Tells how healthy the tasks of this node are, from now on: the cluster itself hears only of tasks that fail
  * for it.
@@ -33,7 +29,7 @@ export function taskHealth(
 }
 
 function toHealthEvent(line: string): SwarmEvent | undefined {
-  const { Action = '', Actor } = JSON.parse(line) as HealthLine
+  const { Action = '', Actor } = readAnswer(eventShape, 'GET /events', line)
   const labels = Actor?.Attributes ?? {}
   const id = labels['com.docker.swarm.task.id']
   const timeNs = /"timeNano":(\d+)/.exec(line)?.[1]

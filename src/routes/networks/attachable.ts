@@ -1,3 +1,4 @@
+import { createdShape, readAnswer } from '../../engine/answers.js'
 import type { EngineResponse } from '../../engine/interface.js'
 import type { EndpointSettings, HostConfig, PortBinding } from '../../engine/types.js'
 import type { Env } from '../../env/env.js'
@@ -201,5 +202,5 @@ function checkNamespaces(places: readonly Place[], { PortBindings }: HostConfig)
 }
 
 function createdIn({ body }: EngineResponse): string {
-  return (JSON.parse(body.toString()) as { readonly Id: string }).Id
+  return readAnswer(createdShape, 'POST /containers/create', body).Id
 }

@@ -1,3 +1,4 @@
+import { createdShape, readAnswer } from '../../engine/answers.js'
 import { compareApiVersions } from '../../engine/docker/api-version.js'
 import type { EngineResponse, HostEngine } from '../../engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../engine/types.js'
@@ -43,7 +44,7 @@ export async function createContainer(
     },
   })
   if (made.status >= 400) return made
-  const { Id } = JSON.parse(made.body.toString()) as { readonly Id: string }
+  const { Id } = readAnswer(createdShape, 'POST /containers/create', made.body)
   for (const [name, EndpointConfig] of endpoints.filter((endpoint) => endpoint !== first)) {
     const joined = await engine.call({
       method: 'POST',

@@ -1,3 +1,4 @@
+import { prunedShape, readAnswer } from '../../engine/answers.js'
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
 import { parseDurationMs } from '../../model/duration.js'
@@ -29,9 +30,7 @@ export async function pruneNetworks(
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const response = await engine.call({ method: 'POST', path })
   if (response.status >= 400) throw new EngineError(response)
-  const { NetworksDeleted: local } = JSON.parse(response.body.toString()) as {
-    readonly NetworksDeleted?: readonly string[] | null
-  }
+  const { NetworksDeleted: local } = readAnswer(prunedShape, 'POST /networks/prune', response.body)
   const all = [...deleted, ...(local ?? [])]
   return { NetworksDeleted: all.length === 0 ? null : all }
 }

@@ -167,7 +167,7 @@ test('an engine with user namespaces names the user that is root in its containe
   const DockerRootDir = '/var/lib/docker/165536.165537'
   const SecurityOptions = ['name=seccomp,profile=default', 'name=userns']
   assert.deepEqual(containerRootOf({ DockerRootDir, SecurityOptions }), { uid: 165536, gid: 165537 })
-  for (const info of [null, { DockerRootDir }, { DockerRootDir: '/var/lib/docker', SecurityOptions: null }]) {
+  for (const info of [{}, { DockerRootDir }, { DockerRootDir: '/var/lib/docker', SecurityOptions: null }]) {
     assert.deepEqual(containerRootOf(info), { uid: 0, gid: 0 })
   }
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ContainerInspect } from '../../../src/engine/types.js'
+import type { ContainerInspect } from '../../../src/engine/answers.js'
 import { HealthRunner, planCheck } from '../../../src/executor/dockerd/health-runner.js'
 import { formatTime } from '../../../src/model/time.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -10,18 +10,13 @@ const s = 1e9
 function container(startedMs: number, ends: readonly string[], status = 'running'): ContainerInspect {
   return {
     Id: 'c1',
-    Name: '/c1',
-    Image: 'i',
-    Created: formatTime(startedMs),
     State: {
       Status: status,
       Running: status === 'running',
       Pid: 1,
       ExitCode: 0,
       Error: '',
-      OOMKilled: false,
       StartedAt: formatTime(startedMs),
-      FinishedAt: '',
       Health: { Status: 'starting', Log: ends.map((End) => ({ End })) },
     },
     Config: {

@@ -13,6 +13,12 @@ const attachment = (id: string, address: string): AssignedTask => ({
   networks: [{ network: aNetwork({ id: 'net1' }), addresses: [`${address}/24`], aliases: [] }],
 })
 
+const container = {
+  Id: 'c',
+  State: { Status: 'created', Running: false, Pid: 0, ExitCode: 0, Error: '', StartedAt: '' },
+  Config: { Image: 'busybox', Tty: false },
+}
+
 /** Managers with some attachments, and an engine with some containers: address or namespace by container ID. */
 function aNode() {
   const env = new SimulatedEnv()
@@ -23,15 +29,16 @@ function aNode() {
   executor.planNetworks = () =>
     Promise.resolve({ NetworkMode: 'web', NetworkingConfig: { EndpointsConfig: { web: {} } } })
   const answer = (path: string): unknown => {
-    if (path === '/networks') return [{ Name: 'web', Labels: { 'skep.network.id': 'net1' } }]
+    if (path === '/networks') return [{ Id: 'n', Name: 'web', Labels: { 'skep.network.id': 'net1' } }]
     if (path.startsWith('/containers/json'))
       return Array.from(containers, ([Id, place]) => ({
         Id,
         NetworkSettings: { Networks: typeof place === 'string' ? { web: {} } : {} },
       }))
     const address = containers.get(path.split('/')[2] ?? '')
-    if (typeof address === 'object') return { HostConfig: { NetworkMode: address.mode }, NetworkSettings: {} }
-    return { NetworkSettings: { Networks: { web: { IPAMConfig: { IPv4Address: address } } } } }
+    if (typeof address === 'object')
+      return { ...container, HostConfig: { NetworkMode: address.mode }, NetworkSettings: {} }
+    return { ...container, NetworkSettings: { Networks: { web: { IPAMConfig: { IPv4Address: address } } } } }
   }
   const engine: Pick<HostEngine, 'call'> = {
     call: ({ path }: EngineRequest) =>
