@@ -4,17 +4,12 @@ import { volumeEnforcer } from './enforcer/volume-enforcer.js'
 import { dependencyLoop } from './dependencies/dependency-loop.js'
 import { jobLoop } from './jobs/job-loop.js'
 import { taskReaper } from './reaper/task-reaper.js'
-import { serviceLoop } from './service-loop.js'
+import { serviceLoop, type PlacementCheck } from './service-loop.js'
 
 /** Everything that turns services into tasks, to be run while this member leads. */
-export const orchestratorLoops: readonly LoopFactory[] = [
-  serviceLoop,
-  jobLoop,
-  dependencyLoop,
-  constraintEnforcer,
-  volumeEnforcer,
-  taskReaper,
-]
+export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly LoopFactory[] {
+  return [serviceLoop(fitsInsteadOf), jobLoop, dependencyLoop, constraintEnforcer, volumeEnforcer, taskReaper]
+}
 
 export { modeOf, isJob, replicasOf } from './spec.js'
 export { isTaskDirty } from './update/dirty.js'

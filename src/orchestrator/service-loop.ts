@@ -32,6 +32,9 @@ const costPerTransaction = 1000
 const slotsPerStep = 100
 const costPerSlot = 2
 
+/** Whether `task` would fit on the node of `old` if `old` were gone. A pure function of `view`. */
+export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
+
 /** A part of a service's plan. Checks for itself that it is still wanted: it may run a turn later. */
 interface Step {
   readonly cost: number
@@ -49,6 +52,7 @@ class ServiceLoop implements Loop {
   readonly #env: Env
   readonly #store: Store
   readonly #wake: () => void
+  readonly #fitsInsteadOf: PlacementCheck
   readonly #timers: KeyedTimers
   readonly #rollouts = new Map<string, Rollout>()
   readonly #marks: Marks
@@ -56,10 +60,11 @@ class ServiceLoop implements Loop {
   /** Tasks that were there at the start and have yet to be looked at. */
   #unscanned: readonly Task[] = []
 
-  constructor(env: Env, store: Store, wake: () => void) {
+  constructor(env: Env, store: Store, wake: () => void, fitsInsteadOf: PlacementCheck) {
     this.#env = env
     this.#store = store
     this.#wake = wake
+    this.#fitsInsteadOf = fitsInsteadOf
     this.#timers = new KeyedTimers(env, store.clock)
     this.#marks = new Marks(store.view, this.#rollouts)
   }
@@ -296,7 +301,7 @@ class ServiceLoop implements Loop {
     const plan = this.#planSlot(ref.place, {
       ...this.#viewOf(tx, service),
       tasks,
-      tasksOn: (nodeId) => tx.tasks.by('node', nodeId),
+      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
       ranMs: (task) => this.#marks.ranMs(task),
       failedUpdate: failed,
     })
@@ -365,7 +370,7 @@ class ServiceLoop implements Loop {
     const view: RolloutView = {
       ...this.#viewOf(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),
-      tasksOn: (nodeId) => tx.tasks.by('node', nodeId),
+      fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     }
     const step = rollout.advance(view, tasksPerTransaction(service))
     const write = new TaskWriter(this.#env, tx)
@@ -389,7 +394,9 @@ class ServiceLoop implements Loop {
   }
 }
 
-export const serviceLoop: LoopFactory = (env, store, wake) => new ServiceLoop(env, store, wake)
+export function serviceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
+  return (env, store, wake) => new ServiceLoop(env, store, wake, fitsInsteadOf)
+}
 
 /** Says that a slot is not updated in the order that was asked for. */
 function noteStopFirst(tx: Tx, service: Service, place: Place): void {

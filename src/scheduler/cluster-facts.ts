@@ -1,6 +1,7 @@
 import { clusterOf } from '../model/cluster-of.js'
 import type { Network, Service } from '../model/objects.js'
 import {
+  placementLabelNames,
   placementOf,
   selects,
   type AffinityTerm,
@@ -98,7 +99,7 @@ export class ClusterFacts {
   #noteService(id: string, before: Service | undefined, after: Service | undefined): boolean {
     if (before?.spec.Labels === after?.spec.Labels && before !== undefined && after !== undefined)
       return false
-    let matters = before !== undefined && after !== undefined && hasWishes(before) !== hasWishes(after)
+    let matters = before !== undefined && after !== undefined && [before, after].some(hasPlacementLabels)
     for (const { selector, ids } of this.#selections.values()) {
       const was = ids.has(id)
       const is = after !== undefined && isSelected(selector, after)
@@ -110,7 +111,6 @@ export class ClusterFacts {
     if (after !== undefined && keepsAway(after)) this.#keepingAway?.add(id)
     else this.#keepingAway?.delete(id)
     if (before !== undefined && keepsAway(before)) matters = true
-    if (after !== undefined && hasWishes(after) && before !== undefined) matters = true
     return matters
   }
 }
@@ -127,7 +127,6 @@ function keepsAway({ spec }: Service): boolean {
   return placementOf(spec.Labels).antiAffinity.some(isHard)
 }
 
-function hasWishes({ spec }: Service): boolean {
-  const { affinity, antiAffinity } = placementOf(spec.Labels)
-  return affinity.length + antiAffinity.length > 0
+function hasPlacementLabels({ spec }: Service): boolean {
+  return placementLabelNames.some((name) => spec.Labels?.[name] !== undefined)
 }

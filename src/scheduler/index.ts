@@ -1,4 +1,5 @@
 export { explainTask, type TaskExplanation } from './explain-task.js'
+export { fitsInsteadOf } from './fits-instead.js'
 export { Scheduler, schedulerLoop } from './scheduler.js'
 export { reservedOn } from './reservations.js'
 export { byteText, cpuText } from './units.js'

@@ -6,7 +6,7 @@ import { endedByItself, fillingTasks, isLeaving, isReconnecting, isStopping, new
 import { isDead, isLive, isPaused, isServing, isUpdating } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 import { isTaskDirty } from '../update/dirty.js'
-import { isInTheWay } from '../update/in-the-way.js'
+import { isInTheWay, type FitsInsteadOf } from '../update/in-the-way.js'
 import { movedRestart, nextRestart, shouldRestart } from './policy.js'
 
 export interface SlotView {
@@ -14,8 +14,7 @@ export interface SlotView {
   /** All tasks of the slot. */
   readonly tasks: readonly Task[]
   readonly nodeOf: (id: string) => Node | undefined
-  /** All tasks of a node. */
-  readonly tasksOn: (nodeId: string) => readonly Task[]
+  readonly fitsInsteadOf: FitsInsteadOf
   readonly nowMs: number
   /** How long a task was RUNNING before it ended; undefined: not known. */
   readonly ranMs: (task: Task) => number | undefined
@@ -113,17 +112,12 @@ function isStaying(task: Task, { nodeOf }: SlotView): boolean {
 
 /** With start-first, old tasks whose successor finds no other place than theirs. */
 function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
-  const { service, nodeOf, tasksOn } = view
+  const { service, nodeOf, fitsInsteadOf } = view
   const isReplacing = isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf))
   if (left.length < 2 || !isReplacing) return []
   const wanted = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
   if (wanted === undefined) return []
-  return left.filter(
-    (task) =>
-      task !== wanted &&
-      task.nodeId !== undefined &&
-      isInTheWay(task, wanted, nodeOf(task.nodeId), tasksOn(task.nodeId)),
-  )
+  return left.filter((task) => task !== wanted && isInTheWay(task, wanted, fitsInsteadOf))
 }
 
 function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {

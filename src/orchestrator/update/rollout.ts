@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { isReconnecting, placeKey } from '../slot.js'
 import { isLive, isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
-import { isInTheWay, isRefused } from './in-the-way.js'
+import { isInTheWay, isRefused, type FitsInsteadOf } from './in-the-way.js'
 import {
   isRunning,
   leavingTasks,
@@ -18,8 +18,7 @@ import {
 
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
-  /** All tasks of a node. */
-  readonly tasksOn: (nodeId: string) => readonly Task[]
+  readonly fitsInsteadOf: FitsInsteadOf
   readonly nowMs: number
   /** For users: when an update began or ended. */
   readonly wallMs: number
@@ -136,7 +135,7 @@ export class Rollout {
   }
 
   /** Finds out which of these slots are not up to date or not in their place. */
-  look(view: Omit<RolloutView, 'tasksOf' | 'tasksOn'>, slots: readonly RolloutSlot[]): void {
+  look(view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf'>, slots: readonly RolloutSlot[]): void {
     for (const slot of slots) {
       const key = placeKey(view.service.id, slot.place)
       if (this.#isNew) {
@@ -364,15 +363,8 @@ function completed(service: Service, wallMs: number): UpdateStatus {
 }
 
 /** Whether one of the refused tasks would find its place if the tasks of a slot were gone. */
-function makesRoom(
-  old: readonly Task[],
-  refused: readonly Task[],
-  { nodeOf, tasksOn }: RolloutView,
-): boolean {
-  return old.some((task) => {
-    const { nodeId = '' } = task
-    return refused.some((wanted) => isInTheWay(task, wanted, nodeOf(nodeId), tasksOn(nodeId)))
-  })
+function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
+  return old.some((task) => refused.some((wanted) => isInTheWay(task, wanted, fitsInsteadOf)))
 }
 
 /** A global service leaves the tasks on a paused node as they are. */

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { allocatorLoop } from '../../../src/allocator/index.js'
-import { isJob, isTaskDirty, orchestratorLoops } from '../../../src/orchestrator/index.js'
+import { isJob, isTaskDirty } from '../../../src/orchestrator/index.js'
 import { schedulerLoop } from '../../../src/scheduler/index.js'
 import { Harness, ms, replicated, withImage } from './harness.js'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../src/allocator/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { Mount, ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { orchestratorLoops } from '../../../src/orchestrator/index.js'
 import { ClusterFacts } from '../../../src/scheduler/cluster-facts.js'
 import {
   MovePlanner,

@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../src/allocator/index.js'
-import type { Node } from '../../../src/model/objects.js'
-import type { Resources, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
-import { orchestratorLoops } from '../../../src/orchestrator/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
+import type { Node, Task } from '../../../src/model/objects.js'
+import type { Mount, Resources, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { isInTheWay } from '../../../src/orchestrator/update/in-the-way.js'
-import { schedulerLoop } from '../../../src/scheduler/index.js'
+import { fitsInsteadOf, schedulerLoop } from '../../../src/scheduler/index.js'
+import { emptyTables } from '../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask } from './builders.js'
 
@@ -28,6 +29,12 @@ async function updated(template: TaskSpec, more: ServiceSpec = {}) {
   const message = h.service(id).updateStatus?.message
   await h.stop()
   return { images, message }
+}
+
+function isInTheWayOn(old: Task, wanted: Task, node: Node, tasks: readonly Task[], view = emptyTables()) {
+  view.nodes.set(node.id, node)
+  for (const task of tasks) view.tasks.set(task.id, task)
+  return isInTheWay(old, wanted, () => fitsInsteadOf(view, wanted, old))
 }
 
 const fallback = 'update in progress: stop-first on slot 1, where the old task is in the way'
@@ -62,33 +69,64 @@ test('6.13 a start-first update starts first if there is room for both tasks', a
 })
 
 test('6.13 a start-first update does not stop the old task if that would not help', async () => {
-  const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
-  const h = new Harness({ loops, placement: false })
-  await h.addNodes(1)
-  const UpdateConfig = { Parallelism: 1, Order: 'start-first' }
-  const id = await h.createService(replicated('web', 1, { UpdateConfig }))
-  await h.until('running', () => h.running(id).length === 1)
-  const Placement = { Constraints: ['node.labels.zone==nowhere'] }
-  await h.updateService(id, (spec) => ({
-    ...spec,
-    TaskTemplate: { ...spec.TaskTemplate, Placement, ForceUpdate: 1 },
-  }))
-  await h.run(30_000)
-  assert.equal(h.running(id).length, 1)
-  assert.equal(h.live(id).length, 2)
-  await h.stop()
+  const VolumeOptions = { DriverConfig: { Name: 'missing' } }
+  const mounting = (mount: Mount) => ({
+    TaskTemplate: { ContainerSpec: { Image: 'app:2', Mounts: [mount] } },
+  })
+  const changes: readonly ServiceSpec[] = [
+    { TaskTemplate: { Placement: { Constraints: ['node.labels.zone==nowhere'] } } },
+    { TaskTemplate: { Placement: { Platforms: [{ OS: 'windows' }] } } },
+    mounting({ Type: 'volume', Target: '/data', VolumeOptions }),
+    mounting({ Type: 'cluster', Target: '/data', Source: 'missing' }),
+    { Labels: { 'skep.affinity': 'missing' } },
+    { Labels: { 'skep.anti-affinity': 'db' } },
+  ]
+  for (const change of changes) {
+    const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+    const h = new Harness({ loops, placement: false })
+    const [node = ''] = await h.addNodes(1)
+    await h.updateNode(node, { description: { Engine: { Plugins: [] } } })
+    await h.createService(replicated('db', 1))
+    const UpdateConfig = { Parallelism: 1, Order: 'start-first' }
+    const id = await h.createService(replicated('web', 1, { UpdateConfig }))
+    await h.until('running', () => h.running(id).length === 1)
+    await h.updateService(id, (spec) => ({
+      ...spec,
+      ...change,
+      TaskTemplate: { ...spec.TaskTemplate, ...change.TaskTemplate, ForceUpdate: 1 },
+    }))
+    await h.run(30_000)
+    assert.deepEqual([h.running(id).length, h.live(id).length], [1, 2], JSON.stringify(change))
+    await h.stop()
+  }
+})
+
+test('an old task is not in the way if the new one must run beside a task on another node', () => {
+  const service = aService({ Labels: { 'skep.affinity': 'web' } })
+  const isFree = (...others: readonly Task[]) => {
+    const view = emptyTables()
+    view.services.set(service.id, service)
+    view.nodes.set('node2', aNode('node2'))
+    const old = aTask(service)
+    const pending = aTask(service, { state: TaskState.Pending })
+    const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
+    return isInTheWayOn(old, wanted, aNode(), [old, wanted, ...others], view)
+  }
+  assert.equal(isFree(), true)
+  assert.equal(isFree(aTask(service, { nodeId: 'node2' })), false)
+  assert.equal(isFree(aTask(service, { nodeId: 'node2', state: TaskState.Failed })), true)
 })
 
 test('6.13 an old task is stopped early only for a new one that found no node', () => {
   const Ports = [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }]
-  const endpoint = { spec: { Ports }, ports: [], virtualIPs: [] }
+  const endpoint = { spec: { Ports }, ports: Ports, virtualIPs: [] }
   const service = aService({ EndpointSpec: { Ports } })
   const old = aTask(service, { endpoint })
   const pending = aTask(service, { endpoint, state: TaskState.Pending })
   const wanted = { ...pending, id: 'wanted', status: { ...pending.status, err: 'no suitable node' } }
-  assert.equal(isInTheWay(old, wanted, aNode(), [old, pending, wanted]), true)
-  assert.equal(isInTheWay(old, wanted, aNode(), [old, aTask(service, { endpoint }), wanted]), false)
-  assert.equal(isInTheWay(old, pending, aNode(), [old, pending]), false)
+  assert.equal(isInTheWayOn(old, wanted, aNode(), [old, pending, wanted]), true)
+  assert.equal(isInTheWayOn(old, wanted, aNode(), [old, aTask(service, { endpoint }), wanted]), false)
+  assert.equal(isInTheWayOn(old, pending, aNode(), [old, pending]), false)
 })
 
 test('6.13 an old task is not in the way if its node would refuse the new one anyway', () => {
@@ -96,7 +134,7 @@ test('6.13 an old task is not in the way if its node would refuse the new one an
   const isFree = (node: Partial<Node>, template: TaskSpec = {}, old = aTask(service)) => {
     const pending = aTask(service, { spec: template, state: TaskState.Pending })
     const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWay(old, wanted, aNode('node1', node), [old, wanted])
+    return isInTheWayOn(old, wanted, aNode('node1', node), [old, wanted])
   }
   assert.equal(isFree({}), true)
   assert.equal(isFree({ spec: {} }), true)
@@ -118,7 +156,7 @@ test('6.13 an old task is not in the way if other tasks hold what the new one ne
     const old = aTask(service, { spec: template })
     const pending = aTask(service, { spec: template, state: TaskState.Pending })
     const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWay(old, wanted, node, [old, aTask(service, other), wanted])
+    return isInTheWayOn(old, wanted, node, [old, aTask(service, other), wanted])
   }
   assert.equal(isFree(reserving({ NanoCPUs: 6 }), { spec: reserving({ NanoCPUs: 4 }) }), true)
   assert.equal(isFree(reserving({ NanoCPUs: 6 }), { spec: reserving({ NanoCPUs: 5 }) }), false)
@@ -138,13 +176,13 @@ test('6.13 an old task is not in the way if other tasks hold what the new one ne
 
 test('6.13 two tasks conflict only over the same host port and protocol', () => {
   const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
-  const withPort = (more: object) => ({ spec: { Ports: [{ ...port, ...more }] }, ports: [], virtualIPs: [] })
+  const withPort = (more: object) => ({ spec: {}, ports: [{ ...port, ...more }], virtualIPs: [] })
   const service = aService()
   const isFree = (other: object) => {
     const old = aTask(service, { endpoint: withPort({}) })
     const pending = aTask(service, { endpoint: withPort({}), state: TaskState.Pending })
     const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWay(old, wanted, aNode(), [old, aTask(service, { endpoint: withPort(other) }), wanted])
+    return isInTheWayOn(old, wanted, aNode(), [old, aTask(service, { endpoint: withPort(other) }), wanted])
   }
   assert.equal(isFree({}), false)
   assert.equal(isFree({ Protocol: 'tcp' }), false)

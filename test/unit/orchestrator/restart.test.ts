@@ -258,7 +258,7 @@ test('7.10 an old task that ends while its successor starts gets no second one',
   const view = {
     service,
     nodeOf: () => aNode(),
-    tasksOn: () => [],
+    fitsInsteadOf: () => false,
     nowMs: 0,
     ranMs: () => 0,
     failedUpdate: new Set<string>(),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../src/allocator/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { ServiceSpec, UpdateConfig } from '../../../src/model/spec/index.js'
-import { orchestratorLoops } from '../../../src/orchestrator/index.js'
 import { schedulerLoop } from '../../../src/scheduler/index.js'
 import { Harness, replicated } from '../../sim/orchestrator/harness.js'
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../src/allocator/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
-import { orchestratorLoops } from '../../../src/orchestrator/index.js'
 import { schedulerLoop } from '../../../src/scheduler/index.js'
 import { Harness, replicated, withImage } from '../../sim/orchestrator/harness.js'
 
