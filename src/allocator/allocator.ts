@@ -274,8 +274,10 @@ export class Allocator implements Loop {
   /** Networks first, since services need them, and services before tasks. */
   async #allocateAll(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    for (let kind = this.#nextKind(); kind !== undefined && work.mayGoOn; kind = this.#nextKind())
-      await work.breathe(this.#writeChunk(work, kind))
+    await work.inBatches(
+      () => this.#nextKind() !== undefined,
+      () => this.#writeChunk(work),
+    )
     await work.end()
   }
 
@@ -284,7 +286,9 @@ export class Allocator implements Loop {
   }
 
   /** @returns how many objects it has looked at. */
-  #writeChunk(work: Work, kind: Kind): number {
+  #writeChunk(work: Work): number {
+    const kind = this.#nextKind()
+    if (kind === undefined) return 0
     const ids = this.#takeChunk(kind)
     work.update((tx) => {
       for (const id of kind === 'networks' ? ingressFirst(tx, ids) : ids) {

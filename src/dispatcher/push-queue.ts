@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { Slices, ownTurn } from '../env/turns.js'
+import { inSlices, ownTurn } from '../env/turns.js'
 import type { SessionMessage } from '../wire/index.js'
 import type { Session } from './session.js'
 
@@ -61,14 +61,12 @@ export class PushQueue {
 
   async #pushAll(): Promise<void> {
     await ownTurn()
-    const slices = new Slices(this.#env)
     const sessions = [...this.#toPush]
     this.#toPush.clear()
-    for (const session of sessions) {
+    await inSlices(this.#env, sessions, (session) => {
       if (this.#toTell.delete(session)) this.#tell(session)
       session.pushChanges()
-      if (slices.isOver) await slices.next()
-    }
+    })
     this.#restUntilMs = this.#env.monotonicMs() + Math.min(sessions.length * restMsPerMessage, maxRestMs)
     this.#isScheduled = false
     if (this.#toPush.size > 0) this.#schedule()

@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { Slices, ownTurn } from '../env/turns.js'
+import { inSlices, ownTurn } from '../env/turns.js'
 import { SwarmError } from '../model/errors.js'
 import type { Store, Tx } from '../store/store.js'
 
@@ -52,11 +52,12 @@ export class StoreWriter {
 
   async #flush(): Promise<void> {
     await ownTurn()
-    const slices = new Slices(this.#env)
-    while (this.#queue.length > 0) {
-      this.#run(this.#takeGroup())
-      if (slices.isOver) await slices.next()
-    }
+    await inSlices(this.#env, this.#groups(), (group) => this.#run(group))
+  }
+
+  *#groups(): Generator<readonly Write[]> {
+    while (this.#queue.length > 0) yield this.#takeGroup()
+    // In the same step as the last check, so that no write is left behind.
     this.#scheduled = false
   }
 

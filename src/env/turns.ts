@@ -30,33 +30,14 @@ export async function inSlices<T>(
   env: Env,
   items: Iterable<T>,
   fn: (item: T) => void,
-  signal: AbortSignal,
+  signal?: AbortSignal,
 ): Promise<void> {
-  const slices = new Slices(env)
+  let endMs = env.monotonicMs() + sliceMs
   for (const item of items) {
-    if (signal.aborted) return
+    if (signal?.aborted === true) return
     fn(item)
-    if (slices.isOver) await slices.next()
-  }
-}
-
-/** Measures how long work has held the event loop. */
-export class Slices {
-  readonly #env: Env
-  #endMs: number
-
-  constructor(env: Env) {
-    this.#env = env
-    this.#endMs = env.monotonicMs() + sliceMs
-  }
-
-  get isOver(): boolean {
-    return this.#env.monotonicMs() >= this.#endMs
-  }
-
-  /** Resolves in a later turn, when other work has had its chance. */
-  async next(): Promise<void> {
+    if (env.monotonicMs() < endMs) continue
     await ownTurn()
-    this.#endMs = this.#env.monotonicMs() + sliceMs
+    endMs = env.monotonicMs() + sliceMs
   }
 }

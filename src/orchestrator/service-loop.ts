@@ -15,6 +15,7 @@ import { planReplicated } from './replicated/plan.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
 import { fillingTasks, groupByNode, groupBySlot, isStopping, placeKey } from './slot.js'
 import { isDead, isJob, isLive, isRollingBack, isUpdating, modeOf } from './spec.js'
+import { costPerTransaction, writeSteps, type OwnedStep, type Step } from './steps.js'
 import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
@@ -22,11 +23,9 @@ import { Rollout, type RolloutView } from './update/rollout.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import { Work } from '../store/work.js'
 
-/** Slots that one transaction looks at, as long as it is not full. */
-const slotsPerTransaction = 100
+/** Reconciling a slot takes about as long as reading this many tasks. */
+const costToReconcileSlot = 10
 const tasksPerSlice = 1000
-/** Tasks and steps that one transaction of plans looks at, more or less. */
-const costPerTransaction = 1000
 
 /** Slots that one step looks at, and how much work each of them is. */
 const slotsPerStep = 100
@@ -34,12 +33,6 @@ const costPerSlot = 2
 
 /** Whether `task` would fit on the node of `old` if `old` were gone. A pure function of `view`. */
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
-
-/** A part of a service's plan. Checks for itself that it is still wanted: it may run a turn later. */
-interface Step {
-  readonly cost: number
-  readonly run: (tx: Tx, write: TaskWriter) => void
-}
 
 /**
  * Keeps replicated and global services as their specs say: number of tasks, restarts, updates.
@@ -88,55 +81,40 @@ class ServiceLoop implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    await this.#scan(work)
+    await work.inBatches(
+      () => this.#unscanned.length > 0,
+      () => this.#scanSome(),
+    )
     while (work.mayGoOn && !this.#marks.isEmpty) {
       await this.#reconcileServices(work)
       await this.#reconcileSlots(work)
-      await this.#advanceRollouts(work)
+      await work.updateEach(
+        this.#marks.rollouts,
+        (tx, id) => this.#advanceRollout(tx, id),
+        this.#marks.services,
+      )
     }
     await work.end()
   }
 
   /** Finds what a former leader left: tasks of services that are gone. */
-  async #scan(work: Work): Promise<void> {
-    while (this.#unscanned.length > 0 && work.mayGoOn) {
-      for (const { serviceId } of this.#unscanned.slice(0, tasksPerSlice)) {
-        if (serviceId === undefined || this.#store.view.services.get(serviceId) !== undefined) continue
-        this.#marks.services.add(serviceId)
-      }
-      this.#unscanned = this.#unscanned.slice(tasksPerSlice)
-      await work.breathe(tasksPerSlice)
+  #scanSome(): number {
+    for (const { serviceId } of this.#unscanned.slice(0, tasksPerSlice)) {
+      if (serviceId === undefined || this.#store.view.services.get(serviceId) !== undefined) continue
+      this.#marks.services.add(serviceId)
     }
+    this.#unscanned = this.#unscanned.slice(tasksPerSlice)
+    return tasksPerSlice
   }
 
-  /** Small services share transactions. Of a large one, the next transactions do what is left. */
+  /** Small services share a transaction. A large one takes several. */
   async #reconcileServices(work: Work): Promise<void> {
     const steps = this.#stepsOf([...this.#marks.services].sort())
-    let next = steps.next()
-    while (next.done !== true && work.mayGoOn) {
-      const touched = new Set<string>()
-      let cost = 0
-      const write = (tx: Tx) => {
-        const writer = new TaskWriter(this.#env, tx)
-        while (next.done !== true && !writer.isFull && cost < costPerTransaction) {
-          const { serviceId, step } = next.value
-          touched.add(serviceId)
-          cost += step.cost
-          step.run(tx, writer)
-          next = steps.next()
-        }
-      }
-      work.update(write, () => {
-        for (const id of touched) this.#marks.services.add(id)
-      })
-      await work.breathe(cost)
-    }
-    // Cut short: the service is planned again.
-    if (next.done !== true) this.#marks.services.add(next.value.serviceId)
+    await writeSteps(this.#env, work, steps, (serviceId) => this.#marks.services.add(serviceId))
   }
 
   /** For each service, a step that plans it, and then the steps of its plan. */
-  *#stepsOf(serviceIds: readonly string[]): Generator<{ readonly serviceId: string; readonly step: Step }> {
+  *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
     for (const serviceId of serviceIds) {
       let planned: readonly Step[] = []
       const look = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
@@ -145,9 +123,9 @@ class ServiceLoop implements Loop {
       }
       const cost = this.#store.view.tasks.countBy('service', serviceId) + 1
       // To group the tasks of a large service takes a turn of its own.
-      if (cost > costPerTransaction) yield { serviceId, step: { cost, run: look } }
-      yield { serviceId, step: { cost, run: plan } }
-      for (const step of planned) yield { serviceId, step }
+      if (cost > costPerTransaction) yield { owner: serviceId, step: { cost, run: look } }
+      yield { owner: serviceId, step: { cost, run: plan } }
+      for (const step of planned) yield { owner: serviceId, step }
     }
   }
 
@@ -264,26 +242,16 @@ class ServiceLoop implements Loop {
   }
 
   async #reconcileSlots(work: Work): Promise<void> {
-    // In the order of the commits that marked them.
-    const keys = [...this.#marks.slots.keys()]
-    let at = 0
-    while (at < keys.length && work.mayGoOn) {
-      const refs: SlotRef[] = []
-      work.update(
-        (tx) => {
-          const write = new TaskWriter(this.#env, tx)
-          while (at < keys.length && refs.length < slotsPerTransaction && !write.isFull) {
-            const ref = this.#marks.takeSlot(keys[at++] ?? '')
-            if (ref === undefined) continue
-            refs.push(ref)
-            this.#reconcileSlot(tx, write, ref)
-          }
-        },
-        () => {
-          for (const ref of refs) this.#marks.markSlot(ref)
-        },
-      )
-      await work.breathe(refs.length * 4)
+    await writeSteps(this.#env, work, this.#slotSteps(), (ref) => this.#marks.markSlot(ref))
+  }
+
+  /** In the order of the commits that marked the slots. */
+  *#slotSteps(): Generator<OwnedStep<SlotRef>> {
+    for (const key of Array.from(this.#marks.slots.keys())) {
+      const ref = this.#marks.takeSlot(key)
+      if (ref === undefined) continue
+      const run: Step['run'] = (tx, write) => this.#reconcileSlot(tx, write, ref)
+      yield { owner: ref, step: { cost: costToReconcileSlot, run } }
     }
   }
 
@@ -340,21 +308,6 @@ class ServiceLoop implements Loop {
       current = tx.update('services', service.id, patch)
     }
     return { service: current, failed }
-  }
-
-  async #advanceRollouts(work: Work): Promise<void> {
-    for (const id of [...this.#marks.rollouts].sort()) {
-      if (!work.mayGoOn) return
-      this.#marks.rollouts.delete(id)
-      let cost = 0
-      work.update(
-        (tx) => {
-          cost = this.#advanceRollout(tx, id)
-        },
-        () => this.#marks.services.add(id),
-      )
-      await work.breathe(cost)
-    }
   }
 
   /** @returns the number of changes. */

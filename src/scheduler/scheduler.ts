@@ -70,12 +70,14 @@ export class Scheduler implements Loop {
   async tick(signal: AbortSignal): Promise<void> {
     await this.#readAll(signal)
     const work = new Work(this.#store, signal)
-    while (work.mayGoOn) {
+    let hasMore = true
+    const decide = () => {
       const decisions = this.#planner.step(this.#env.monotonicMs())
-      if (decisions.length === 0) break
-      this.#write(work, decisions)
-      await work.breathe(decisions.length)
+      hasMore = decisions.length > 0
+      if (hasMore) this.#write(work, decisions)
+      return decisions.length
     }
+    await work.inBatches(() => hasMore, decide)
     await work.end()
     this.#armTimer()
   }

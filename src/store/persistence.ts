@@ -1,7 +1,7 @@
 import { reseal, type SealedColumn, type Sealer, type SqlOp } from '../db/index.js'
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
-import { Slices } from '../env/turns.js'
+import { inSlices, ownTurn } from '../env/turns.js'
 import { errorText } from '../model/errors.js'
 import { tableNames, type Meta, type TableName } from '../model/objects.js'
 import {
@@ -216,7 +216,8 @@ export class ObjectPersistence {
     const segments = new FlushSegments(this.#sealer, flush)
     try {
       const last = await this.#writeAllButLast(putAll(segments, changes))
-      const along = await this.#take((companion?.ops ?? [])[Symbol.iterator](), Infinity)
+      const along: SqlOp[] = []
+      await inSlices(this.#env, companion?.ops ?? [], (op) => along.push(op))
       const next = {
         appliedIndex: index,
         base: isComplete ? flush : state.base,
@@ -302,25 +303,13 @@ export class ObjectPersistence {
 
   /** Runs statements in transactions of a few milliseconds. @returns those of the last one, which is left to the caller. */
   async #writeAllButLast(ops: Iterable<SqlOp>): Promise<readonly SqlOp[]> {
-    const iterator = ops[Symbol.iterator]()
-    for (;;) {
-      const some = await this.#take(iterator, segmentsAtOnce)
-      if (some.length < segmentsAtOnce) return some
-      await this.#db.write(some)
+    const some: SqlOp[] = []
+    for (const op of ops) {
+      some.push(op)
+      if (some.length === segmentsAtOnce) await this.#db.write(some.splice(0))
+      else await ownTurn()
     }
-  }
-
-  /** The next statements, at most `count`. Each may take long to make, so other work gets its turn in between. */
-  async #take(ops: Iterator<SqlOp>, count: number): Promise<readonly SqlOp[]> {
-    const taken: SqlOp[] = []
-    const slices = new Slices(this.#env)
-    while (taken.length < count) {
-      const next = ops.next()
-      if (next.done === true) break
-      taken.push(next.value)
-      if (slices.isOver) await slices.next()
-    }
-    return taken
+    return some
   }
 }
 

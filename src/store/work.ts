@@ -1,5 +1,5 @@
+import { asError } from '../env/as-error.js'
 import { ownTurn } from '../env/turns.js'
-import { SwarmError } from '../model/errors.js'
 import type { Store } from './store.js'
 import type { Tx } from './transaction.js'
 
@@ -42,14 +42,42 @@ export class Work {
       (error: unknown) => {
         this.#inFlight.delete(write)
         redo?.()
-        this.#failure ??= error instanceof Error ? error : new SwarmError('Unknown', String(error))
+        this.#failure ??= asError(error)
       },
     )
     this.#inFlight.add(write)
   }
 
-  /** Lets the rest of the process run after a certain amount of work, and the log keep up. */
-  async breathe(cost: number): Promise<void> {
+  /**
+   * Calls `batch` while `hasMore` and `mayGoOn` are true. Between batches, other work runs and the log catches up.
+   * Unlike `inSlices`, this counts objects instead of time, so simulations interleave loops as a real manager does.
+   * @param batch returns how many objects it has read or changed.
+   */
+  async inBatches(hasMore: () => boolean, batch: () => number): Promise<void> {
+    while (this.mayGoOn && hasMore()) await this.#pauseAfter(batch())
+  }
+
+  /**
+   * Takes the IDs that are in `dirty` now, in their order, and runs one transaction for each.
+   * @param fn returns how many objects it has read or changed.
+   * @param failed gets the IDs whose transaction fails.
+   */
+  async updateEach(dirty: Set<string>, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
+    for (const id of [...dirty].sort()) {
+      if (!this.mayGoOn) return
+      dirty.delete(id)
+      let cost = 1
+      this.update(
+        (tx) => {
+          cost += fn(tx, id)
+        },
+        () => failed.add(id),
+      )
+      await this.#pauseAfter(cost)
+    }
+  }
+
+  async #pauseAfter(cost: number): Promise<void> {
     if (this.#inFlight.size >= maxInFlight) await Promise.race(this.#inFlight)
     this.#cost += cost
     if (this.#cost < costPerTurn) return

@@ -45,24 +45,27 @@ class DependencyLoop implements Loop {
   async tick(signal: AbortSignal): Promise<void> {
     this.#isDirty = false
     const work = new Work(this.#store, signal)
-    for (const id of this.#waiting) {
-      if (!work.mayGoOn) break
-      const service = this.#store.view.services.get(id)
-      if (
-        service === undefined ||
-        waitsFor(this.#store.view, id, this.#store.clock.nowMs()) === service.waitsFor
-      )
-        continue
-      const write = (tx: Tx) => {
-        if (tx.services.get(id)?.waitsFor === undefined) return
-        tx.update('services', id, { waitsFor: waitsFor(tx, id, tx.clusterMs) })
-      }
-      work.update(write, () => {
-        this.#isDirty = true
-      })
-      await work.breathe(1)
-    }
+    const ids = [...this.#waiting]
+    await work.inBatches(
+      () => ids.length > 0,
+      () => this.#refresh(work, ids.shift() ?? ''),
+    )
     await work.end()
+  }
+
+  /** Writes what a service waits for, if that has changed. @returns the number of writes. */
+  #refresh(work: Work, id: string): number {
+    const { view, clock } = this.#store
+    const service = view.services.get(id)
+    if (service === undefined || waitsFor(view, id, clock.nowMs()) === service.waitsFor) return 0
+    const write = (tx: Tx) => {
+      if (tx.services.get(id)?.waitsFor === undefined) return
+      tx.update('services', id, { waitsFor: waitsFor(tx, id, tx.clusterMs) })
+    }
+    work.update(write, () => {
+      this.#isDirty = true
+    })
+    return 1
   }
 }
 

@@ -44,18 +44,7 @@ class ConstraintEnforcer implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    for (const id of [...this.#dirtyNodes].sort()) {
-      if (!work.mayGoOn) break
-      this.#dirtyNodes.delete(id)
-      let cost = 0
-      work.update(
-        (tx) => {
-          cost = enforce(tx, id)
-        },
-        () => this.#dirtyNodes.add(id),
-      )
-      await work.breathe(cost + 1)
-    }
+    await work.updateEach(this.#dirtyNodes, enforce)
     await work.end()
   }
 }

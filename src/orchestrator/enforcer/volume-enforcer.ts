@@ -45,15 +45,10 @@ class VolumeEnforcer implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    for (const id of [...this.#dirty].sort()) {
-      if (!work.mayGoOn) break
-      this.#dirty.delete(id)
-      work.update(
-        (tx) => enforce(tx, id),
-        () => this.#dirty.add(id),
-      )
-      await work.breathe(1)
-    }
+    await work.updateEach(this.#dirty, (tx, id) => {
+      enforce(tx, id)
+      return tx.tasks.countBy('volume', id)
+    })
     await work.end()
   }
 }

@@ -54,18 +54,7 @@ class JobLoop implements Loop {
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
     while (work.mayGoOn && this.#dirty.size > 0) {
-      for (const id of [...this.#dirty].sort()) {
-        if (!work.mayGoOn) break
-        this.#dirty.delete(id)
-        let cost = 0
-        work.update(
-          (tx) => {
-            cost = this.#reconcile(tx, id)
-          },
-          () => this.#dirty.add(id),
-        )
-        await work.breathe(cost)
-      }
+      await work.updateEach(this.#dirty, (tx, id) => this.#reconcile(tx, id))
     }
     await work.end()
   }

@@ -60,10 +60,13 @@ class TaskReaper implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    await this.#scan(work)
+    await work.inBatches(
+      () => this.#unscanned.length > 0,
+      () => this.#scanSome(),
+    )
     if (this.#isDue()) {
-      await this.#removeTasks(work)
-      await this.#tidySlots(work)
+      await updateInChunks(work, this.#removable, removeTask)
+      await updateInChunks(work, this.#dirtySlots, (tx, key) => this.#tidySlot(tx, key))
       this.#due = false
     }
     await work.end()
@@ -92,15 +95,12 @@ class TaskReaper implements Loop {
     this.#unscanned = this.#store.view.tasks.unsorted()
   }
 
-  async #scan(work: Work): Promise<void> {
-    while (this.#unscanned.length > 0 && work.mayGoOn) {
-      for (const task of this.#unscanned.slice(0, tasksPerSlice)) {
-        // A slot without anything to delete is as it should be.
-        if (isOver(task)) this.#noteTask(undefined, task)
-      }
-      this.#unscanned = this.#unscanned.slice(tasksPerSlice)
-      await work.breathe(tasksPerSlice)
-    }
+  #scanSome(): number {
+    // A slot without anything to delete is as it should be.
+    for (const task of this.#unscanned.slice(0, tasksPerSlice))
+      if (isOver(task)) this.#noteTask(undefined, task)
+    this.#unscanned = this.#unscanned.slice(tasksPerSlice)
+    return tasksPerSlice
   }
 
   #isDue(): boolean {
@@ -117,37 +117,6 @@ class TaskReaper implements Loop {
       this.#wake()
     })
     return false
-  }
-
-  async #removeTasks(work: Work): Promise<void> {
-    await inChunks([...this.#removable], work, (ids) => {
-      for (const id of ids) this.#removable.delete(id)
-      work.update(
-        (tx) => {
-          for (const id of ids) {
-            const task = tx.tasks.get(id)
-            if (task !== undefined && isRemovable(task)) tx.remove('tasks', id)
-          }
-        },
-        () => {
-          for (const id of ids) this.#removable.add(id)
-        },
-      )
-    })
-  }
-
-  async #tidySlots(work: Work): Promise<void> {
-    await inChunks([...this.#dirtySlots], work, (keys) => {
-      for (const key of keys) this.#dirtySlots.delete(key)
-      work.update(
-        (tx) => {
-          for (const key of keys) this.#tidySlot(tx, key)
-        },
-        () => {
-          for (const key of keys) this.#dirtySlots.add(key)
-        },
-      )
-    })
   }
 
   #tidySlot(tx: Tx, key: string): void {
@@ -172,10 +141,26 @@ function mayBeOver(before: Task, after: Task): boolean {
   return isDead(before) !== isDead(after) || isLive(before) !== isLive(after)
 }
 
-async function inChunks(keys: readonly string[], work: Work, fn: (chunk: readonly string[]) => void) {
-  for (let at = 0; at < keys.length && work.mayGoOn; at += keysPerTransaction) {
-    const chunk = keys.slice(at, at + keysPerTransaction)
-    fn(chunk)
-    await work.breathe(chunk.length)
+function removeTask(tx: Tx, id: string): void {
+  const task = tx.tasks.get(id)
+  if (task !== undefined && isRemovable(task)) tx.remove('tasks', id)
+}
+
+/** Like `Work.updateEach`, but many keys share a transaction. */
+function updateInChunks(work: Work, dirty: Set<string>, fn: (tx: Tx, key: string) => void): Promise<void> {
+  const keys = [...dirty]
+  const updateChunk = () => {
+    const chunk = keys.splice(0, keysPerTransaction)
+    for (const key of chunk) dirty.delete(key)
+    work.update(
+      (tx) => {
+        for (const key of chunk) fn(tx, key)
+      },
+      () => {
+        for (const key of chunk) dirty.add(key)
+      },
+    )
+    return chunk.length
   }
+  return work.inBatches(() => keys.length > 0, updateChunk)
 }
