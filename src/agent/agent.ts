@@ -177,7 +177,13 @@ export class Agent {
         session.send({ type: 'leave' })
         await withDeadline(this.#env, leaveStopMs, (signal) => worker.shutdown(signal))
       },
-      ({ worker }) => withDeadline(this.#env, leaveRemoveMs, (signal) => worker.removeAll(signal)),
+      async ({ worker }) => {
+        await Promise.all([
+          withDeadline(this.#env, leaveRemoveMs, (signal) => worker.removeAll(signal)),
+          // A description creates the gateway network, so it must end before the node removes its networks.
+          inTime(this.#env, leaveRemoveMs, this.#descriptions.idle()),
+        ])
+      },
     )
     return this.#stopped
   }
@@ -289,7 +295,7 @@ export class Agent {
   /** Tells the managers that the node's description or its data path has changed. */
   redescribe(): void {
     const session = this.#parts?.session
-    if (session !== undefined) void this.#describeTo(session)
+    if (session !== undefined && this.#stopped === undefined) void this.#describeTo(session)
   }
 
   async #end(before: (parts: Parts) => Promise<void>, after: (parts: Parts) => Promise<void>): Promise<void> {

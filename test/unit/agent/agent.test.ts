@@ -466,6 +466,21 @@ test('an engine that cannot describe the node for a while is asked again', async
   await node.stop()
 })
 
+test('a node that has left does not try the network driver again, which would create a network', async () => {
+  const env = new SimulatedEnv(1)
+  const happened: string[] = []
+  const dataPathProblem = async () => void happened.push('tried')
+  const executor = Object.assign(new FakeExecutor(env), { dataPathProblem })
+  const node = new Fixture({ executor, network: simulatedNetwork }, env)
+  await node.open([])
+  executor.describe = () => sleep(env, 5000).then(() => ({}))
+  await node.run(21_000)
+  const left = node.agent.leave().then(() => happened.push('left'))
+  await node.run(60_000)
+  await left
+  assert.deepEqual(happened, ['tried', 'tried', 'left'])
+})
+
 test('an agent does not start if it cannot tell whether its containers reach those of others', async () => {
   const env = new SimulatedEnv(1)
   const dataPathProblem = () => Promise.reject(new Error('a fault of skepd'))
