@@ -1,7 +1,6 @@
 import { sleep, type Env } from '../env/env.js'
 import { SwarmError, errorText } from '../model/errors.js'
-import type { DataPathDescription } from '../model/data-path.js'
-import type { NodeDescription } from '../model/spec/index.js'
+import type { NodeFacts } from '../model/node-facts.js'
 import {
   CloseCode,
   decodeManagerMessage,
@@ -40,12 +39,6 @@ export interface SessionListener {
   onLost(): void
   /** The managers removed this node from the swarm: no session will open again. */
   onRemoved(reason: string): void
-}
-
-/** The node's description of itself. */
-export interface NodeFacts {
-  readonly description: NodeDescription
-  readonly dataPath?: DataPathDescription
 }
 
 interface Live {

@@ -1,6 +1,6 @@
 import { constants, type KeyObject } from 'node:crypto'
 import type { ConnectionOptions, DetailedPeerCertificate, TlsOptions, TLSSocket } from 'node:tls'
-import { SwarmError } from '../model/errors.js'
+import { errorText, SwarmError } from '../model/errors.js'
 import { parseCertificateDer, parseCertificates, type Certificate } from './certificate.js'
 import { verifyChain } from './chain.js'
 import { certificateIdentity, caName, managerOu, type NodeIdentity } from './identity.js'
@@ -113,7 +113,7 @@ const expiredReason = 'CERT_HAS_EXPIRED'
 /** Node sets `authorizationError` to an Error or to its bare code. */
 function reason(socket: TLSSocket): string {
   const error: unknown = socket.authorizationError
-  return error instanceof Error ? error.message : String(error)
+  return errorText(error)
 }
 
 /** Each connection is asked several times who is at its other end. */

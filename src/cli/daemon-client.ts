@@ -1,7 +1,7 @@
 import { request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import type { Readable } from 'node:stream'
-import { findEndpoint, type Endpoint } from './endpoint.js'
+import { findEndpoint, type DaemonEndpoint } from './endpoint.js'
 
 /** The flag with which a command names its daemon. */
 export const hostFlag = { host: { type: 'string', short: 'H' } } as const
@@ -24,7 +24,7 @@ export class DaemonError extends Error {
 
 /** The API of one daemon, found as the docker CLI finds it. */
 export class DaemonClient {
-  readonly #endpoint: Endpoint
+  readonly #endpoint: DaemonEndpoint
 
   /**
    * @param url `unix:///path`, `tcp://address:port` or `ssh://user@host`; absent: see `findEndpoint`.

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Duplex } from 'node:stream'
 
 /** How to reach a daemon. */
-export interface Endpoint {
+export interface DaemonEndpoint {
   /** As users write it, for errors. */
   readonly url: string
   readonly options: RequestOptions
@@ -28,7 +28,7 @@ type Environment = Readonly<Record<string, string | undefined>>
  * @throws {Error} for other kinds of URL, an unknown context, and TLS files that cannot be read.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
-export function findEndpoint(flag: string | undefined, environment: Environment): Endpoint {
+export function findEndpoint(flag: string | undefined, environment: Environment): DaemonEndpoint {
   const given = flag ?? environment['DOCKER_HOST'] ?? ''
   if (given !== '') return endpointOf(given, tlsOfEnvironment(environment))
   const context = contextName(environment)
@@ -36,7 +36,7 @@ export function findEndpoint(flag: string | undefined, environment: Environment)
   return endpointOfContext(context, configFolder(environment))
 }
 
-function endpointOf(url: string, tls: TlsFiles | undefined): Endpoint {
+function endpointOf(url: string, tls: TlsFiles | undefined): DaemonEndpoint {
   const { protocol, hostname, port, username, pathname } = parseUrl(url)
   if (protocol === 'unix:') {
     return { url, options: { socketPath: url.slice('unix://'.length) }, tls: undefined }
@@ -82,7 +82,7 @@ interface ContextMetadata {
 }
 
 /** Layout: docker/cli cli/context/store. */
-function endpointOfContext(name: string, folder: string): Endpoint {
+function endpointOfContext(name: string, folder: string): DaemonEndpoint {
   const id = createHash('sha256').update(name).digest('hex')
   const metadata = join(folder, 'contexts/meta', id, 'meta.json')
   if (!existsSync(metadata)) throw new Error(`context "${name}" does not exist: see 'docker context ls'`)

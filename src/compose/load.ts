@@ -16,7 +16,7 @@ import {
   without,
   type Mapping,
   type Rewrite,
-  type Rules,
+  type PathRules,
   type Value,
 } from './tree.js'
 import { resolveVariables } from './variables.js'
@@ -75,7 +75,7 @@ function changed(layer: Layer, change: Rewrite): Layer {
   return { ...layer, tree: mapValues(layer.tree, (value, key) => visit(value, [key])) }
 }
 
-function changedByRules(layer: Layer, rules: Rules<Rewrite>): Layer {
+function changedByRules(layer: Layer, rules: PathRules<Rewrite>): Layer {
   return changed(layer, (value, path) => rules.at(path)?.(value, path) ?? value)
 }
 

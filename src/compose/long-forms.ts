@@ -6,7 +6,7 @@ import {
   isMapping,
   mapValues,
   textsOf,
-  Rules,
+  PathRules,
   type Mapping,
   type Rewrite,
   type Value,
@@ -108,7 +108,7 @@ function group(rule: Rewrite, prefix: string, keys: string): Readonly<Record<str
 const service = 'services.*.'
 const resources = `${service}deploy.resources.*.`
 
-export const longForms = new Rules<Rewrite>({
+export const longForms = new PathRules<Rewrite>({
   ...group(toResource, '', 'networks.* volumes.* secrets.* configs.*'),
   ...group(toLabels, '', 'networks.*.labels volumes.*.labels secrets.*.labels configs.*.labels'),
   ...group(toLabels, '', 'networks.*.driver_opts volumes.*.driver_opts'),

@@ -3,7 +3,7 @@ import {
   isMapping,
   mapValues,
   textOf,
-  Rules,
+  PathRules,
   type Mapping,
   type Path,
   type Rewrite,
@@ -11,7 +11,7 @@ import {
 } from './tree.js'
 
 /** A later layer replaces these, and does not add to them. */
-const replaced = new Rules<true>({
+const replaced = new PathRules<true>({
   'services.*.command': true,
   'services.*.entrypoint': true,
   'services.*.healthcheck.test': true,
@@ -21,7 +21,7 @@ const replaced = new Rules<true>({
 })
 
 /** Two items of a list with the same key are one: the later one, in the place of the first. */
-const itemKeys = new Rules<(item: Mapping) => Value | undefined>({
+const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
   'services.*.ports': ({ host_ip = '', published = '', target = 0, protocol = 'tcp' }) => [
     host_ip,
     published,

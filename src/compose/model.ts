@@ -84,13 +84,13 @@ export interface MountModel {
   readonly image?: { readonly subpath?: string }
 }
 
-export interface Dependency {
+export interface ComposeDependency {
   readonly condition: string
   readonly required: boolean
   readonly restart?: boolean
 }
 
-export interface DeviceRequest {
+export interface ComposeDeviceRequest {
   readonly driver?: string
   readonly count?: number
   readonly device_ids?: readonly string[]
@@ -102,7 +102,7 @@ export interface ResourcesModel {
   readonly cpus?: number
   readonly memory?: string
   readonly pids?: number
-  readonly devices?: readonly DeviceRequest[]
+  readonly devices?: readonly ComposeDeviceRequest[]
   readonly generic_resources?: readonly {
     readonly discrete_resource_spec?: { readonly kind: string; readonly value: number }
   }[]
@@ -212,14 +212,14 @@ export interface ServiceModel {
     readonly target: string
     readonly permissions: string
   }[]
-  readonly gpus?: readonly DeviceRequest[]
+  readonly gpus?: readonly ComposeDeviceRequest[]
   readonly shm_size?: string
   readonly pid?: string
   readonly ipc?: string
   readonly privileged?: boolean
   readonly security_opt?: readonly string[]
 
-  readonly depends_on?: Named<Dependency>
+  readonly depends_on?: Named<ComposeDependency>
   readonly restart?: string
   readonly scale?: number
   readonly deploy?: DeployModel

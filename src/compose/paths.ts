@@ -1,8 +1,8 @@
 import { posix } from 'node:path'
-import { isMapping, Rules, type Rewrite, type Value } from './tree.js'
+import { isMapping, PathRules, type Rewrite, type Value } from './tree.js'
 
 /** Makes paths absolute: they start at the folder of the file, or at the project's. */
-export function absolutePaths(directory: string, home: string | undefined): Rules<Rewrite> {
+export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {
   const absolute = (path: Value): Value => {
     if (typeof path !== 'string' || posix.isAbsolute(path) || path === '') return path
     if (/^~(\/|$)/.test(path) && home !== undefined) return posix.resolve(home, `.${path.slice(1)}`)
@@ -13,7 +13,7 @@ export function absolutePaths(directory: string, home: string | undefined): Rule
     typeof path === 'string' && /^[a-z][\w+.-]*:|^git@|^github\.com\//i.test(path) ? path : absolute(path)
   const file = (value: Value): Value =>
     isMapping(value) && value['file'] !== undefined ? { ...value, file: absolute(value['file']) } : value
-  return new Rules<Rewrite>({
+  return new PathRules<Rewrite>({
     'services.*.build.context': context,
     'services.*.build.additional_contexts.*': context,
     'services.*.env_file.*.path': absolute,

@@ -27,7 +27,7 @@ export function mapValues(mapping: Mapping, change: (value: Value, key: string) 
 }
 
 /** Changes values by where they stand. `*` in a pattern is any one key: `services.*.ports`. */
-export class Rules<T> {
+export class PathRules<T> {
   readonly #rules: readonly (readonly [pattern: readonly string[], rule: T])[]
 
   constructor(rules: Readonly<Record<string, T>>) {

@@ -17,12 +17,12 @@ export interface LocalEndpoint {
   /** Without a prefix, IPv4 first. */
   readonly addresses: readonly string[]
   /** Ports of the host that lead to this container alone (mode `host`). Legs only. */
-  readonly hostPorts?: readonly HostPort[]
+  readonly hostPorts?: readonly PortMapping[]
   /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. Legs only. */
   readonly dnsServers?: readonly string[]
 }
 
-export interface HostPort {
+export interface PortMapping {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   readonly hostPort: number
   readonly containerPort: number

@@ -16,7 +16,7 @@ interface Part {
 }
 
 /** Gives what a part should hold now; undefined: it should not exist. */
-export type Plan = (id: string) => Promise<WantedNamespace | undefined>
+export type PartPlan = (id: string) => Promise<WantedNamespace | undefined>
 
 /**
  * The network namespaces that Skep changes. They change side by side, each one in one piece of work at a time; changes
@@ -25,7 +25,7 @@ export type Plan = (id: string) => Promise<WantedNamespace | undefined>
 export class Parts {
   readonly #env: Env
   readonly #programs: Programs
-  readonly #plan: Plan
+  readonly #plan: PartPlan
   readonly #parts = new Map<string, Part>()
   /** Parts whose next work begins by reading the kernel. */
   readonly #doubted = new Set<string>()
@@ -34,7 +34,7 @@ export class Parts {
   #repaired = 0
   #isClosed = false
 
-  constructor(env: Env, programs: Programs, plan: Plan) {
+  constructor(env: Env, programs: Programs, plan: PartPlan) {
     this.#env = env
     this.#programs = programs
     this.#plan = plan

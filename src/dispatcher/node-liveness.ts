@@ -1,9 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
-import type { DataPathDescription } from '../model/data-path.js'
 import { errorText } from '../model/errors.js'
+import type { NodeFacts } from '../model/node-facts.js'
 import type { Node } from '../model/objects.js'
-import type { NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import type { Store, View } from '../store/store.js'
 import type { LostNode } from '../wire/index.js'
@@ -53,13 +52,6 @@ export interface NodeLivenessHost {
   isAlive(nodeId: string): boolean
   /** A node with a session has fallen silent. */
   onSilent(nodeId: string): void
-}
-
-/** What a node says of itself. */
-export interface NodeFacts {
-  readonly description: NodeDescription
-  /** Absent: it has no part in the data path. */
-  readonly dataPath?: DataPathDescription
 }
 
 /**

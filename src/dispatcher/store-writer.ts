@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.js'
 import { inSlices, ownTurn } from '../env/turns.js'
-import { SwarmError } from '../model/errors.js'
+import { hasCode, SwarmError } from '../model/errors.js'
 import type { Store, Tx } from '../store/store.js'
 
 interface Write {
@@ -85,7 +85,7 @@ export class StoreWriter {
 
   /** One bad write must not take the others with it. */
   #failed(group: readonly Write[], error: unknown): void {
-    const lost = error instanceof SwarmError && (error.code === 'Unavailable' || error.code === 'Unknown')
+    const lost = hasCode(error, 'Unavailable') || hasCode(error, 'Unknown')
     if (lost || this.#stopped || group.length === 1) {
       for (const { reject } of group) reject(error)
       return

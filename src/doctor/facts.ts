@@ -11,7 +11,7 @@ export interface Facts {
   /** UDP port of the data path. Absent: the containers are simulated. */
   readonly dataPort: PortState | undefined
   /** Other nodes whose containers get connections from here. */
-  readonly peers: readonly Peer[]
+  readonly peers: readonly CheckedPeer[]
   /** Why this node could not join or start in its swarm. Empty: nothing is wrong. */
   readonly swarmError: string
   /** Managers on other hosts. */
@@ -59,7 +59,7 @@ export interface PortState {
   readonly isNeeded: boolean
 }
 
-export interface Peer {
+export interface CheckedPeer {
   readonly addr: string
   readonly isSilent: boolean
   readonly port: number

@@ -25,13 +25,13 @@ export interface ContainerCreateBody {
   readonly StopSignal?: string
   /** Seconds. */
   readonly StopTimeout?: number
-  readonly Healthcheck?: HealthConfig | null
+  readonly Healthcheck?: EngineHealthConfig | null
   readonly HostConfig?: HostConfig | null
   readonly NetworkingConfig?: NetworkingConfig | null
 }
 
 /** Times in nanoseconds; 0 = inherit. `Test: ["NONE"]` switches the image's check off. */
-export interface HealthConfig {
+export interface EngineHealthConfig {
   readonly Test?: readonly string[] | null
   readonly Interval?: number
   readonly Timeout?: number

@@ -1,3 +1,4 @@
+import { errorText } from '../model/errors.js'
 import { taskName } from '../model/objects.js'
 import type { ContainerSpec } from '../model/spec/index.js'
 import { expandPayload, type PayloadSources } from '../model/template.js'
@@ -33,7 +34,7 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
       const text = expandPayload(payload.data.toString('utf8'), templateContext(task, dependencies), sources)
       return Buffer.from(text)
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = errorText(error)
       throw new TaskError(`failed to expand template ${payload.name}: ${reason}`, { cause: error })
     }
   }

@@ -12,10 +12,10 @@ export type RebalanceMode = 'auto' | 'off'
 export type ServiceSelector =
   { readonly name: string } | { readonly label: string; readonly value: string | undefined }
 
-/** One wish for company, or against it. */
+/** Services that a task must, or must not, share a node with. */
 export interface AffinityTerm {
   readonly selector: ServiceSelector
-  /** Only a wish: nodes that meet it come first. Otherwise other nodes are refused. */
+  /** Only a preference: nodes that meet it come first. Otherwise other nodes are refused. */
   readonly preferred: boolean
   /** As the user wrote it, without `prefer`. */
   readonly text: string

@@ -125,7 +125,7 @@ export class Marks {
     if (isLive(before) && !isLive(after)) return after.desiredState < TaskState.Remove
     if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
     if (isServing(after) && !isServing(before)) {
-      return this.#underWay.has(serviceId) || this.#hasCompany(after)
+      return this.#underWay.has(serviceId) || this.#sharesSlot(after)
     }
     return this.#isKeptOut(before, after, serviceId)
   }
@@ -162,7 +162,7 @@ export class Marks {
     return nodeId !== undefined && isInvalidNode(this.#view.nodes.get(nodeId))
   }
 
-  #hasCompany(task: Task): boolean {
+  #sharesSlot(task: Task): boolean {
     return this.#view.tasks.by('slot', slotKey(task) ?? '').length > 1
   }
 

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type { Control } from '../control/interface.js'
-import type { HostPort } from '../dataplane/local-endpoint.js'
+import type { PortMapping } from '../dataplane/local-endpoint.js'
 import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import type { ChangeFeed } from '../events/change-feed.js'
@@ -11,6 +11,7 @@ import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { ContainerAttachments } from '../node/container-attachments.js'
 import type { Backup } from '../node/backup/backup.js'
 import type { BackupManifest } from '../node/backup/format.js'
+import type { LocalNodeState } from '../node/node-runner.js'
 import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/recovery.js'
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
@@ -34,7 +35,7 @@ export interface NetworkBackend {
    */
   diff(network: string | undefined): Promise<NetworkDiff>
   /** Ports of this host that lead to one container, by each address that the container has in its networks. */
-  hostPorts(): ReadonlyMap<string, readonly HostPort[]>
+  hostPorts(): ReadonlyMap<string, readonly PortMapping[]>
 }
 
 export interface NetworkDiff {
@@ -47,8 +48,6 @@ export interface NetworkDiff {
   /** `network` is a name, or `host` for what all networks share. */
   readonly differences: readonly { readonly network: string; readonly what: string }[]
 }
-
-export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked'
 
 /** This node's part in a cluster. Behaviour: moby daemon/cluster. */
 export interface SwarmBackend {

@@ -1,12 +1,12 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { HostPort } from '../dataplane/local-endpoint.js'
+import type { PortMapping } from '../dataplane/local-endpoint.js'
 import type { EngineResponse } from '../engine/interface.js'
 import type { RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { relay } from './http/engine.js'
 import { containerQuery } from './swarm-filters.js'
 
-type HostPorts = ReadonlyMap<string, readonly HostPort[]>
+type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 
 interface Networks {
   readonly Networks?: Readonly<Record<string, { readonly IPAddress?: string }>> | null
@@ -69,18 +69,18 @@ function changed(answer: EngineResponse, change: (content: unknown) => unknown):
   return { ...answer, body: Buffer.from(`${JSON.stringify(change(content))}\n`) }
 }
 
-function portsOf(settings: Networks | null | undefined, ports: HostPorts): readonly HostPort[] {
+function portsOf(settings: Networks | null | undefined, ports: HostPorts): readonly PortMapping[] {
   const addresses = Object.values(settings?.Networks ?? {}).map(({ IPAddress = '' }) => IPAddress)
   return addresses.flatMap((address) => ports.get(address) ?? []).filter(isFirst)
 }
 
 /** A container is in several networks, each of which leads to the same ports. */
-function isFirst(port: HostPort, at: number, all: readonly HostPort[]): boolean {
+function isFirst(port: PortMapping, at: number, all: readonly PortMapping[]): boolean {
   return all.indexOf(port) === at
 }
 
 /** Docker publishes on all addresses of both families, unless the user chose one. */
-const addressesOf = ({ hostAddr }: HostPort): readonly string[] =>
+const addressesOf = ({ hostAddr }: PortMapping): readonly string[] =>
   hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
 
 function withListedPorts(container: Listed, ports: HostPorts): Listed {

@@ -13,7 +13,7 @@ import {
   segmentsAtOnce,
   type ObjectDatabase,
   type SegmentState,
-  type TableChanges,
+  type ChangedObjects,
 } from './segments.js'
 import { decodeSnapshot } from './snapshot.js'
 import type { StoredObject } from './spec-sharing.js'
@@ -241,11 +241,11 @@ export class ObjectPersistence {
     return entries > 2 * present + sparedEntries
   }
 
-  #allObjects(): readonly TableChanges[] {
+  #allObjects(): readonly ChangedObjects[] {
     return tableNames.map((table) => ({ table, objects: this.#store.view[table].unsorted(), gone: [] }))
   }
 
-  #changesOf(dirty: ReadonlyMap<TableName, ReadonlySet<string>>): readonly TableChanges[] {
+  #changesOf(dirty: ReadonlyMap<TableName, ReadonlySet<string>>): readonly ChangedObjects[] {
     return Array.from(dirty, ([table, ids]) => {
       const objects: Meta[] = []
       const gone: string[] = []
@@ -313,7 +313,7 @@ export class ObjectPersistence {
   }
 }
 
-function* putAll(segments: FlushSegments, changes: Iterable<TableChanges>): Generator<SqlOp> {
+function* putAll(segments: FlushSegments, changes: Iterable<ChangedObjects>): Generator<SqlOp> {
   for (const change of changes) yield* segments.put(change)
 }
 

@@ -38,7 +38,7 @@ export interface SegmentState {
 }
 
 /** Changes of one table. */
-export interface TableChanges {
+export interface ChangedObjects {
   readonly table: TableName
   readonly objects: Iterable<Meta>
   /** IDs of deleted objects. */
@@ -84,7 +84,7 @@ export class FlushSegments {
   }
 
   /** Each statement is made when it is asked for. */
-  *put({ table, objects, gone }: TableChanges): Generator<SqlOp> {
+  *put({ table, objects, gone }: ChangedObjects): Generator<SqlOp> {
     let segment = new SegmentText(table)
     for (const object of objects) {
       segment.add(object)

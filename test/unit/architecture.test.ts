@@ -119,6 +119,16 @@ test('a function, class or constant is exported only if another file uses it', (
   assert.deepEqual(unused, [])
 })
 
+test('the name of an exported type or class has one meaning', () => {
+  const names = files.flatMap(
+    (file) => readFileSync(file, 'utf8').match(/(?<=^export (?:interface|type|class) )\w+/gm) ?? [],
+  )
+  assert.deepEqual(
+    names.filter((name, at) => names.indexOf(name) < at),
+    [],
+  )
+})
+
 test('promise chains are made only by SerialQueue', () => {
   // In a chain of promises made by hand, one that fails keeps all later ones from running.
   const chains = files.flatMap((file) => {

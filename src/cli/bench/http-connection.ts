@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import { asError } from '../../env/as-error.js'
 
-export interface Answer {
+export interface HttpAnswer {
   readonly status: number
   readonly bodyBytes: number
   /** Empty for what went well and was not asked for: a list of megabytes is counted, not copied. */
@@ -18,7 +18,7 @@ type Expectation =
 
 interface Call {
   readonly keepBody: boolean
-  readonly resolve: (answer: Answer) => void
+  readonly resolve: (answer: HttpAnswer) => void
   readonly reject: (error: Error) => void
 }
 
@@ -47,7 +47,7 @@ export class HttpConnection {
   }
 
   /** @param request the whole of it. @throws {Error} as a rejection, when the connection breaks. */
-  call(request: string, keepBody: boolean): Promise<Answer> {
+  call(request: string, keepBody: boolean): Promise<HttpAnswer> {
     return new Promise((resolve, reject) => {
       if (this.#call !== undefined) throw new Error('a connection makes one call at a time')
       this.#call = { keepBody, resolve, reject }

@@ -1,7 +1,7 @@
 import type { Target } from './target.js'
 
 /** One rate of the table: more is better. */
-export interface Measure {
+export interface ApiBenchmark {
   readonly name: string
   readonly unit: string
   /** How many times dockerd's figure skepd should reach. */
@@ -72,7 +72,7 @@ export async function warmUp(target: Target): Promise<void> {
  * The measures, in this order: later ones build on the services of earlier ones. A target must be a manager of an empty
  * swarm.
  */
-export function measures(clockMs: () => number): readonly Measure[] {
+export function measures(clockMs: () => number): readonly ApiBenchmark[] {
   const rate = async (count: number, work: () => Promise<unknown>) => {
     const startMs = clockMs()
     await work()

@@ -7,7 +7,7 @@ import type { SwarmState } from '../status/text.js'
 import { lastWords } from './last-words.js'
 import { DeployProgress } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
-import { hasChanges, planText, type Plan } from './text.js'
+import { hasChanges, planText, type DeployPlan } from './text.js'
 
 /** Flags of all commands that change a whole stack. */
 export const applyFlags = {
@@ -40,7 +40,7 @@ export async function applyStack(
   const timeoutMs = parseDurationMs(options.timeout)
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
   const prune = `prune=${options.prune}`
-  const plan = (await api.json('POST', `${path}/plan?${prune}`, { json: stack })) as Plan
+  const plan = (await api.json('POST', `${path}/plan?${prune}`, { json: stack })) as DeployPlan
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 

@@ -1,11 +1,11 @@
 import { relative } from 'node:path'
 import type { Unused } from '../../compose/stack/unused.js'
 import { stackImageLabel } from '../../model/stack.js'
-import { changeText, type Change } from '../history/text.js'
+import { changeText, type FieldChange } from '../history/text.js'
 import { table } from '../table.js'
 
 /** What `/skep/v1/stacks/{id}/plan` answers. */
-export interface Plan {
+export interface DeployPlan {
   readonly basis: string
   readonly changes: readonly PlannedChange[]
   readonly unplaced: readonly {
@@ -18,18 +18,18 @@ export interface PlannedChange {
   readonly kind: string
   readonly name: string
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
-  readonly changes: readonly Change[]
+  readonly changes: readonly FieldChange[]
 }
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 
 /** Whether a deployment would do anything. */
-export function hasChanges({ changes }: Plan): boolean {
+export function hasChanges({ changes }: DeployPlan): boolean {
   return changes.some(({ action }) => action !== 'keep' && action !== 'leave')
 }
 
 /** A line for each object, and below it what changes. */
-export function planText({ changes, unplaced }: Plan): string {
+export function planText({ changes, unplaced }: DeployPlan): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),

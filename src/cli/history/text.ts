@@ -9,11 +9,11 @@ export interface History {
     readonly setAt: string
     readonly cause?: string
     /** Null for the oldest one that is kept. */
-    readonly changes: readonly Change[] | null
+    readonly changes: readonly FieldChange[] | null
   }[]
 }
 
-export interface Change {
+export interface FieldChange {
   readonly path: string
   readonly before?: unknown
   readonly after?: unknown
@@ -32,7 +32,7 @@ export function historyText({ revisions }: History): string {
 }
 
 /** `Image: nginx:1.27 -> nginx:1.28`. */
-export function changeText({ path, before, after }: Change): string {
+export function changeText({ path, before, after }: FieldChange): string {
   // Only labels are in several places of a spec.
   const member = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
   const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(member) ? ' ' : ', ')

@@ -1,7 +1,7 @@
 import { table } from '../table.js'
 
 /** What `/skep/v1/network/diff` answers. */
-export interface NetworkDiff {
+export interface NetworkDiffAnswer {
   readonly problem: string
   readonly warnings: readonly string[]
   readonly repaired: number
@@ -9,7 +9,7 @@ export interface NetworkDiff {
 }
 
 /** The same for people. */
-export function diffText({ problem, warnings, repaired, differences }: NetworkDiff): string {
+export function diffText({ problem, warnings, repaired, differences }: NetworkDiffAnswer): string {
   if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
   const found =
     differences.length === 0

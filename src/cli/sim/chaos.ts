@@ -25,7 +25,7 @@ export type Chaos = Readonly<Static<typeof ChaosSchema>>
 export type ChaosStep = Readonly<Static<typeof ChaosStepSchema>>
 
 /** What a node is like now, as far as chaos is concerned. */
-export type Presence = 'up' | 'crashed' | 'disconnected'
+export type NodePresence = 'up' | 'crashed' | 'disconnected'
 
 /**
  * Reads the text of a chaos file: a JSON list of steps.
@@ -83,7 +83,7 @@ function checkNodes(nodes: Chaos['nodes'], names: readonly string[]): void {
  */
 export function chooseNodes(
   { action, nodes }: Chaos,
-  presence: ReadonlyMap<string, Presence>,
+  presence: ReadonlyMap<string, NodePresence>,
   randomInt: (bound: number) => number,
 ): readonly string[] {
   const fits = (name: string) => (presence.get(name) === 'up') === (action !== 'return')

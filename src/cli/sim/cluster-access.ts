@@ -26,7 +26,7 @@ export interface SwarmToJoin {
 }
 
 /** A node's certificate, which it has nowhere but in memory. */
-export interface Member {
+export interface JoinedWorker {
   readonly nodeId: string
   readonly managers: readonly WeightedManager[]
   readonly credentials: NodeCredentials
@@ -53,7 +53,7 @@ export async function join(
   { address, token, rootPem, secureContext }: SwarmToJoin,
   key: KeyObject,
   csrPem: string,
-): Promise<Member> {
+): Promise<JoinedWorker> {
   const request = { csrPem, token, availability: 'active' }
   const tls = { ...joinTlsOptions(rootPem), secureContext }
   const { result } = await callNode(env, address, certificateCall, request, { tls })
@@ -67,7 +67,7 @@ export async function join(
 }
 
 /** The next certificate. @throws as `join`. */
-export async function renew(env: Env, address: HostPort, member: Member): Promise<Member> {
+export async function renew(env: Env, address: HostPort, member: JoinedWorker): Promise<JoinedWorker> {
   const { credentials } = member
   const key = generateKey()
   const tls = clientTlsOptions(credentials)

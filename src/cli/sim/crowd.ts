@@ -3,7 +3,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { errorText, isPassing } from '../../model/errors.js'
 import type { HostPort } from '../../node/addresses.js'
 import { chooseNodes, type Chaos } from './chaos.js'
-import { findSwarm, join, type Member, type SwarmToJoin } from './cluster-access.js'
+import { findSwarm, join, type JoinedWorker, type SwarmToJoin } from './cluster-access.js'
 import { DialGate } from './dial-gate.js'
 import { SimNode, type SimNodeShape } from './sim-node.js'
 
@@ -105,7 +105,7 @@ export class Crowd {
   async #joinOne(name: string, swarm: SwarmToJoin, signal: AbortSignal): Promise<void> {
     const key = generateKey()
     const csrPem = createCsr(key)
-    const member: Member = await this.#insist(signal, () => join(this.#env, swarm, key, csrPem))
+    const member: JoinedWorker = await this.#insist(signal, () => join(this.#env, swarm, key, csrPem))
     signal.throwIfAborted()
     const node = new SimNode(this.#env, name, this.#options.shape, member, this.#gate)
     this.#nodes.set(name, node)

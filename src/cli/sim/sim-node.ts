@@ -15,8 +15,8 @@ import { errorText } from '../../model/errors.js'
 import { Remotes } from '../../node/remotes.js'
 import { dialSession } from '../../node/session-dial.js'
 import { webSocketConnection, type Connection, type SessionMessage } from '../../wire/index.js'
-import type { Presence } from './chaos.js'
-import { renew, type Member } from './cluster-access.js'
+import type { NodePresence } from './chaos.js'
+import { renew, type JoinedWorker } from './cluster-access.js'
 import type { DialGate } from './dial-gate.js'
 import { MemoryTasks } from './memory-tasks.js'
 
@@ -43,18 +43,18 @@ export class SimNode {
   readonly #onRegistered: () => void
   /** Resolves once a manager has this node's session. */
   readonly registered: Promise<void>
-  #member: Member
+  #member: JoinedWorker
   #world: SimWorld
   #agent: Agent
   #socket: WebSocket | undefined
-  #presence: Presence = 'up'
+  #presence: NodePresence = 'up'
   #isRemoved = false
   #isEnded = false
   #isRenewing = false
   #cancelRenewal: () => void = () => undefined
 
   /** @param gate that all nodes of this process share. */
-  constructor(env: Env, name: string, shape: SimNodeShape, member: Member, gate: DialGate) {
+  constructor(env: Env, name: string, shape: SimNodeShape, member: JoinedWorker, gate: DialGate) {
     this.#gate = gate
     this.name = name
     this.#env = { ...env, log: env.log.child({ node: name }) }
@@ -68,7 +68,7 @@ export class SimNode {
     this.#agent = this.#newAgent()
   }
 
-  get presence(): Presence {
+  get presence(): NodePresence {
     return this.#presence
   }
 
@@ -110,7 +110,7 @@ export class SimNode {
     this.#emptyWorld()
   }
 
-  #goOffline(presence: Presence): void {
+  #goOffline(presence: NodePresence): void {
     this.#presence = presence
     this.#socket?.terminate()
     this.#socket = undefined

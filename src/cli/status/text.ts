@@ -1,4 +1,4 @@
-import { changeText, timeText, type Change } from '../history/text.js'
+import { changeText, timeText, type FieldChange } from '../history/text.js'
 import { table } from '../table.js'
 
 /** What `/skep/v1/status` answers. */
@@ -15,7 +15,7 @@ export interface SwarmState {
       readonly revision: number
       readonly setAt: string
       readonly cause?: string
-      readonly changes: readonly Change[] | null
+      readonly changes: readonly FieldChange[] | null
     }
   }[]
 }

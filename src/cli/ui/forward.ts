@@ -3,14 +3,14 @@ import { Agent as TlsAgent, request as httpsRequest } from 'node:https'
 import type { Duplex } from 'node:stream'
 import { refusedUpgrade } from '../../engine/docker/upgrade-request.js'
 import { errorText } from '../../model/errors.js'
-import type { Endpoint } from '../endpoint.js'
+import type { DaemonEndpoint } from '../endpoint.js'
 import type { Forwarder } from './door.js'
 
 /** Headers about this command's own port, or about one connection only. */
 const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive']
 
 /** Sends requests to the daemon over connections that are used again: one by SSH takes a second to open. */
-export function forwarder(endpoint: Endpoint): Forwarder {
+export function forwarder(endpoint: DaemonEndpoint): Forwarder {
   const { options, tls } = endpoint
   const send = tls === undefined ? httpRequest : httpsRequest
   const agent = tls === undefined ? agentFor(options) : new TlsAgent({ keepAlive: true })

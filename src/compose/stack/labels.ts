@@ -1,11 +1,11 @@
 import type { Environment } from '../env-file.js'
-import type { DeviceRequest, ServiceModel } from '../model.js'
+import type { ComposeDeviceRequest, ServiceModel } from '../model.js'
 
 /** Skep's labels for keys that Docker's service spec has no field for. */
 export function containerOptionLabels(service: ServiceModel): Environment {
   const { devices = [], security_opt: securityOptions = [], deploy } = service
   const requests = [...(service.gpus ?? []), ...(deploy?.resources?.reservations?.devices ?? [])]
-  const isNamed = ({ driver }: DeviceRequest) => driver === 'cdi'
+  const isNamed = ({ driver }: ComposeDeviceRequest) => driver === 'cdi'
   const paths = devices.map(({ source, target, permissions }) => `${source}:${target}:${permissions}`)
   const names = requests.filter(isNamed).flatMap(({ device_ids: ids = [] }) => ids)
   const labels: readonly (readonly [name: string, value: string | undefined])[] = [
@@ -21,7 +21,7 @@ export function containerOptionLabels(service: ServiceModel): Environment {
 }
 
 /** As the flag `--gpus` of `docker run`. */
-function gpus([request, ...others]: readonly DeviceRequest[]): string | undefined {
+function gpus([request, ...others]: readonly ComposeDeviceRequest[]): string | undefined {
   if (others.length > 0) throw new Error('a service can request GPUs only once')
   if (request === undefined) return undefined
   const { count, device_ids: devices, driver, capabilities = [] } = request

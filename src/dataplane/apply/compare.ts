@@ -1,4 +1,4 @@
-import { protocol, type Entries, type Entry } from './entries.js'
+import { protocol, type Entries, type KernelEntry } from './entries.js'
 
 /** Commands that turn one state into another, in batches, in this order. `nft` stands between adding and removing. */
 export interface Changes {
@@ -114,7 +114,7 @@ const kinds = [
 /** The state without all that vanishes together with some devices. */
 export function withoutDevices(entries: Entries, devices: ReadonlySet<string>): Entries {
   if (devices.size === 0) return entries
-  const stays = (entry: Entry): Entry =>
+  const stays = (entry: KernelEntry): KernelEntry =>
     new Map([...entry].filter(([key, value]) => !devices.has(deviceOf(`${key} ${value}`))))
   return {
     ...entries,
@@ -149,7 +149,7 @@ function addressOfHostRoute(key: string): readonly string[] {
 
 type Pair = readonly [key: string, value: string]
 
-function compare(before: Entry, wanted: Entry) {
+function compare(before: KernelEntry, wanted: KernelEntry) {
   const added: Pair[] = []
   const changed: Pair[] = []
   for (const pair of wanted) {

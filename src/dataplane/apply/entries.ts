@@ -8,30 +8,30 @@ import type { WantedLink, WantedNamespace, WantedRoute, WantedRule } from '../pl
  */
 export interface Entries {
   /** `vx0` → `address … type vxlan …` */
-  readonly links: Entry
+  readonly links: KernelEntry
   /** `vx0` → `1450` */
-  readonly mtus: Entry
-  readonly sysctls: Entry
+  readonly mtus: KernelEntry
+  readonly sysctls: KernelEntry
   /** `10.0.2.1/32 dev gw0` → nothing */
-  readonly addresses: Entry
+  readonly addresses: KernelEntry
   /** `10.0.2.12/32 table main` → `via 240.0.0.2 dev vx0 onlink` */
-  readonly routes: Entry
+  readonly routes: KernelEntry
   /** `240.0.0.2 dev vx0` → `lladdr …` */
-  readonly neighbours: Entry
+  readonly neighbours: KernelEntry
   /** `02:53:00:00:00:02 dev vx0` → `dst 10.77.0.2` */
-  readonly forwarding: Entry
+  readonly forwarding: KernelEntry
   /** `pref 500 fwmark 0x5b000002/0xff00ffff table 5002` → nothing */
-  readonly rules4: Entry
-  readonly rules6: Entry
+  readonly rules4: KernelEntry
+  readonly rules6: KernelEntry
 }
 
-export type Entry = ReadonlyMap<string, string>
+export type KernelEntry = ReadonlyMap<string, string>
 
 /** Marks our routes and rules, so that others can be told from them: `ip route show proto 83`. */
 export const protocol = '83'
 
 export function wantedEntries(wanted: WantedNamespace): Entries {
-  const rules = (family: 4 | 6): Entry =>
+  const rules = (family: 4 | 6): KernelEntry =>
     new Map(wanted.rules.filter((rule) => rule.family === family).map((rule) => [wantedRule(rule), '']))
   return {
     links: new Map(wanted.links.map((link) => [link.name, linkWords(link)])),

@@ -1,4 +1,4 @@
-import type { Entry } from './entries.js'
+import type { KernelEntry } from './entries.js'
 import type { Iptables } from './iptables.js'
 import type { Programs } from './programs.js'
 
@@ -11,7 +11,7 @@ import type { Programs } from './programs.js'
 export async function prepareForwarding(
   programs: Programs,
   iptables: Iptables,
-  sysctls: Entry,
+  sysctls: KernelEntry,
 ): Promise<void> {
   if (sysctls.get('net.ipv4.ip_forward') === '0') await iptables.closeForwarding(4)
   if (sysctls.get('net.ipv6.conf.all.forwarding') !== '0') return

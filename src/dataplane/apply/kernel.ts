@@ -1,5 +1,13 @@
 import { hostPrefix } from '../addresses.js'
-import { linkWords, protocol, routeKey, routeWords, ruleWords, type Entries, type Entry } from './entries.js'
+import {
+  linkWords,
+  protocol,
+  routeKey,
+  routeWords,
+  ruleWords,
+  type Entries,
+  type KernelEntry,
+} from './entries.js'
 import type { Programs } from './programs.js'
 
 /** What a namespace holds now. */
@@ -67,7 +75,7 @@ async function readSysctls(
   programs: Programs,
   name: string | undefined,
   keys: readonly string[],
-): Promise<Entry> {
+): Promise<KernelEntry> {
   if (keys.length === 0) return new Map()
   // A key of a device that is gone is an error, which does not keep the others from being read.
   const script = 'sysctl "$@" 2>/dev/null || true'
@@ -177,7 +185,7 @@ function forwardingOf(
   return [[`${text(entry, 'mac')} dev ${device}`, `dst ${destination}`]]
 }
 
-function rulesOf(rules: readonly JsonRecord[]): Entry {
+function rulesOf(rules: readonly JsonRecord[]): KernelEntry {
   return new Map(
     rules
       .filter((rule) => text(rule, 'protocol') === protocol)

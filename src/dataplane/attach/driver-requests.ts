@@ -33,15 +33,15 @@ export const ProgramExternalConnectivity = Type.Object({ ...endpoint, Options })
 
 const Port = Type.Integer({ minimum: 0, maximum: 65535 })
 /** `Proto` is the number of the IP protocol. Any port from `HostPort` to `HostPortEnd` will do; 0: any at all. */
-const PortBinding = Type.Object({
+const DriverPortBinding = Type.Object({
   Proto: Type.Integer(),
   Port,
   HostIP: Type.Optional(Type.String()),
   HostPort: Type.Optional(Port),
   HostPortEnd: Type.Optional(Port),
 })
-export type PortBinding = Readonly<Static<typeof PortBinding>>
-export const PortBindings = optional(Type.Array(PortBinding))
+export type DriverPortBinding = Readonly<Static<typeof DriverPortBinding>>
+export const PortBindings = optional(Type.Array(DriverPortBinding))
 
 /** Checks a value of the engine's. @throws {SwarmError} InvalidArgument when it has another shape. */
 export function checker<T extends Type.TSchema>(what: string, schema: T): (value: unknown) => Static<T> {

@@ -3,7 +3,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { SwarmError } from '../../model/errors.js'
 import { legGateway, legGateway6 } from '../addresses.js'
 import { namespaceOf, type DataPath } from '../interface.js'
-import { gatewayNetworkId, type HostPort, type LocalEndpoint } from '../local-endpoint.js'
+import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import type { Programs } from '../apply/programs.js'
 import {
   checker,
@@ -14,7 +14,7 @@ import {
   OfEndpoint,
   PortBindings,
   ProgramExternalConnectivity,
-  type PortBinding,
+  type DriverPortBinding,
 } from './driver-requests.js'
 import { chooseHostPorts, type WantedHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
@@ -30,7 +30,7 @@ export const dnsServersOption = 'skep.dns'
 
 const networkOptions = 'com.docker.network.generic'
 const portMap = 'com.docker.network.portmap'
-const protocols: Readonly<Record<number, HostPort['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
+const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
 /** An endpoint before its container has joined. */
 interface Planned extends Pick<LocalEndpoint, 'mac' | 'addresses' | 'taskId' | 'dnsServers'> {}
@@ -268,7 +268,7 @@ function wantedPort({
   HostIP = '',
   HostPort = 0,
   HostPortEnd = 0,
-}: PortBinding): WantedHostPort[] {
+}: DriverPortBinding): WantedHostPort[] {
   const protocol = protocols[Proto]
   if (protocol === undefined) return []
   const isAny = ['', '0.0.0.0', '::'].includes(HostIP)

@@ -1,10 +1,10 @@
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
-import type { HostPort } from '../local-endpoint.js'
+import type { PortMapping } from '../local-endpoint.js'
 
 /** A port of a container that the host publishes for it. Any host port of the range will do; 0 to 0: any at all. */
-export interface WantedHostPort extends Omit<HostPort, 'hostPort'> {
+export interface WantedHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number
 }
@@ -31,11 +31,11 @@ export async function chooseHostPorts(
   env: Env,
   programs: Programs,
   wanted: readonly WantedHostPort[],
-  taken: readonly HostPort[],
-): Promise<readonly HostPort[]> {
+  taken: readonly PortMapping[],
+): Promise<readonly PortMapping[]> {
   if (wanted.length === 0) return []
   const listeners = (await listListeners(programs)).filter(({ pid }) => pid !== process.pid)
-  const chosen: HostPort[] = []
+  const chosen: PortMapping[] = []
   for (const { from, to, ...port } of wanted) {
     const candidates = from === 0 ? anyPort(env) : range(from, to)
     const hostPort = candidates.find(

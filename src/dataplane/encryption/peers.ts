@@ -1,11 +1,11 @@
 import { isIPv6 } from 'node:net'
 import type { DataPathNode, NetworkTables } from '../../model/data-path.js'
 import { tunnelAddress } from '../addresses.js'
-import { deviceOf, portOf, slots, type Slot } from './slots.js'
+import { deviceOf, portOf, slots, type KeySlot } from './slots.js'
 import type { DeviceState, PeerState } from './wireguard.js'
 
 /** Another node at one of this node's WireGuard devices. */
-export interface Peer {
+export interface TunnelPeer {
   readonly publicKey: string
   /** `10.77.0.2:51820` */
   readonly endpoint: string
@@ -27,7 +27,7 @@ export function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly 
     .filter(({ publicKeys, simulated }) => publicKeys !== undefined && simulated !== true)
 }
 
-export function peersOf(nodes: readonly DataPathNode[], slot: Slot): readonly Peer[] {
+export function peersOf(nodes: readonly DataPathNode[], slot: KeySlot): readonly TunnelPeer[] {
   return nodes.flatMap(({ publicKeys, addr, index }) => {
     const publicKey = publicKeys?.[slot]
     if (publicKey === undefined) return []
@@ -50,11 +50,11 @@ export const isConnected = (peer: PeerState | undefined, nowMs: number): boolean
  */
 export function strayNodes(
   nodes: readonly DataPathNode[],
-  preferred: Slot,
+  preferred: KeySlot,
   devices: ReadonlyMap<string, DeviceState>,
   nowMs: number,
 ): readonly DataPathNode[] {
-  const answers = ({ publicKeys }: DataPathNode, slot: Slot) =>
+  const answers = ({ publicKeys }: DataPathNode, slot: KeySlot) =>
     isConnected(devices.get(deviceOf(slot))?.peers.get(publicKeys?.[slot] ?? ''), nowMs)
   return nodes.filter((node) => slots.every((slot) => answers(node, slot) === (slot !== preferred)))
 }

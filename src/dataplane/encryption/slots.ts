@@ -3,12 +3,12 @@
  * say which pair carries the traffic. Meanwhile each node gives the other one a new key, which its peers learn hours
  * before they need it. So no key ever changes under traffic.
  */
-export type Slot = 0 | 1
+export type KeySlot = 0 | 1
 
-export const slots: readonly Slot[] = [0, 1]
-export const deviceOf = (slot: Slot): string => `skwg${slot}`
+export const slots: readonly KeySlot[] = [0, 1]
+export const deviceOf = (slot: KeySlot): string => `skwg${slot}`
 /** UDP port on the wire. */
-export const portOf = (slot: Slot): number => 51820 + slot
+export const portOf = (slot: KeySlot): number => 51820 + slot
 
 const hourMs = 3_600_000
 /** How long a slot carries the traffic. */
@@ -17,7 +17,7 @@ export const periodMs = 12 * hourMs
 const quietMs = hourMs
 
 /** The slot that carries the traffic, unless a peer does not answer there. */
-export const preferredSlot = (nowMs: number): Slot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
+export const preferredSlot = (nowMs: number): KeySlot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
 
 /** Number of the current period. */
 export const periodOf = (nowMs: number): number => Math.floor(nowMs / periodMs)

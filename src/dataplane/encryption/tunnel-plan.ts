@@ -2,11 +2,11 @@ import type { DataPathNode } from '../../model/data-path.js'
 import { hostPrefix, tunnelAddress, tunnelSubnet } from '../addresses.js'
 import { nftChain } from '../plan/nft.js'
 import type { WantedNamespace } from '../plan/wanted.js'
-import { deviceOf, slots, type Slot } from './slots.js'
+import { deviceOf, slots, type KeySlot } from './slots.js'
 
 export interface TunnelRouting {
   /** The slot that carries the traffic. */
-  readonly preferred: Slot
+  readonly preferred: KeySlot
   /** Nodes that are reached by the other one. */
   readonly strays: readonly DataPathNode[]
 }

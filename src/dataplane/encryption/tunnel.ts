@@ -5,7 +5,7 @@ import type { Programs } from '../apply/programs.js'
 import type { WantedNamespace } from '../plan/wanted.js'
 import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
 import { isConnected, peerNodes, peersOf, strayNodes } from './peers.js'
-import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type Slot } from './slots.js'
+import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
 import { withTunnel, type TunnelRouting } from './tunnel-plan.js'
 import { parseDump, peerChanges, peerConfig, type DeviceState } from './wireguard.js'
 
@@ -55,7 +55,7 @@ export class Tunnel {
     this.#spread = env.randomInt(1000) / 1000
     this.#routing = { preferred: preferredSlot(env.nowMs()), strays: [] }
     this.#made = new Set(slots.map(deviceOf).filter((name) => devices.has(name)))
-    const keyIn = (slot: Slot): SlotKey => {
+    const keyIn = (slot: KeySlot): SlotKey => {
       const device = devices.get(deviceOf(slot))
       return device === undefined || device.privateKey === '(none)'
         ? { ...newKeyPair(env), period: periodOf(env.nowMs()) }
@@ -150,7 +150,7 @@ export class Tunnel {
   /** Only the idle slot's key may change, and only while no peer depends on that slot. */
   #renewKey(nowMs: number): void {
     const { preferred, strays } = this.#routing
-    const idle: Slot = preferred === 0 ? 1 : 0
+    const idle: KeySlot = preferred === 0 ? 1 : 0
     const period = periodOf(nowMs)
     if (strays.length > 0 || this.#keys[idle].period === period || !isRenewalTime(nowMs, this.#spread)) return
     this.#keys[idle] = { ...newKeyPair(this.#env), period }
@@ -163,7 +163,7 @@ export class Tunnel {
     else await this.#programs.run('wireguard-go', [name])
   }
 
-  async #setKey(slot: Slot, device: DeviceState | undefined): Promise<void> {
+  async #setKey(slot: KeySlot, device: DeviceState | undefined): Promise<void> {
     const { privateKey } = this.#keys[slot]
     const port = portOf(slot)
     if (device?.privateKey === privateKey && device.port === port) return
@@ -171,7 +171,7 @@ export class Tunnel {
   }
 
   async #setPeers(
-    slot: Slot,
+    slot: KeySlot,
     device: DeviceState | undefined,
     nodes: readonly DataPathNode[],
     nowMs: number,

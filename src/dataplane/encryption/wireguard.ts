@@ -1,4 +1,4 @@
-import type { Peer } from './peers.js'
+import type { TunnelPeer } from './peers.js'
 
 /** What `wg` tells of a device. */
 export interface DeviceState {
@@ -35,7 +35,7 @@ export function parseDump(dump: string): ReadonlyMap<string, DeviceState> {
 
 export interface PeerChanges {
   /** Peers to add or to change. */
-  readonly set: readonly Peer[]
+  readonly set: readonly TunnelPeer[]
   /** Public keys. */
   readonly remove: readonly string[]
 }
@@ -45,7 +45,7 @@ export interface PeerChanges {
  * connected from another address stays there: the way may lead through address translation.
  */
 export function peerChanges(
-  wanted: readonly Peer[],
+  wanted: readonly TunnelPeer[],
   actual: ReadonlyMap<string, PeerState>,
   isConnected: (peer: PeerState) => boolean,
 ): PeerChanges {
@@ -64,7 +64,7 @@ export function peerChanges(
  * Input for `wg addconf`. Keepalives hold sessions ready in both slots, and keep open the firewalls that remember
  * connections.
  */
-export function peerConfig(peers: readonly Peer[]): string {
+export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers
     .map(
       ({ publicKey, endpoint, allowedIps }) =>

@@ -4,7 +4,7 @@ import type { Env } from '../../env/env.js'
 import { isReplyTo, withId } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-export type Transport = 'udp' | 'tcp'
+export type DnsTransport = 'udp' | 'tcp'
 
 export interface NameServerAddress {
   readonly address: string
@@ -21,7 +21,7 @@ const resendAfterMs = 1000
  */
 export function exchange(
   env: Env,
-  transport: Transport,
+  transport: DnsTransport,
   server: NameServerAddress,
   query: Buffer,
   done: (result: Buffer | Error) => void,

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import { exchange, type NameServerAddress, type Transport } from './exchange.js'
+import { exchange, type NameServerAddress, type DnsTransport } from './exchange.js'
 import { codeOf, rcode, withId } from './messages.js'
 
 /** As many as libnetwork's resolver allows for a container. */
@@ -14,7 +14,7 @@ const warnEveryMs = 60_000
  * Asks other servers. Equal queries that are under way at the same time are sent once. That also ends loops: if a server
  * sends a query back to us, it waits for itself and fails, instead of circling forever.
  */
-export class Forwarder {
+export class DnsForwarder {
   readonly #env: Env
   readonly #pending = new Map<string, Pending>()
   #warnAtMs = 0
@@ -25,7 +25,7 @@ export class Forwarder {
 
   /** @returns the first useful reply, with the query's ID; undefined: no server has one. */
   async ask(
-    transport: Transport,
+    transport: DnsTransport,
     servers: readonly NameServerAddress[],
     query: Buffer,
   ): Promise<Buffer | undefined> {
@@ -42,7 +42,7 @@ export class Forwarder {
 
   #start(
     key: string,
-    transport: Transport,
+    transport: DnsTransport,
     servers: readonly NameServerAddress[],
     query: Buffer,
   ): Pending | undefined {
@@ -74,7 +74,7 @@ interface Pending {
 /** Each server is asked once, in order. A failure leads to the next one at once, silence after a while. */
 function askInTurn(
   env: Env,
-  transport: Transport,
+  transport: DnsTransport,
   servers: readonly NameServerAddress[],
   query: Buffer,
   ended: () => void,

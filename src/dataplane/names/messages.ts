@@ -18,7 +18,7 @@ export const rcode = {
   refused: 5,
 }
 
-export interface Query {
+export interface DnsQuery {
   readonly id: number
   readonly question: PacketQuestion
   /** Bits of the header that a reply repeats. */
@@ -47,7 +47,7 @@ const ttl = 0
  * A query with exactly one question. Otherwise the reply that says what is wrong with the message, or undefined if
  * nothing must answer it: two servers could keep each other busy with errors forever.
  */
-export function readQuery(message: Buffer): Query | Buffer | undefined {
+export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   if (message.length < headerLength) return undefined
   const flags = message.readUInt16BE(2)
   if ((flags & responseBit) !== 0) return undefined
@@ -72,7 +72,7 @@ export function readQuery(message: Buffer): Query | Buffer | undefined {
 }
 
 /** A reply without records. */
-export function refusal(query: Query, code: number): Buffer {
+export function refusal(query: DnsQuery, code: number): Buffer {
   return encodeReply(query, [], code)
 }
 
@@ -80,7 +80,7 @@ export function refusal(query: Query, code: number): Buffer {
  * A reply with one record for each value. Leaves out records beyond `limit` bytes and marks the reply as truncated: the
  * client asks again over TCP, or uses the records it has.
  */
-export function answer(query: Query, type: RecordType, values: readonly string[], limit: number): Buffer {
+export function answer(query: DnsQuery, type: RecordType, values: readonly string[], limit: number): Buffer {
   const records = values.map((data): Answer => ({ type, name: query.question.name, ttl, data }))
   const reply = encodeReply(query, records, rcode.noError)
   const [first] = records
@@ -90,7 +90,7 @@ export function answer(query: Query, type: RecordType, values: readonly string[]
   return encodeReply(query, records.slice(0, -surplus), rcode.noError | TRUNCATED_RESPONSE)
 }
 
-function encodeReply(query: Query, answers: Answer[], flags: number): Buffer {
+function encodeReply(query: DnsQuery, answers: Answer[], flags: number): Buffer {
   return encode({
     type: 'response',
     id: query.id,

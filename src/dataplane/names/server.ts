@@ -3,10 +3,10 @@ import type { Env } from '../../env/env.js'
 import type { NetworkTables } from '../../model/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import { askersOf, type Asker } from './askers.js'
-import type { Transport } from './exchange.js'
-import { Forwarder } from './forwarder.js'
+import type { DnsTransport } from './exchange.js'
+import { DnsForwarder } from './forwarder.js'
 import { HostResolvers } from './host-resolvers.js'
-import { answer, rcode, readQuery, refusal, type Query, type RecordType } from './messages.js'
+import { answer, rcode, readQuery, refusal, type DnsQuery, type RecordType } from './messages.js'
 import { resolve } from './resolve.js'
 import { openSockets, type NameSockets } from './sockets.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
@@ -34,7 +34,7 @@ export class NameServer {
   readonly #env: Env
   readonly #options: NameServerOptions
   readonly #resolvers: HostResolvers
-  readonly #forwarder: Forwarder
+  readonly #forwarder: DnsForwarder
   #askers: ReadonlyMap<string, Asker> = new Map()
   #sockets: NameSockets | undefined
   #opening: Promise<boolean> | undefined
@@ -45,7 +45,7 @@ export class NameServer {
     this.#env = env
     this.#options = options
     this.#resolvers = new HostResolvers(env, options.resolvConf)
-    this.#forwarder = new Forwarder(env)
+    this.#forwarder = new DnsForwarder(env)
   }
 
   /** Answers from these from now on. */
@@ -135,7 +135,7 @@ export class NameServer {
     })
   }
 
-  #handle(transport: Transport, address: string, message: Buffer, reply: (message: Buffer) => void): void {
+  #handle(transport: DnsTransport, address: string, message: Buffer, reply: (message: Buffer) => void): void {
     const query = readQuery(message)
     if (query === undefined) return
     if (Buffer.isBuffer(query)) {
@@ -158,7 +158,7 @@ export class NameServer {
     }
   }
 
-  async #forward(transport: Transport, asker: Asker, query: Query, message: Buffer): Promise<Buffer> {
+  async #forward(transport: DnsTransport, asker: Asker, query: DnsQuery, message: Buffer): Promise<Buffer> {
     const { address: own, port } = this.#options
     const servers = (asker.dnsServers ?? this.#resolvers.current()).filter((address) => address !== own)
     const reply = await this.#forwarder.ask(

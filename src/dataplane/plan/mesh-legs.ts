@@ -1,4 +1,4 @@
-import { gatewayNetworkId, type HostPort, type LocalEndpoint } from '../local-endpoint.js'
+import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import { isIpv6 } from '../addresses.js'
 import type { DataPathNetwork } from '../../model/data-path.js'
 import { groupBy } from '../../env/group-by.js'
@@ -12,7 +12,7 @@ export interface Leg {
   readonly taskId: string | undefined
   /** The container is in internal networks only: it reaches nothing but the DNS server. */
   readonly isolated: boolean
-  readonly hostPorts: readonly HostPort[]
+  readonly hostPorts: readonly PortMapping[]
 }
 
 /**

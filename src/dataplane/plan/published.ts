@@ -1,5 +1,5 @@
 import { isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
-import type { HostPort } from '../local-endpoint.js'
+import type { PortMapping } from '../local-endpoint.js'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
@@ -14,7 +14,7 @@ import type { Leg } from './mesh-legs.js'
 
 /** A port of the host that Skep wants for containers. */
 export interface HostPortClaim {
-  readonly protocol: HostPort['protocol']
+  readonly protocol: PortMapping['protocol']
   readonly port: number
   /** Addresses, subnets and interfaces of the host. Empty: all. */
   readonly at: readonly string[]
@@ -53,14 +53,14 @@ export function publishedPorts(input: PublishedInput): readonly PublishedPort[] 
   return [...input.legs.flatMap(hostModePorts), ...ingressPorts(input)]
 }
 
-export const claimOf = ({ protocol, hostPort, hostAddr }: HostPort): HostPortClaim => ({
+export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPortClaim => ({
   protocol,
   port: hostPort,
   at: hostAddr === undefined ? [] : [hostAddr],
 })
 
 /** Whether two ports cannot belong to different containers. */
-export function collide(a: HostPort, b: HostPort): boolean {
+export function collide(a: PortMapping, b: PortMapping): boolean {
   const isSameAddress = a.hostAddr === undefined || b.hostAddr === undefined || a.hostAddr === b.hostAddr
   return a.protocol === b.protocol && a.hostPort === b.hostPort && isSameAddress
 }
@@ -138,6 +138,6 @@ const maxOffset = 2 ** 24
 
 const isPort = (number: number) => number >= 1 && number <= 65535
 
-function protocolOf(text: string | undefined): HostPort['protocol'] {
+function protocolOf(text: string | undefined): PortMapping['protocol'] {
   return text === 'udp' || text === 'sctp' ? text : 'tcp'
 }

@@ -42,7 +42,7 @@ export interface ContainerMake {
   readonly body: () => ContainerCreateBody
 }
 
-export interface PublishedPort {
+export interface SimulatedPort {
   readonly target: number
   readonly protocol: string
   readonly published: number
@@ -59,7 +59,7 @@ export interface SavedContainer {
   readonly pid: number
   readonly exitCode: number
   readonly error: string
-  readonly ports: readonly PublishedPort[]
+  readonly ports: readonly SimulatedPort[]
 }
 
 const defaultStopTimeoutSeconds = 10
@@ -78,7 +78,7 @@ export class SimContainer {
   /** Why a start failed. */
   error = ''
   health: HealthStatus = 'none'
-  publishedPorts: readonly PublishedPort[] = []
+  publishedPorts: readonly SimulatedPort[] = []
   readonly #host: ContainerHost
   #listeners: readonly (() => void)[] = []
   #timers: (() => void)[] = []
@@ -202,7 +202,7 @@ export class SimContainer {
 
   #run(): void {
     const { env, ports } = this.#host
-    const published: PublishedPort[] = []
+    const published: SimulatedPort[] = []
     try {
       for (const { target, protocol, port } of this.make.ports) {
         published.push({ target, protocol, published: ports.take(protocol, port) })

@@ -1,13 +1,13 @@
 import type { Env } from '../../env/env.js'
 import type { EngineEvent } from '../types.js'
 
-export type EventListener = (event: EngineEvent) => void
+export type EngineEventListener = (event: EngineEvent) => void
 
 /** The engine's events: the newest ones for those who ask later, all of them for who listens. */
 export class SimEvents {
   readonly #env: Env
   readonly #limit: number
-  readonly #listeners = new Set<EventListener>()
+  readonly #listeners = new Set<EngineEventListener>()
   #recent: EngineEvent[] = []
 
   /** @param limit how many events are kept; dockerd keeps 256. */
@@ -44,7 +44,7 @@ export class SimEvents {
     return this.#limit === 0 ? [] : this.#recent.slice(-this.#limit)
   }
 
-  listen(listener: EventListener): () => void {
+  listen(listener: EngineEventListener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }

@@ -19,7 +19,7 @@ import {
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
 import type { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
-import { SwarmError, type ErrorCode, hasCode } from '../../model/errors.js'
+import { errorText, SwarmError, type ErrorCode, hasCode } from '../../model/errors.js'
 import { forPodman } from './podman.js'
 
 const codes: Readonly<Record<number, ErrorCode>> = {
@@ -229,7 +229,7 @@ async function readBody(body: AsyncIterable<Buffer>, signal: AbortSignal | undef
     return await readAll(body)
   } catch (error) {
     if (signal?.aborted === true) throw signal.reason
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = errorText(error)
     throw new SwarmError('Unavailable', `the container engine did not finish its response: ${reason}`, {
       cause: error,
     })

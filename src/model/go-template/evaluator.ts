@@ -3,7 +3,7 @@ import { printed } from './format.js'
 import { shownAlone, type TemplateFunction } from './functions.js'
 import {
   describe,
-  type Command,
+  type TemplateCommand,
   type Operand,
   type Pipe,
   type TemplateCall,
@@ -60,7 +60,7 @@ class Evaluator {
   /** Innermost last. */
   #variables: Variable[] = []
   /** The node being evaluated, for error texts. */
-  #node: Operand | Command | TemplateCall | undefined
+  #node: Operand | TemplateCommand | TemplateCall | undefined
   #out = ''
   #steps = 0
 
@@ -191,7 +191,7 @@ class Evaluator {
     return variable
   }
 
-  #command(command: Command, dot: TemplateValue, piped: Piped): TemplateValue {
+  #command(command: TemplateCommand, dot: TemplateValue, piped: Piped): TemplateValue {
     const [first, ...others] = command.operands
     const hasArguments = others.length > 0 || piped.length > 0
     if (first.kind === 'function') return this.#function(first, command, others, dot, piped)
@@ -253,7 +253,7 @@ class Evaluator {
   /** @param shown what error texts of the function itself show. */
   #function(
     operand: Operand & { readonly kind: 'function' },
-    shown: Operand | Command,
+    shown: Operand | TemplateCommand,
     others: readonly Operand[],
     dot: TemplateValue,
     piped: Piped,

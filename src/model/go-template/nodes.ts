@@ -27,11 +27,11 @@ export interface Pipe {
   readonly variables: readonly string[]
   /** They are there already. */
   readonly assigns: boolean
-  readonly commands: readonly Command[]
+  readonly commands: readonly TemplateCommand[]
   readonly at: number
 }
 
-export interface Command {
+export interface TemplateCommand {
   readonly kind: 'command'
   readonly operands: readonly [Operand, ...Operand[]]
   readonly at: number
@@ -58,7 +58,7 @@ export type Operand =
   | { readonly kind: 'chain'; readonly of: Operand; readonly path: readonly string[]; readonly at: number }
 
 /** A part of a template as Go writes it in error texts. */
-export function describe(node: Operand | Command | TemplateCall): string {
+export function describe(node: Operand | TemplateCommand | TemplateCall): string {
   switch (node.kind) {
     case 'template':
       return `{{template ${goQuote(node.name)}${node.pipe === undefined ? '' : ` ${describe(node.pipe)}`}}}`

@@ -1,6 +1,6 @@
 import { errorText } from '../errors.js'
 import { tokenize, type Token, type TokenKind } from './lexer.js'
-import type { Command, Operand, Pipe, TemplateNode } from './nodes.js'
+import type { TemplateCommand, Operand, Pipe, TemplateNode } from './nodes.js'
 import { readNumber } from './number.js'
 import { goQuote, unquote } from './quote.js'
 
@@ -202,7 +202,7 @@ class Parser {
   #pipe(context: string, end: TokenKind = 'right delimiter'): Pipe {
     const { at } = this.#peek()
     const { variables, assigns } = this.#targets(context)
-    const commands: Command[] = []
+    const commands: TemplateCommand[] = []
     while (this.#peek().kind !== end) {
       if (!startsOperand(this.#peek())) throw this.#unexpected(this.#take(), context)
       commands.push(this.#command())
@@ -242,7 +242,7 @@ class Parser {
   }
 
   /** Operands with spaces between them. Takes the `|` behind it, too. */
-  #command(): Command {
+  #command(): TemplateCommand {
     const { at } = this.#peek()
     const operands: Operand[] = []
     for (;;) {

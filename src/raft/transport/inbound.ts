@@ -1,3 +1,4 @@
+import { asError } from '../../env/as-error.js'
 import type { Env } from '../../env/env.js'
 import { RefusedMessageError, type MemberId, type Message, type MessageOf } from '../core/index.js'
 import { MalformedError } from './bytes.js'
@@ -131,7 +132,7 @@ export class Inbound {
     this.#pieces = pieces
     this.#host.onSnapshot(message, pieces).then(
       () => this.#answer({}),
-      (error: unknown) => this.#answer({ error: error instanceof Error ? error.message : String(error) }),
+      (error: unknown) => this.#answer({ error: asError(error).message }),
     )
   }
 

@@ -1,3 +1,4 @@
+import { asError } from '../../env/as-error.js'
 import type { Env } from '../../env/env.js'
 import type { Logger } from '../../env/log.js'
 import type { Member, Message } from '../core/index.js'
@@ -167,7 +168,7 @@ export class Peer {
       },
       (error: unknown) => {
         this.#isDialing = false
-        const err = error instanceof Error ? error.message : String(error)
+        const err = asError(error).message
         this.#log.debug({ err }, 'no connection to the member')
         this.#lost()
         if (isRefused(error) && !this.#stopped) this.#host.onGone(this.#member.id)

@@ -13,7 +13,7 @@ import { localNetworks } from './local.js'
 const shortIdLength = 12
 
 /** A container's place in a network, and the aliases that its user gave it there. */
-export interface Place extends JoinedNetwork {
+export interface NetworkPlace extends JoinedNetwork {
   readonly aliases: readonly string[]
 }
 
@@ -61,7 +61,11 @@ export class AttachableNetworks {
    * @returns undefined where the cluster has no such network.
    * @throws {SwarmError} Unknown, as Docker answers 500 whatever the reason.
    */
-  async join(ref: string, settings: EndpointSettings, host: HostConfig = {}): Promise<Place | undefined> {
+  async join(
+    ref: string,
+    settings: EndpointSettings,
+    host: HostConfig = {},
+  ): Promise<NetworkPlace | undefined> {
     const { IPv4Address = '', IPv6Address = '' } = settings.IPAMConfig ?? {}
     const addresses = [IPv4Address, IPv6Address].filter((address) => address !== '')
     try {
@@ -83,8 +87,8 @@ export class AttachableNetworks {
     refs: readonly string[],
     endpoints: Readonly<Record<string, EndpointSettings>>,
     host: HostConfig,
-  ): Promise<ReadonlyMap<string, Place>> {
-    const places = new Map<string, Place>()
+  ): Promise<ReadonlyMap<string, NetworkPlace>> {
+    const places = new Map<string, NetworkPlace>()
     try {
       for (const ref of refs) {
         if (!(await this.mayBeOfCluster(ref))) continue
@@ -104,7 +108,7 @@ export class AttachableNetworks {
    * @param container that is to be connected; empty for one that the engine makes.
    */
   async settle(
-    places: readonly Place[],
+    places: readonly NetworkPlace[],
     container: string,
     call: () => Promise<EngineResponse>,
   ): Promise<EngineResponse> {
@@ -120,7 +124,7 @@ export class AttachableNetworks {
     return answer
   }
 
-  async #joined(places: readonly Place[], ref: string): Promise<void> {
+  async #joined(places: readonly NetworkPlace[], ref: string): Promise<void> {
     try {
       await this.#name(places, ref)
     } catch (error) {
@@ -129,7 +133,7 @@ export class AttachableNetworks {
     }
   }
 
-  async #name(places: readonly Place[], ref: string): Promise<void> {
+  async #name(places: readonly NetworkPlace[], ref: string): Promise<void> {
     const path = `/containers/${encodeURIComponent(ref)}/json`
     const container = (await engineJson(this.#backend.engine, path)) as {
       readonly Id: string
@@ -144,7 +148,7 @@ export class AttachableNetworks {
     }
   }
 
-  async #leave(places: readonly Place[]): Promise<void> {
+  async #leave(places: readonly NetworkPlace[]): Promise<void> {
     for (const { id } of places) {
       try {
         await this.#backend.swarm.attachments?.leave(id)
@@ -189,7 +193,7 @@ function publishedPorts({ PortBindings }: HostConfig): readonly PortConfig[] {
 }
 
 /** @throws {SwarmError} for what a container that starts in a ready namespace cannot have. */
-function checkNamespaces(places: readonly Place[], { PortBindings }: HostConfig): void {
+function checkNamespaces(places: readonly NetworkPlace[], { PortBindings }: HostConfig): void {
   if (places.every(({ namespace }) => namespace === undefined)) return
   const limit = 'with Podman, a container in a network of the swarm'
   if (places.length > 1) throw new SwarmError('InvalidArgument', `${limit} cannot join a second network`)

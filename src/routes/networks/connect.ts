@@ -7,7 +7,7 @@ import { readBody, withBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { takeOver } from '../http/take-over.js'
 import { networkOperations } from '../schema/networks.js'
-import { AttachableNetworks, type Place } from './attachable.js'
+import { AttachableNetworks, type NetworkPlace } from './attachable.js'
 import { createContainer, isBeyond } from './create-container.js'
 
 /** Where a container is in no network of its own choice. */
@@ -114,7 +114,7 @@ function parse<T extends object>(body: Buffer): Partial<T> {
 /** The body with the engine's names of the cluster's networks, and with the addresses that the managers gave. */
 function rewritten(
   body: Partial<ContainerCreateBody>,
-  places: ReadonlyMap<string, Place>,
+  places: ReadonlyMap<string, NetworkPlace>,
 ): Partial<ContainerCreateBody> {
   const { HostConfig: host, NetworkingConfig: networking } = body
   const mode = host?.NetworkMode ?? ''

@@ -8,7 +8,7 @@ import {
   parseChaos,
   parseChaosLine,
   type ChaosStep,
-  type Presence,
+  type NodePresence,
 } from '../../../src/cli/sim/chaos.js'
 import { parseSimOptions } from '../../../src/cli/sim/options.js'
 import { seededRandomInt } from '../../../src/cli/sim/seeded.js'
@@ -99,7 +99,7 @@ test('chaos steps from stdin have no time', () => {
 
 test('the same seed chooses the same nodes, and only nodes that the step can affect', () => {
   const crash: ChaosStep = { atMs: 0, action: 'crash', nodes: 2 }
-  const up = new Map<string, Presence>(names.map((name) => [name, 'up']))
+  const up = new Map<string, NodePresence>(names.map((name) => [name, 'up']))
   const chosen = (seed: number) => chooseNodes(crash, up, seededRandomInt(seed))
   assert.deepEqual(chosen(3), chosen(3))
   const seen = new Set(Array.from({ length: 50 }, (_, seed) => chosen(seed)).flat())

@@ -12,7 +12,7 @@ import type {
   LatestAnswer,
 } from '../../../src/engine/interface.js'
 import type { Finding } from '../../../src/doctor/index.js'
-import type { HostPort } from '../../../src/dataplane/local-endpoint.js'
+import type { PortMapping } from '../../../src/dataplane/local-endpoint.js'
 import type { Env } from '../../../src/env/env.js'
 import { Sealer } from '../../../src/db/index.js'
 import { ChangeFeed } from '../../../src/events/change-feed.js'
@@ -125,7 +125,7 @@ export interface TestApp {
   readonly control: Control
   readonly engine: FakeEngine
   readonly swarm: FakeSwarm
-  readonly hostPorts: Map<string, readonly HostPort[]>
+  readonly hostPorts: Map<string, readonly PortMapping[]>
 }
 
 export const tlsInfo = {

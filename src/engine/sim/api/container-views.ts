@@ -1,6 +1,6 @@
 import { formatTime } from '../../../model/time.js'
 import type { ContainerCreateBody } from '../../types.js'
-import type { PublishedPort, SimContainer } from '../container.js'
+import type { SimulatedPort, SimContainer } from '../container.js'
 import type { SimWorld } from '../world.js'
 import { endpointsOf } from './endpoint-views.js'
 import { humanDuration } from './human.js'
@@ -78,7 +78,7 @@ export function containerSummary(world: SimWorld, container: SimContainer, nowMs
   }
 }
 
-function portMap(ports: readonly PublishedPort[]): Record<string, object[]> {
+function portMap(ports: readonly SimulatedPort[]): Record<string, object[]> {
   const map: Record<string, object[]> = {}
   for (const { target, protocol, published } of ports) {
     ;(map[`${target}/${protocol}`] ??= []).push({ HostIp: '0.0.0.0', HostPort: String(published) })

@@ -8,7 +8,7 @@ import { signalName, type SimWorld } from '../world.js'
 import { flag, json, jsonLine, noContent, notModified, type SimAnswer, type SimRequest } from './answer.js'
 import { containerInspect, containerSummary } from './container-views.js'
 import { readCreateBody } from './create-body.js'
-import { Filters, nameMatches } from './filters.js'
+import { EngineFilters, nameMatches } from './filters.js'
 
 const listFilters = [
   'ancestor',
@@ -36,7 +36,7 @@ export function mustFind(world: SimWorld, id: string): SimContainer {
 
 /** `GET /containers/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, listFilters)
+  const filters = EngineFilters.parse(query, listFilters)
   // To an engine outside a swarm no container is a task.
   if (filters.flag('is-task') === true) return json([])
   const limit = Number(query.get('limit') ?? 0)
@@ -50,7 +50,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
 }
 
 /** Containers that were made before one and since another, the newest first. */
-function between(world: SimWorld, filters: Filters): readonly SimContainer[] {
+function between(world: SimWorld, filters: EngineFilters): readonly SimContainer[] {
   const containers = world.containers()
   const [before, since] = ['before', 'since'].map((key) =>
     filters.values(key).map((id) => containers.indexOf(mustFind(world, id))),
@@ -58,7 +58,7 @@ function between(world: SimWorld, filters: Filters): readonly SimContainer[] {
   return containers.slice(Math.max(-1, ...(before ?? [])) + 1, Math.min(containers.length, ...(since ?? [])))
 }
 
-function matchesList(filters: Filters, container: SimContainer): boolean {
+function matchesList(filters: EngineFilters, container: SimContainer): boolean {
   const { make } = container
   return (
     filters.any('id', (id) => container.id.startsWith(id)) &&
@@ -75,7 +75,7 @@ function matchesList(filters: Filters, container: SimContainer): boolean {
 }
 
 /** One port is enough, be it on the host (`publish`) or of the container (`expose`). */
-function matchesPorts(filters: Filters, { publishedPorts }: SimContainer): boolean {
+function matchesPorts(filters: EngineFilters, { publishedPorts }: SimContainer): boolean {
   if (!filters.has('publish') && !filters.has('expose')) return true
   const includes = (key: string, port: number, protocol: string) =>
     filters.values(key).some((value) => isInRange(value, port, protocol))
@@ -273,7 +273,7 @@ export function timestampMs(text: string): number | undefined {
 
 /** `POST /containers/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['label', 'label!', 'until'])
+  const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world
     .containers()

@@ -6,7 +6,7 @@ import { record } from './answer.js'
 const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
 /** The `filters` of a query. Several values of a key: any may match; several keys: all must. */
-export class Filters {
+export class EngineFilters {
   readonly #values: ReadonlyMap<string, readonly string[]>
 
   private constructor(values: ReadonlyMap<string, readonly string[]>) {
@@ -17,9 +17,9 @@ export class Filters {
    * @param known the keys that the endpoint understands.
    * @throws {SwarmError} InvalidArgument with Docker's texts.
    */
-  static parse(query: URLSearchParams, known: readonly string[]): Filters {
+  static parse(query: URLSearchParams, known: readonly string[]): EngineFilters {
     const text = query.get('filters') ?? ''
-    if (text === '') return new Filters(new Map())
+    if (text === '') return new EngineFilters(new Map())
     let parsed: unknown
     try {
       parsed = JSON.parse(text)
@@ -31,7 +31,7 @@ export class Filters {
       if (!known.includes(key)) throw new SwarmError('InvalidArgument', `invalid filter '${key}'`)
       values.set(key, Array.isArray(value) ? value.map(String) : Object.keys(record(value)))
     }
-    return new Filters(values)
+    return new EngineFilters(values)
   }
 
   values(key: string): readonly string[] {

@@ -3,7 +3,7 @@ import { formatTime } from '../../../model/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, jsonLine, type SimAnswer, type SimRequest } from './answer.js'
-import { Filters } from './filters.js'
+import { EngineFilters } from './filters.js'
 
 function mustFind(world: SimWorld, name: string): SimImage {
   const image = world.images.find(name)
@@ -13,7 +13,7 @@ function mustFind(world: SimWorld, name: string): SimImage {
 
 /** `GET /images/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['before', 'dangling', 'label', 'reference', 'since'])
+  const filters = EngineFilters.parse(query, ['before', 'dangling', 'label', 'reference', 'since'])
   const images = world.images
     .list()
     .filter(({ tags }) => filters.flag('dangling') !== true || tags.length === 0)
@@ -108,7 +108,7 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswe
 
 /** `POST /images/prune` */
 export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['dangling', 'label', 'label!', 'until'])
+  const filters = EngineFilters.parse(query, ['dangling', 'label', 'label!', 'until'])
   const all = filters.flag('dangling') === false
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.images

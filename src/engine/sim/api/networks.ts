@@ -4,7 +4,7 @@ import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
 import { json, noContent, record, stringRecord, type SimAnswer, type SimRequest } from './answer.js'
 import { memberOf } from './endpoint-views.js'
-import { Filters, nameMatches } from './filters.js'
+import { EngineFilters, nameMatches } from './filters.js'
 
 function users(world: SimWorld, network: SimNetwork) {
   return world.usersOfNetwork(network).filter(({ state }) => state === 'running')
@@ -41,7 +41,7 @@ function mustFind(world: SimWorld, text: string): SimNetwork {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
+  const filters = EngineFilters.parse(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
   const dangling = filters.flag('dangling')
   const networks = world.networks
     .list()
@@ -103,7 +103,7 @@ export function remove(world: SimWorld, { params }: SimRequest): SimAnswer {
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['label', 'label!', 'until'])
+  const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.networks
     .list()

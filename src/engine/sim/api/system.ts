@@ -5,7 +5,7 @@ import { simEngineVersion, type SimWorld } from '../world.js'
 import { json, jsonLine, text, type SimAnswer, type SimRequest } from './answer.js'
 import { containerSummary } from './container-views.js'
 import { timestampMs } from './containers.js'
-import { Filters } from './filters.js'
+import { EngineFilters } from './filters.js'
 import * as images from './images.js'
 import * as volumes from './volumes.js'
 
@@ -129,7 +129,7 @@ const objectKeys = [
 
 /** `GET /events`: the kept ones from `since` on, then the new ones until `until` or forever. */
 export function events(world: SimWorld, { query, signal }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
+  const filters = EngineFilters.parse(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
   const sinceMs = timestampMs(query.get('since') ?? '')
   const untilMs = timestampMs(query.get('until') ?? '')
   const passes = (event: EngineEvent) => matches(filters, event)
@@ -179,7 +179,7 @@ function withLegacyMembers(event: EngineEvent): object {
   return { status: event.Action, id: event.Actor.ID, from: event.Actor.Attributes['image'] ?? '', ...event }
 }
 
-function matches(filters: Filters, event: EngineEvent): boolean {
+function matches(filters: EngineFilters, event: EngineEvent): boolean {
   const { Type, Action, Actor } = event
   const isActor = (type: string) => (wanted: string) =>
     Type === type && (Actor.ID.startsWith(wanted) || Actor.Attributes['name'] === wanted)

@@ -4,7 +4,7 @@ import type { SimVolume } from '../volumes.js'
 import type { SimWorld } from '../world.js'
 import { flag, json, noContent, record, stringRecord, type SimAnswer, type SimRequest } from './answer.js'
 import { volumeMountpoint } from './container-views.js'
-import { Filters } from './filters.js'
+import { EngineFilters } from './filters.js'
 
 function view(volume: SimVolume): object {
   return {
@@ -25,7 +25,7 @@ function mustFind(world: SimWorld, name: string): SimVolume {
 }
 
 export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['dangling', 'driver', 'label', 'name'])
+  const filters = EngineFilters.parse(query, ['dangling', 'driver', 'label', 'name'])
   const dangling = filters.flag('dangling')
   const volumes = world.volumes
     .list()
@@ -69,7 +69,7 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswe
 }
 
 export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
-  const filters = Filters.parse(query, ['all', 'label', 'label!'])
+  const filters = EngineFilters.parse(query, ['all', 'label', 'label!'])
   const all = filters.flag('all') === true
   const gone = world.volumes
     .list()
