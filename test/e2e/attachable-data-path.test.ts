@@ -5,7 +5,9 @@ import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
+import { commandsOf } from '../lib/page-commands.js'
 import { Skepd } from '../lib/skepd.js'
+import { assertOpensShell } from '../lib/terminal.js'
 
 const skip = needs('cli', 'engine', 'nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
@@ -63,6 +65,11 @@ test('containers of users are connected to the data path', { skip }, async (t) =
         return true
       })
     }
+  })
+
+  await t.test('the example in docs/networks.md opens a shell', async () => {
+    const [{ text }] = commandsOf('docs/networks.md', 'docker run')
+    await assertOpensShell(text, skepd.host)
   })
 
   await t.test('docker ps shows their ports', async () => {

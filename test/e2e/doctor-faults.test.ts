@@ -6,6 +6,7 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
+import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
 
 type Finding = Examination['nodes'][number]['findings'][number]
@@ -72,7 +73,18 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
   test('a manager’s port is closed', async () => {
     const [manager, worker] = [hosts.host(1), hosts.host(2)]
     manager.run('iptables -A INPUT -p tcp --dport 2377 -j DROP')
-    await fix(await finds(worker, 'managers', /^manager 10\.201\.0\.1:2377 .* ETIMEDOUT$/), manager)
+    const [example] = commandsOf('docs/doctor.md', 'skep doctor')
+    // The counts depend on how busy the disk is.
+    const varying = /\d+(?= checks ok| fail)|, \d+ warn|\S+ at unix:\S+/g
+    const [fault] = await Promise.all([
+      finds(worker, 'managers', /^manager 10\.201\.0\.1:2377 .* ETIMEDOUT$/),
+      eventually('the output in docs/doctor.md', async () => {
+        const { stdout } = await skep(cluster.node(2), example.text.split(' ').slice(1))
+        assertShows(example, stdout, (text) => text.replace(varying, ''))
+        return true
+      }),
+    ])
+    await fix(fault, manager)
     await isHealthy(worker)
   })
 

@@ -26,24 +26,39 @@ if (skip === false) enterOwnNetwork(import.meta.url)
 /** All daemons are alike. */
 const machine = '--engine simulated --sim-cpus 4 --sim-memory 8589934592'
 
-const addNode2 = `
-  docker swarm init --advertise-addr 10.201.0.1
+const addNode2 = (role: 'worker' | 'manager') => `
+  docker swarm init --advertise-addr 10.201.0.1 --listen-addr 10.201.0.1
   host=unix://$PWD/node-2.sock
   rm -rf node-2
   skepd --hostname node-2 --data-root $PWD/node-2 --host $host ${machine} &
   until docker -H $host version; do sleep 0.2; done
-  docker -H $host swarm join --listen-addr 127.0.0.2 --token $(docker swarm join-token -q worker) 10.201.0.1`
+  docker -H $host swarm join --listen-addr 127.0.0.2 --advertise-addr 127.0.0.2 --token $(docker swarm join-token -q ${role}) 10.201.0.1`
+
+const shopFile = `services:
+  web:
+    image: nginx:1.27
+    configs: [site]
+    deploy: { update_config: { monitor: 100ms } }
+    cpu_shares: 512
+  db: { image: postgres }
+configs:
+  site: { content: hello }`
 
 /** Script that prepares a page. Every page begins without a swarm. */
 const before: Readonly<Record<string, string>> = {
   'docs/cli.md': 'docker swarm init',
   'docs/containers.md': 'docker swarm init',
-  'docs/hosts.md': addNode2,
+  'docs/deploy.md': `docker swarm init
+    echo '${shopFile}' >compose.yaml
+    skep deploy -c compose.yaml shop
+    sed -i s/1.27/1.28/ compose.yaml`,
+  'docs/hosts.md': addNode2('worker'),
+  'docs/install.md': addNode2('manager'),
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
   'docs/migrate.md': `docker swarm init
     echo abc | docker config create site.yml -`,
   'docs/networks.md': 'docker swarm init',
-  'docs/placement.md': `${addNode2}
+  'docs/placement.md': `${addNode2('worker')}
     docker node update --label-add zone=eu node-2
     docker service create -d --name big --constraint node.hostname==node-2 --reserve-memory 6963m busybox
     docker service create -d --name web --constraint node.labels.zone==eu --reserve-memory 4g busybox`,
@@ -55,9 +70,39 @@ const before: Readonly<Record<string, string>> = {
     docker service create -d --name big --reserve-memory 100g busybox`,
   'docs/updates.md': `docker swarm init && docker service create -d --name web busybox
     docker service update -d --env-add COLOR=blue web`,
+  // The witness gets its own network, because it listens on the same port as the manager.
+  'docs/witness.md': `docker swarm init --advertise-addr 10.201.0.1
+    ip netns add witness
+    ip link add witness up type veth peer name eth0 netns witness
+    ip addr add 10.202.0.1/24 dev witness
+    ip -n witness addr add 10.202.0.2/24 dev eth0
+    ip -n witness link set eth0 up
+    ip -n witness route add default via 10.202.0.1`,
 }
 
-/** Why commands are not run, and how they begin. */
+/** Text that the test replaces in the commands and outputs of a page: placeholders, other hosts, and sizes. */
+const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  'docs/deploy.md': { 'alice@laptop': '…@…', '0783c60a': '…' },
+  'docs/hosts.md': { NODE: 'node-2' },
+  'docs/install.md': {
+    ' HOST': ' node-2',
+    'docker swarm leave': 'docker -H unix://$PWD/node-2.sock swarm leave',
+  },
+  'docs/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },
+  'docs/witness.md': {
+    '$ skep': '$ nsenter --net=/run/netns/witness skep',
+    TOKEN: '$(docker swarm join-token -q manager)',
+  },
+}
+
+function readPage(page: string): string {
+  return Object.entries(replaced[page] ?? {}).reduce(
+    (text, [from, to]) => text.replaceAll(from, to),
+    readFileSync(page, 'utf8'),
+  )
+}
+
+/** Why commands are not run here, or which suite runs them, and how they begin. */
 const notRun: Readonly<Record<string, readonly string[]>> = {
   'runs tests or an installation': [
     'npm ci',
@@ -65,33 +110,30 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     'SKEP_SIM_FIRST_SEED',
     'node --inspect',
   ],
-  'needs a real engine': [
-    'docker stack deploy',
-    'wget',
-    'docker exec',
-    'docker run',
-    'dockerd',
-    'skep net diff',
-  ],
+  'needs a real engine': ['dockerd'],
   'needs systemd or a firewall': ['systemctl', 'ufw', 'firewall-cmd'],
-  'needs a registry': ['docker login', 'docker service ps --no-trunc'],
   'e2e/packages': ['apt install', 'dnf install', 'usermod', 'mkdir /opt/skep', 'npm install'],
   'needs two swarms': ['for file in secrets/*'],
   'needs Docker in swarm mode': [
     'docker service create --detach --name save-secrets',
     'docker service logs --raw',
   ],
-  'needs another host': ['export DOCKER_HOST=ssh:', 'docker compose', 'docker node demote'],
-  'e2e/sim': ['skep sim', 'docker node rm $('],
-  'e2e/deploy': ['skep deploy', 'skep history shop'],
-  'e2e/doctor': ['skep doctor'],
-  'e2e/witness': ['skep witness'],
+  'needs another host': ['export DOCKER_HOST=ssh:', 'docker compose'],
+  'e2e/attachable-data-path': ['docker run'],
+  'e2e/doctor-faults': ['skep doctor'],
+  'e2e/network': ['docker stack deploy', 'wget'],
+  'e2e/network-faults': ['skep net diff'],
+  'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
+  'e2e/remote-containers': ['docker exec'],
   'e2e/dashboard, and never ends': ['skep ui', 'curl --no-buffer'],
   'npm run sdks': ['export SKEP_URL', 'go run', 'mvn'],
 }
 
-/** Commands that show something which may take a moment. */
+/** Commands that are retried, because the swarm may need a moment to reach the state that they expect. */
 const isQuery = /^(curl|docker (service|node|stack|--context)|skep (status|explain|history))\b/
+
+/** Commands that run until Ctrl-C. Their page shows the line that they print when they are ready. */
+const isForeground = /\bskep (sim|witness) /
 
 const socketPath = '/var/lib/skep/skepd.sock'
 const longestCommandMs = 60_000
@@ -119,8 +161,11 @@ class Reader {
     for (const name of ['examples', 'dist']) symlinkSync(resolve(name), join(this.#folder, name))
   }
 
-  /** Runs a shell script, which finds what earlier ones exported. */
-  async run(script: string): Promise<{ readonly code: number | null; readonly output: string }> {
+  /** Runs a shell script, which finds what earlier ones exported. Presses Ctrl-C when it prints `readyLine`. */
+  async run(
+    script: string,
+    readyLine?: string,
+  ): Promise<{ readonly code: number | null; readonly output: string }> {
     const path = join(this.#folder, 'output')
     // A file, because processes in the background would keep a pipe open.
     const output = openSync(path, 'w')
@@ -139,7 +184,13 @@ class Reader {
     if (child.pid !== undefined) this.#groups.push(child.pid)
     // A command that never ends belongs to those that are not run.
     const cancel = setTimeout(() => endGroups(this.#groups), longestCommandMs)
-    const code = await new Promise<number | null>((done) => child.once('exit', done))
+    const exited = new Promise<number | null>((done) => child.once('exit', done))
+    if (readyLine !== undefined) {
+      const hasEnded = () => child.exitCode !== null || child.signalCode !== null
+      await eventually(readyLine, () => hasEnded() || hasLine(readFileSync(path, 'utf8'), readyLine))
+      child.kill('SIGINT')
+    }
+    const code = await exited
     clearTimeout(cancel)
     return { code, output: readFileSync(path, 'utf8') }
   }
@@ -183,6 +234,10 @@ function endGroups(groups: readonly number[]): void {
   for (const group of groups) endProcess(-group, 'SIGKILL')
 }
 
+function hasLine(output: string, expected: string): boolean {
+  return output.split('\n').some((line) => showsOutput(expected, line))
+}
+
 /** The problem with a command, or undefined. */
 async function problemWith(reader: Reader, { text, output }: PageCommand): Promise<string | undefined> {
   const daemon = /^skepd (.*)/s.exec(text)
@@ -190,8 +245,12 @@ async function problemWith(reader: Reader, { text, output }: PageCommand): Promi
     await reader.startDaemon(daemon[1] ?? '')
     return undefined
   }
+  if (output !== undefined && isForeground.test(text)) {
+    const ran = await reader.run(`exec ${text}`, output)
+    return hasLine(ran.output, output) ? undefined : ran.output
+  }
   const attempt = async () => {
-    const ran = await reader.run(text)
+    const ran = await reader.run(output === undefined ? `set -e\n${text}` : text)
     const isRight = output === undefined ? ran.code === 0 : showsOutput(output, ran.output)
     return isRight ? undefined : `exit code ${ran.code}, and this output:\n${ran.output}`
   }
@@ -211,7 +270,7 @@ test('the commands in the documentation print what their page shows', { skip }, 
   const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync('docs').map((name) => `docs/${name}`)]
   const unused = new Set(Object.values(notRun).flat())
   for (const page of pages) {
-    const commands = commandsIn(page, readFileSync(page, 'utf8')).filter(({ text }) => {
+    const commands = commandsIn(page, readPage(page)).filter(({ text }) => {
       const known = Object.values(notRun)
         .flat()
         .filter((start) => text.split('\n').some((line) => line.trim().startsWith(start)))

@@ -7,6 +7,7 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
+import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
@@ -107,6 +108,17 @@ suite(
       await skepd.restart()
       await allIsWell()
       assert.deepEqual((await load()).failures, [])
+    })
+
+    test('`skep net diff` prints what docs/networks.md shows', async () => {
+      const [example] = commandsOf('docs/networks.md', 'skep net diff')
+      await eventually('the difference to show before it is repaired', async () => {
+        await hosts.host(1).exec('nft', 'add table inet skep; delete table inet skep')
+        const { stdout } = await skep(cluster.node(1), example.text.split(' ').slice(1))
+        assertShows(example, stdout, (text) => text.replace(/started: \d+/, 'started: N'))
+        return true
+      })
+      // The next test deletes the table, too, and waits for the repair.
     })
 
     test('packet filters and routes that somebody deletes are restored', async () => {

@@ -4,6 +4,7 @@ import { legGateway, legGateway6, nodeAddress, nodeAddress6 } from '../../src/da
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
+import { assertShows, commandsOf } from '../lib/page-commands.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { NetworkBed } from './network-bed.js'
 
@@ -268,6 +269,35 @@ suite(
         app.Peers.map(({ IP }) => IP).sort(),
         bed.hosts.all.map(({ address }) => address),
       )
+    })
+
+    test('the stack in README.md answers as the page shows', async () => {
+      const [deploy] = commandsOf('README.md', 'docker stack deploy')
+      const created = await bed.manager.ok(deploy.text.replace(/^docker /, ''))
+      // The CLI creates objects of one kind in random order.
+      assertShows(deploy, created, (text) => text.split('\n').sort().join('\n'))
+      await eventually('all tasks of the stack to run', async () => {
+        const states = await bed.manager.ok(
+          'stack ps -f desired-state=running --format {{.CurrentState}} visits',
+        )
+        return /^(Running .*\n){4}$/.test(states)
+      })
+      for (const visit of commandsOf('README.md', 'wget')) {
+        await eventually('the stack to answer', async () => {
+          const answer = await bed.hosts.outside.exec(
+            'env',
+            'no_proxy=10.201.0.1',
+            'timeout',
+            '10',
+            'sh',
+            '-c',
+            visit.text,
+          )
+          // Any node may answer, and failed attempts may count as visits.
+          assertShows(visit, answer, (text) => text.replace(/\d+: node-\d/, 'N: NODE'))
+          return true
+        })
+      }
     })
 
     test('an encrypted network sends nothing in plain', { skip: needs('wireguard') }, async () => {

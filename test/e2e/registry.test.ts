@@ -1,13 +1,16 @@
 import assert from 'node:assert/strict'
+import { exec } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import { promisify } from 'node:util'
 import { DockerCli } from '../lib/docker-cli.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { FaultyNode } from '../lib/faulty-node.js'
 import { needs } from '../lib/needs.js'
+import { assertShows, commandsOf } from '../lib/page-commands.js'
 import { Registry } from '../lib/registry.js'
 import { skep } from '../lib/skep-cli.js'
 
@@ -24,6 +27,14 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   let stranger: DockerCli
   const repository = (name: string) => `${registry.host}/${name}`
   const image = (name: string) => `${repository(name)}:1`
+  /** Replaces the image and the registry of docs/images.md with those of this test. */
+  const localize = (text: string) =>
+    text.replace('/app:1', '/one:1').replace('registry.example.com', registry.host)
+  /** The arguments of the line in docs/images.md that begins with `start`. */
+  const onPage = (start: string) => {
+    const [{ text }] = commandsOf('docs/images.md', start)
+    return localize(text.slice(text.indexOf(start)).replace(/^docker |\n.*/g, ''))
+  }
 
   before(async () => {
     dockerd = await Dockerd.start()
@@ -35,7 +46,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     })
     member = new DockerCli(node.skepd.host)
     stranger = new DockerCli(node.skepd.host)
-    await member.ok(`login --username ann --password-stdin ${registry.host}`, passwords[0])
+    await member.ok(`${onPage('docker login')} --username ann --password-stdin`, passwords[0])
     for (const name of ['one', 'two', 'three', 'four', 'five']) {
       await member.ok(`tag busybox ${image(name)}`)
       await member.ok(`push --quiet ${image(name)}`)
@@ -67,7 +78,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     eventually(`${service} to run ${name}`, async () => (await imageOf(service)).includes(`/${name}:1`))
 
   test('the CLI pins the digest, and the node pulls it once with the service’s login', async () => {
-    await member.ok(`${create} --with-registry-auth --name app ${image('one')} sleep 1000`)
+    await member.ok(`${onPage('docker service create').replace('service create', create)} sleep 1000`)
     assert.match(await imageOf('app'), /\/one:1@sha256:[0-9a-f]{64}$/)
     const before = pulls()
     await member.ok('service update --detach --force app')
@@ -103,6 +114,17 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     await eventually('the error', async () => (await errorsOf('none')).includes(text))
     assert.match(await stranger.fails(`pull ${image('three')}`), /no basic auth credentials/)
     await node.removed('none')
+  })
+
+  test('with a wrong login the task has the error that docs/images.md shows', async () => {
+    registry.setUsers({ ann: passwords[2] })
+    await member.ok(`${create} --with-registry-auth --restart-condition none --name old-app ${image('one')}`)
+    await rejectedWith('old-app', /\S/)
+    const [example] = commandsOf('docs/images.md', 'docker service ps')
+    const env = { ...process.env, DOCKER_HOST: node.skepd.host }
+    const { stdout } = await promisify(exec)(example.text.replace(/ app$/, ' old-app'), { env })
+    assertShows(example, stdout.replace('old-app', 'app'), localize)
+    await node.removed('old-app')
   })
 
   test('if the login of the service has expired, the node asks its own helper each time', async () => {

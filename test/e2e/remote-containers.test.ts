@@ -9,6 +9,8 @@ import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
 import { growthMb } from '../lib/memory.js'
 import { findProgram, needs } from '../lib/needs.js'
+import { commandsOf } from '../lib/page-commands.js'
+import { assertOpensShell } from '../lib/terminal.js'
 
 const megabyte = 1024 * 1024
 /** What 100 MB may cost a process that hands them on. */
@@ -54,13 +56,8 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
       assert.equal(await docker.ok(`exec ${name} hostname`), `${id.slice(0, 12)}\n`)
       assert.equal(await docker.ok(`exec -i ${name} cat`, 'through a tunnel'), 'through a tunnel')
       assert.equal((await docker.run(['exec', name, 'sh', '-c', 'exit 7'])).code, 7)
-      const terminal = new DaemonProcess('script', findProgram('script') ?? 'script', [
-        '-qec',
-        `docker --host ${skepd.host} exec -it ${name} tty`,
-        '/dev/null',
-      ])
-      assert.equal(await terminal.exit(), 0, terminal.log())
-      assert.match(terminal.log(), /dev\/pts/)
+      const [{ text }] = commandsOf('docs/cli.md', 'docker exec')
+      await assertOpensShell(text.replace(/web\.1\.\w+/, name), skepd.host)
     }
   })
 

@@ -1,3 +1,6 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+
 /** One command of a page, or a whole block of them. */
 export interface PageCommand {
   readonly page: string
@@ -23,6 +26,15 @@ export function commandsIn(page: string, markdown: string): readonly PageCommand
   )
 }
 
+/** The commands of a page that contain `part`. Fails if there is none. */
+export function commandsOf(page: string, part: string): readonly [PageCommand, ...PageCommand[]] {
+  const [first, ...more] = commandsIn(page, readFileSync(page, 'utf8')).filter(({ text }) =>
+    text.includes(part),
+  )
+  assert.ok(first, `${page} has no command with ${part}`)
+  return [first, ...more]
+}
+
 /** Parts that differ from run to run. They are replaced in both the page and the real output. */
 const variable: readonly (readonly [RegExp, string])[] = [
   [/SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}/g, 'TOKEN'],
@@ -43,7 +55,16 @@ export function showsOutput(expected: string, actual: string): boolean {
     variable.reduce((done, [pattern, word]) => done.replace(pattern, word), text).trim()
   const pattern = alike(expected)
     .replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
-    .replace(/^\\\.\\\.\\\.$\n?/gm, '(?:.*\\n?)*?')
+    .replace(/^\\\.\\\.\\\.$\n?/gm, '[^]*?')
     .replaceAll('…', '.*')
   return new RegExp(`^${pattern}$`).test(alike(actual))
+}
+
+/** Fails unless the page shows `actual`. `normalize` removes further parts that vary from both outputs. */
+export function assertShows(
+  { page, line, text, output = '' }: PageCommand,
+  actual: string,
+  normalize = (printed: string) => printed,
+): void {
+  assert.ok(showsOutput(normalize(output), normalize(actual)), `${page}:${line}: ${text} printed:\n${actual}`)
 }

@@ -12,6 +12,10 @@ test('the commands of a page are found with their lines and output', () => {
   ])
 })
 
+test('a mismatch after many skipped lines is found at once', () => {
+  assert.ok(!showsOutput('...\nend\n', 'a line that the page leaves out\n'.repeat(20)))
+})
+
 test('output may differ only in IDs, times, sizes, addresses and spaces', () => {
   const page = 'ID   NAME\nt8sk0v3c9k0q   web   Running 5 seconds ago\n...\nin 2 s (why …)\n'
   const ran = (text: string) => showsOutput(page, text)
