@@ -23,9 +23,14 @@ export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
 /** Serves the network driver to Docker. The socket must exist before the engine starts. */
 export class NetworkPlugin {
   readonly #server: Server
+  readonly #unanswered = new Set<ServerResponse>()
 
   private constructor(server: Server) {
     this.#server = server
+    server.on('request', (_, response) => {
+      this.#unanswered.add(response)
+      response.once('close', () => this.#unanswered.delete(response))
+    })
   }
 
   /** @throws {SwarmError} FailedPrecondition when another process serves the socket. */
@@ -64,10 +69,12 @@ export class NetworkPlugin {
     return new NetworkPlugin(server)
   }
 
+  /** Answers the requests in progress. Then closes all connections, because Docker never does. */
   async stop(): Promise<void> {
     const closed = once(this.#server, 'close')
     this.#server.close()
-    this.#server.closeIdleConnections()
+    for (const response of this.#unanswered) await once(response, 'close')
+    this.#server.closeAllConnections()
     await closed
   }
 }

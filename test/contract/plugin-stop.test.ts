@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { NetworkPlugin } from '../../src/dataplane/attach/plugin.js'
+import { MemoryDataPath } from '../lib/memory-data-path.js'
+import { SimulatedEnv } from '../lib/simulated-env.js'
+
+test('the network plugin answers its last request and stops, although Docker keeps its connections', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const socketPath = join(folder, 'plugin.sock')
+  const plugin = await NetworkPlugin.start({
+    env: new SimulatedEnv(),
+    dataPath: new MemoryDataPath(),
+    recordsPath: join(folder, 'records'),
+    socketPath,
+  })
+  const unused = text(connect(socketPath))
+  const busy = connect(socketPath)
+  busy.write(
+    'POST /Plugin.Activate HTTP/1.1\r\nHost: skep\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n',
+  )
+  await once(busy, 'readable')
+  const stopped = plugin.stop()
+  busy.write('{}')
+  assert.match(await text(busy), /NetworkDriver/)
+  await Promise.all([stopped, unused])
+})
