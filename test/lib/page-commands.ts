@@ -39,7 +39,8 @@ export function commandsOf(page: string, part: string): readonly [PageCommand, .
 const variable: readonly (readonly [RegExp, string])[] = [
   [/SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}/g, 'TOKEN'],
   [/\b[0-9a-z]{25}\b/g, 'ID'],
-  [/\b(?=[a-z]*\d)[0-9a-z]{12}\b/g, 'ID'],
+  // One short ID in fifty has no digit.
+  [/\b(?=[a-z]*\d)[0-9a-z]{12}\b|^[a-z]{12}(?=  )/gm, 'ID'],
   [/\b(\d+|About an?|Less than a) (second|minute)s? ago/g, 'TIME ago'],
   [/\d{4}-\d\d-\d\dT[\d:.]+Z/g, 'TIME'],
   [/\b\d+(\.\d+)? (ms|s|[KMG]iB)\b/g, 'N $2'],
@@ -55,6 +56,7 @@ export function showsOutput(expected: string, actual: string): boolean {
     variable.reduce((done, [pattern, word]) => done.replace(pattern, word), text).trim()
   const pattern = alike(expected)
     .replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+    .replace(/\n\\\.\\\.\\\.$/, '(?:\\n[^]*)?')
     .replace(/^\\\.\\\.\\\.$\n?/gm, '[^]*?')
     .replaceAll('…', '.*')
   return new RegExp(`^${pattern}$`).test(alike(actual))

@@ -16,6 +16,11 @@ test('a mismatch after many skipped lines is found at once', () => {
   assert.ok(!showsOutput('...\nend\n', 'a line that the page leaves out\n'.repeat(20)))
 })
 
+test('a short ID may have no digit, and dots at the end may stand for no line', () => {
+  assert.ok(showsOutput('t8sk0v3c9k0q   web\n...\n', 'abcdefghijkl   web\n'))
+  assert.ok(!showsOutput('web\n...\n', 'website\n'))
+})
+
 test('output may differ only in IDs, times, sizes, addresses and spaces', () => {
   const page = 'ID   NAME\nt8sk0v3c9k0q   web   Running 5 seconds ago\n...\nin 2 s (why …)\n'
   const ran = (text: string) => showsOutput(page, text)
