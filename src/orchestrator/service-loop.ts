@@ -15,7 +15,7 @@ import { planReplicated } from './replicated/plan.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
 import { fillingTasks, groupByNode, groupBySlot, isStopping, placeKey } from './slot.js'
 import { isDead, isJob, isLive, isRollingBack, isUpdating, modeOf } from './spec.js'
-import { costPerTransaction, writeSteps, type OwnedStep, type Step } from './steps.js'
+import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from './steps.js'
 import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
@@ -116,7 +116,7 @@ class ServiceLoop implements Loop {
   /** For each service, a step that plans it, and then the steps of its plan. */
   *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
     for (const serviceId of serviceIds) {
-      let planned: readonly Step[] = []
+      let planned: readonly PlanStep[] = []
       const look = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
       const plan = (tx: Tx) => {
         if (this.#marks.services.delete(serviceId)) planned = this.#planService(tx, serviceId)
@@ -129,7 +129,7 @@ class ServiceLoop implements Loop {
     }
   }
 
-  #planService(tx: Tx, id: string): readonly Step[] {
+  #planService(tx: Tx, id: string): readonly PlanStep[] {
     const service = tx.services.get(id)
     const tasks = tx.tasks.by('service', id)
     if (service === undefined) {
@@ -154,13 +154,13 @@ class ServiceLoop implements Loop {
     return this.#slots.bySlot
   }
 
-  #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly Step[] {
+  #planReplicated(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
     const { strategy = placementOf(clusterOf(tx)?.spec.Labels).strategy } = placementOf(service.spec.Labels)
     const slots = this.#slotsOf(tasks)
     this.#slots = undefined
     const plan = planReplicated(service, slots, { nodeOf: (id) => tx.nodes.get(id), strategy })
     const places = plan.slots.map(({ slot }) => ({ slot }))
-    const ifCurrent = (run: (now: Tx, write: TaskWriter) => void): Step => ({
+    const ifCurrent = (run: (now: Tx, write: TaskWriter) => void): PlanStep => ({
       cost: 1,
       run: (now, write) => {
         if (now.services.get(service.id)?.spec === service.spec) run(now, write)
@@ -175,7 +175,7 @@ class ServiceLoop implements Loop {
     ]
   }
 
-  #planGlobal(tx: Tx, service: Service, tasks: readonly Task[]): readonly Step[] {
+  #planGlobal(tx: Tx, service: Service, tasks: readonly Task[]): readonly PlanStep[] {
     const serviceId = service.id
     for (const node of tx.nodes.list()) this.#marks.markSlot({ serviceId, place: { nodeId: node.id } })
     const places: Place[] = []
@@ -191,7 +191,7 @@ class ServiceLoop implements Loop {
    * Finds out whether slots have to be updated or moved, or what is under way has changed: a large service
    * has too many of them for one turn.
    */
-  #planRollout(planned: Service, places: readonly Place[]): readonly Step[] {
+  #planRollout(planned: Service, places: readonly Place[]): readonly PlanStep[] {
     const { id } = planned
     if (places.length === 0 && !isUpdating(planned)) {
       this.#rollouts.delete(id)
@@ -205,7 +205,7 @@ class ServiceLoop implements Loop {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
     }
-    const steps: Step[] = []
+    const steps: PlanStep[] = []
     for (let at = 0; at < places.length; at += slotsPerStep) {
       const some = places.slice(at, at + slotsPerStep)
       const run = (tx: Tx) => {
@@ -250,7 +250,7 @@ class ServiceLoop implements Loop {
     for (const key of Array.from(this.#marks.slots.keys())) {
       const ref = this.#marks.takeSlot(key)
       if (ref === undefined) continue
-      const run: Step['run'] = (tx, write) => this.#reconcileSlot(tx, write, ref)
+      const run: PlanStep['run'] = (tx, write) => this.#reconcileSlot(tx, write, ref)
       yield { owner: ref, step: { cost: costToReconcileSlot, run } }
     }
   }

@@ -7,7 +7,7 @@ import { TaskWriter } from './write.js'
 export const costPerTransaction = 1000
 
 /** A part of a plan. It must check that it is still needed, because it may run in a later turn. */
-export interface Step {
+export interface PlanStep {
   /** About the number of tasks that the step reads. */
   readonly cost: number
   readonly run: (tx: Tx, write: TaskWriter) => void
@@ -16,7 +16,7 @@ export interface Step {
 export interface OwnedStep<Owner> {
   /** The service or slot that the step belongs to. */
   readonly owner: Owner
-  readonly step: Step
+  readonly step: PlanStep
 }
 
 /**
