@@ -7,7 +7,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { arch, env } from 'node:process'
+import { arch, env, exit } from 'node:process'
 import { parseArgs } from 'node:util'
 import { architectures, buildDeb, buildRpm, buildTar } from './formats.mjs'
 import { pinnedNode, runningNode } from './node.mjs'
@@ -15,6 +15,12 @@ import { makeTree } from './tree.mjs'
 
 const packages = { deb: buildDeb, rpm: buildRpm, tar: buildTar, image: buildImage }
 const builders = { ...packages, folder: copyTree }
+/** The program that builds a package, arguments that test it, and what to do if the test fails. */
+const tools = {
+  deb: { program: 'dpkg-shlibdeps', args: ['--version'], advice: 'install dpkg-dev' },
+  rpm: { program: 'rpmbuild', args: ['--version'], advice: 'install rpmbuild' },
+  image: { program: 'docker', args: ['version'], advice: 'start a Docker engine' },
+}
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -24,9 +30,11 @@ const { values, positionals } = parseArgs({
     'running-node': { type: 'boolean', default: false },
   },
 })
-const chosen = positionals.length === 0 ? Object.keys(packages) : positionals
-const unknown = chosen.find((name) => !(name in builders))
+const wanted = positionals.length === 0 ? Object.keys(packages) : positionals
+const unknown = wanted.find((name) => !(name in builders))
 if (unknown !== undefined) throw new Error(`no package is called "${unknown}": use deb, rpm, tar or image`)
+const chosen = wanted.filter(canBuild)
+if (chosen.length < positionals.length) exit(1)
 const architecture = architectures[arch]
 if (architecture === undefined) throw new Error(`there are no packages for ${arch}`)
 
@@ -46,11 +54,18 @@ try {
   makeTree(root, { version, date, tarball, runtime })
   execFileSync('find', [root, '-exec', 'touch', '-h', '-d', `@${env.SOURCE_DATE_EPOCH}`, '{}', '+'])
   for (const name of chosen) {
-    const made = builders[name]({ root, out, version, architecture })
-    console.log(made ?? `no ${name}: no Docker engine answers`)
+    console.log(builders[name]({ root, out, version, architecture }))
   }
 } finally {
   rmSync(folder, { recursive: true })
+}
+
+/** Prints the reason if this machine cannot build the package. */
+function canBuild(name) {
+  const tool = tools[name]
+  if (tool === undefined || spawnSync(tool.program, tool.args).status === 0) return true
+  console.error(`cannot build the ${name}: ${tool.advice}`)
+  return false
 }
 
 function copyTree({ root, out }) {
@@ -59,9 +74,8 @@ function copyTree({ root, out }) {
   return path
 }
 
-/** @returns {string | undefined} its name; undefined where there is no engine to build it with. */
+/** @returns {string} the name of the image. */
 function buildImage({ version }) {
-  if (spawnSync('docker', ['version']).status !== 0) return undefined
   const name = `skep:${version}`
   execFileSync('docker', ['build', '--tag', name, '.'], { stdio: ['ignore', 'ignore', 'inherit'] })
   return name
