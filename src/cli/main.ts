@@ -67,6 +67,10 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(await usage())
     return name === undefined ? 1 : 0
   }
+  if (name === '--version') {
+    console.log(`skep version ${packageVersion()}`)
+    return 0
+  }
   if (name === 'help') return printHelp(rest)
   if (name === '__complete') {
     await answerShell(rest, await allCommands())

@@ -26,13 +26,13 @@ if (skip === false) enterOwnNetwork(import.meta.url)
 /** All daemons are alike. */
 const machine = '--engine simulated --sim-cpus 4 --sim-memory 8589934592'
 
-const addNode2 = (role: 'worker' | 'manager') => `
+const addNode2 = `
   docker swarm init --advertise-addr 10.201.0.1 --listen-addr 10.201.0.1
   host=unix://$PWD/node-2.sock
   rm -rf node-2
   skepd --hostname node-2 --data-root $PWD/node-2 --host $host ${machine} &
   until docker -H $host version; do sleep 0.2; done
-  docker -H $host swarm join --listen-addr 127.0.0.2 --advertise-addr 127.0.0.2 --token $(docker swarm join-token -q ${role}) 10.201.0.1`
+  docker -H $host swarm join --listen-addr 127.0.0.2 --advertise-addr 127.0.0.2 --token $(docker swarm join-token -q worker) 10.201.0.1`
 
 const shopFile = `services:
   web:
@@ -52,13 +52,12 @@ const before: Readonly<Record<string, string>> = {
     echo '${shopFile}' >compose.yaml
     skep deploy -c compose.yaml shop
     sed -i s/1.27/1.28/ compose.yaml`,
-  'docs/hosts.md': addNode2('worker'),
-  'docs/install.md': addNode2('manager'),
+  'docs/hosts.md': addNode2,
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
   'docs/migrate.md': `docker swarm init
     echo abc | docker config create site.yml -`,
   'docs/networks.md': 'docker swarm init',
-  'docs/placement.md': `${addNode2('worker')}
+  'docs/placement.md': `${addNode2}
     docker node update --label-add zone=eu node-2
     docker service create -d --name big --constraint node.hostname==node-2 --reserve-memory 6963m busybox
     docker service create -d --name web --constraint node.labels.zone==eu --reserve-memory 4g busybox`,
@@ -84,10 +83,6 @@ const before: Readonly<Record<string, string>> = {
 const replaced: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/deploy.md': { 'alice@laptop': '…@…', '0783c60a': '…' },
   'docs/hosts.md': { NODE: 'node-2' },
-  'docs/install.md': {
-    ' HOST': ' node-2',
-    'docker swarm leave': 'docker -H unix://$PWD/node-2.sock swarm leave',
-  },
   'docs/simulated.md': { ' 500 ': ' 5 ', '500 nodes': '5 nodes' },
   'docs/witness.md': {
     '$ skep': '$ nsenter --net=/run/netns/witness skep',
@@ -110,7 +105,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
     'SKEP_SIM_FIRST_SEED',
     'node --inspect',
   ],
-  'needs a real engine': ['dockerd'],
+  'changes /usr/local/bin': ['dockerd'],
   'needs systemd or a firewall': ['systemctl', 'ufw', 'firewall-cmd'],
   'e2e/packages': ['apt install', 'dnf install', 'usermod', 'mkdir /opt/skep', 'npm install'],
   'needs two swarms': ['for file in secrets/*'],

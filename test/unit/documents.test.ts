@@ -66,8 +66,12 @@ test('docs/settings.md names every label of Skep', () => {
 })
 
 test('the program prints the messages in docs/troubleshooting.md', () => {
-  // The CLI, Podman and the simulated engine's users say these.
-  const ofOthers = ['Cannot connect to the Docker daemon', 'setting rlimit type 7: operation not permitted']
+  // The Docker CLI, Podman and dockerd print these.
+  const ofOthers = [
+    'Cannot connect to the Docker daemon',
+    'setting rlimit type 7: operation not permitted',
+    'tls: no application protocol',
+  ]
   const source = filesIn('src', '.ts')
     .map((path) => readFileSync(path, 'utf8'))
     .join('\n')
