@@ -16,6 +16,9 @@ const db = await DatabaseThread.open(join(values['data-root'], 'bare.db'), {
 const app = fastify()
 let lastId = 0
 app.get('/_ping', () => 'OK')
+/** As long as the JSON of ten small services. */
+const services = Buffer.alloc(5000, ' ')
+app.get('/services', () => services)
 app.get('/tasks', () => [])
 app.delete('/services/:id', () => null)
 app.post('/services/create', async ({ body }) => {

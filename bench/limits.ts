@@ -23,11 +23,11 @@ const joinsAtOnce = 16
  * these figures show which goals are possible here.
  */
 export async function measureLimits(env: Env, onRow: (row: Row) => void): Promise<void> {
-  await measureWrites(env, onRow)
+  await measureApi(env, onRow)
   onRow({ name: 'limit: nodes joining', unit: 'nodes/s', skepd: await joinsPerSecond(env) })
 }
 
-async function measureWrites(env: Env, onRow: (row: Row) => void): Promise<void> {
+async function measureApi(env: Env, onRow: (row: Row) => void): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
   const host = `unix://${join(folder, 'bare.sock')}`
@@ -35,10 +35,10 @@ async function measureWrites(env: Env, onRow: (row: Row) => void): Promise<void>
   try {
     const command = [process.execPath, bareServer, '--host', host, '--data-root', join(folder, 'data')]
     await startDaemon(target, command, children)
-    const creations = measures(() => env.monotonicMs()).filter(({ name }) =>
-      name.startsWith('service create'),
+    const calls = measures(() => env.monotonicMs()).filter(
+      ({ name }) => name.startsWith('service create') || name.endsWith(' 10 services'),
     )
-    for (const { name, unit, run } of creations) {
+    for (const { name, unit, run } of calls) {
       for (let round = 0; round < warmUpRounds; round++) await run(target)
       onRow({ name: `limit: ${name}`, unit, skepd: await run(target) })
     }

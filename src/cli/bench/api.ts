@@ -3,8 +3,11 @@ import { startPrivateDaemons } from './daemons.js'
 import { measures, warmUp } from './measures.js'
 import type { Row } from './table.js'
 
-/** Garbage of the calls before should be gone when memory is measured. */
-const settleMs = 10_000
+/** When memory is measured, each after the one before. V8 returns unused memory only after a longer rest. */
+const rests = [
+  { name: 'memory, 1000 services and 10,000 tasks', waitMs: 10_000 },
+  { name: 'memory of the same, a minute later', waitMs: 60_000 },
+]
 
 /** The same calls to skepd and to dockerd, one after the other, so that neither works while the other is measured. */
 export async function measureApi(
@@ -23,17 +26,19 @@ export async function measureApi(
       for (const { target } of dockerds) dockerd[target.name] = await run(target)
       onRow({ name, unit, skepd: figure, dockerd, goal: { timesDockerd: goal } })
     }
-    await delay(settleMs)
-    onRow({
-      name: 'memory, 1000 services and 10,000 tasks',
-      unit: 'MB',
-      lessIsBetter: true,
-      goal: { figure: 200 },
-      skepd: skepd.memoryBytes() / 1e6,
-      dockerd: Object.fromEntries(
-        dockerds.map(({ target, memoryBytes }) => [target.name, memoryBytes() / 1e6]),
-      ),
-    })
+    for (const { name, waitMs } of rests) {
+      await delay(waitMs)
+      onRow({
+        name,
+        unit: 'MB',
+        lessIsBetter: true,
+        goal: { figure: 200 },
+        skepd: skepd.memoryBytes() / 1e6,
+        dockerd: Object.fromEntries(
+          dockerds.map(({ target, memoryBytes }) => [target.name, memoryBytes() / 1e6]),
+        ),
+      })
+    }
   } finally {
     await stop()
   }
