@@ -52,6 +52,9 @@ async function bundleProgram(folder, name, source) {
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
     },
+    // Node.js parses the whole text at each start, and keeps it in memory. Names stay, for stack traces and profiles.
+    minifyWhitespace: true,
+    lineLimit: 200,
     // For stack traces and debuggers.
     sourcemap: true,
     sourcesContent: false,
