@@ -9,6 +9,9 @@ const preparedStatements = 500
 /** Milliseconds. A disk that takes longer has the log grow. */
 const maxCheckpointWaits = 5000
 
+/** Rows are appended, and read only at the start. The default of better-sqlite3 would fill 16 MB for nothing. */
+const cacheKiB = 1024
+
 /** How long to wait for a lock of the checkpointing connection or of a tool such as `sqlite3`. */
 const busyTimeoutMs = 5000
 
@@ -31,6 +34,7 @@ export class DatabaseConnection {
       // A vote or an entry that was acknowledged must survive power loss; NORMAL does not promise that.
       this.#db.pragma('synchronous = FULL')
       this.#db.pragma('wal_autocheckpoint = 0')
+      this.#db.pragma(`cache_size = -${cacheKiB}`)
       this.#db.pragma('foreign_keys = ON')
       for (const sql of schema) this.#db.exec(sql)
     } catch (error) {

@@ -32,7 +32,7 @@ import { RoleManager } from './role-manager.js'
 import { RootRotator, clusterTlsInfo, unconvergedNodes } from './root-rotation.js'
 
 /** What a manager needs of its member of the raft cluster. */
-export type RaftMember = MemberLog & Pick<RaftDriver, 'readIndex'>
+export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
 
 /** What a manager that does not lead asks of the one that does. */
 export interface LeaderRelay {
@@ -240,6 +240,11 @@ export class Manager {
       stopped: this.#stopped.signal,
     }
     return readLogs(this.#env, host, selector, options, signal)
+  }
+
+  /** Whether a request can skip `ready` and `readBarrier`. */
+  get canAnswerNow(): boolean {
+    return !this.#stopped.signal.aborted && this.#isServing() && this.#raft.canReadNow
   }
 
   /**

@@ -86,7 +86,8 @@ export function placementOf(labels: Labels | undefined): PlacementLabels {
   if (placement === undefined) {
     placement = nothing
     for (const [name, reader] of Object.entries(readers)) {
-      placement = { ...placement, ...reader.read(labels[name] ?? '') }
+      const value = labels[name]
+      if (value !== undefined) placement = { ...placement, ...reader.read(value) }
     }
     read.set(labels, placement)
   }

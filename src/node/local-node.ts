@@ -216,6 +216,7 @@ export class LocalNode {
   async manager(): Promise<Manager> {
     const manager = this.localManager()
     if (manager === undefined) throw this.#noManager()
+    if (manager.canAnswerNow) return manager
     try {
       await manager.ready()
       await Promise.all([manager.readBarrier(), this.#runner.run?.refreshReachability()])

@@ -29,7 +29,7 @@ const tasksPerSlice = 1000
 
 /** Slots that one step looks at, and how much work each of them is. */
 const slotsPerStep = 100
-const costPerSlot = 2
+const costPerSlot = 5
 
 /** Whether `task` would fit on the node of `old` if `old` were gone. A pure function of `view`. */
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean

@@ -137,10 +137,15 @@ export class RaftDriver {
    */
   readIndex(): Promise<void> {
     if (this.#stopped) return Promise.reject(new Error('this raft member is stopped'))
-    if (this.#isSoleLeader() && this.#appliedIndex === this.#core.log.committed) return Promise.resolve()
+    if (this.canReadNow) return Promise.resolve()
     const read = this.#reads.add()
     this.#wake()
     return read
+  }
+
+  /** Whether a read is linearizable without `readIndex`: this member alone decides, and has applied all commits. */
+  get canReadNow(): boolean {
+    return !this.#stopped && this.#isSoleLeader() && this.#appliedIndex === this.#core.log.committed
   }
 
   /** Calls `listener` after each change of leader, term or readiness. Returns a function that ends it. */

@@ -179,7 +179,7 @@ export class Store {
       put(this.#head, table, id, after)
     }
     for (const { table, object } of objects) {
-      gone.delete(`${table}/${object.id}`)
+      if (gone.size > 0) gone.delete(`${table}/${object.id}`)
       this.clock.learn(table, object)
       change(table, object.id, object)
     }

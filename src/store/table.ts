@@ -24,13 +24,15 @@ export interface IndexRule<T> {
   readonly keysOf: (object: T) => readonly string[]
 }
 
+const none: readonly never[] = []
+
 /** Files objects under what `keys` makes of a part of them. */
 export function indexBy<T, P>(
   partOf: (object: T) => P,
   keys: (part: P) => string | readonly string[] | undefined,
 ): IndexRule<T> {
   const keysOf = (object: T) => {
-    const found = keys(partOf(object)) ?? []
+    const found = keys(partOf(object)) ?? none
     return typeof found === 'string' ? [found] : found
   }
   return { isFiledAlike: (a, b) => partOf(a) === partOf(b), keysOf }
@@ -117,9 +119,13 @@ const maxFew = 32
  * keys as tasks: so those are one small array each, made again when it gains or loses one, and only a long one gets maps.
  */
 class Filed<T> {
-  #few: readonly Place<T>[] = []
+  #few: readonly Place<T>[]
   #many: SortedPlaces<T> | undefined
-  #list: readonly T[] = []
+  #list: readonly T[] = none
+
+  constructor(first: Place<T>) {
+    this.#few = [first]
+  }
 
   get size(): number {
     return this.#many?.size ?? this.#few.length
@@ -222,6 +228,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     for (const { id } of this.unsorted()) this.set(id, undefined)
   }
 }
+
 function refile<T>(
   { rule, entries }: Index<T>,
   place: Place<T>,
@@ -229,8 +236,8 @@ function refile<T>(
   object: T | undefined,
 ): void {
   if (old !== undefined && object !== undefined && rule.isFiledAlike(old, object)) return
-  const oldKeys = old === undefined ? [] : rule.keysOf(old)
-  const newKeys = object === undefined ? [] : rule.keysOf(object)
+  const oldKeys = old === undefined ? none : rule.keysOf(old)
+  const newKeys = object === undefined ? none : rule.keysOf(object)
   for (const key of oldKeys) {
     if (newKeys.includes(key)) continue
     const filed = entries.get(key)
@@ -239,9 +246,9 @@ function refile<T>(
   }
   for (const key of newKeys) {
     if (oldKeys.includes(key)) continue
-    let filed = entries.get(key)
-    if (filed === undefined) entries.set(key, (filed = new Filed()))
-    filed.add(place)
+    const filed = entries.get(key)
+    if (filed === undefined) entries.set(key, new Filed(place))
+    else filed.add(place)
   }
 }
 

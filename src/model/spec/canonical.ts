@@ -1,4 +1,5 @@
 import type { TSchema } from 'typebox'
+import { cached } from '../../env/cached.js'
 import type { Presence, Spec } from './schema.js'
 
 interface Node {
@@ -14,18 +15,22 @@ interface Node {
  * Members that the schema does not know are dropped.
  */
 export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S> {
-  return write(schema, value) as Spec<S>
+  return writerOf(schema)(value) as Spec<S>
 }
 
-function write(schema: Node, value: unknown): unknown {
-  if (schema.properties !== undefined) return writeStruct(schema.properties, value ?? {})
+type Writer = (value: unknown) => unknown
+
+/** Each schema is read once, because reading it takes longer than writing a spec. */
+const writerOf = cached((schema: Node): Writer => {
+  if (schema.properties !== undefined) return structWriter(schema.properties)
   if (schema.type === 'array') {
-    const { items = {} } = schema
-    return ((value ?? []) as readonly unknown[]).map((item) => write(items, item))
+    const writeItem = writerOf(schema.items ?? {})
+    return (value) => ((value ?? []) as readonly unknown[]).map(writeItem)
   }
-  if (schema.type === 'object') return sorted((value ?? {}) as Readonly<Record<string, unknown>>)
-  return value ?? zeros[schema.type ?? '']
-}
+  if (schema.type === 'object') return (value) => sorted((value ?? {}) as Readonly<Record<string, unknown>>)
+  const zero = zeros[schema.type ?? '']
+  return (value) => value ?? zero
+})
 
 /** The map itself where its keys are in order, as they are in all that was stored: copying a large one takes long. */
 function sorted(map: Readonly<Record<string, unknown>>): object {
@@ -34,28 +39,26 @@ function sorted(map: Readonly<Record<string, unknown>>): object {
   return Object.fromEntries(names.sort().map((name) => [name, map[name]]))
 }
 
-type Members = Readonly<Record<string, Node>>
-
-const listed = new WeakMap<Members, readonly (readonly [string, Node])[]>()
-
-/** A schema has forty members and a spec a few of them: listing them again takes longer than all else. */
-function entriesOf(members: Members): readonly (readonly [string, Node])[] {
-  let entries = listed.get(members)
-  if (entries === undefined) listed.set(members, (entries = Object.entries(members)))
-  return entries
-}
-
-function writeStruct(members: Members, value: object): object {
-  const given = value as Readonly<Record<string, unknown>>
-  const out: Record<string, unknown> = {}
-  for (const [name, schema] of entriesOf(members)) {
-    const member = given[name] ?? undefined
-    if (member === undefined && schema.presence !== 'always') continue
-    const written = write(schema, member)
-    if (schema.presence !== undefined || schema.properties !== undefined || !isZero(written))
-      out[name] = written
+function structWriter(properties: Readonly<Record<string, Node>>): Writer {
+  const members = Object.entries(properties).map(([name, schema]) => ({
+    name,
+    write: writerOf(schema),
+    isAlways: schema.presence === 'always',
+    keepsZero: schema.presence !== undefined || schema.properties !== undefined,
+  }))
+  return (value) => {
+    const given = (value ?? {}) as Readonly<Record<string, unknown>>
+    // Most members are absent, and V8 finds that out faster in a short list than in the object.
+    const names = Object.keys(given)
+    const out: Record<string, unknown> = {}
+    for (const { name, write, isAlways, keepsZero } of members) {
+      const member = names.includes(name) ? (given[name] ?? undefined) : undefined
+      if (member === undefined && !isAlways) continue
+      const written = write(member)
+      if (keepsZero || !isZero(written)) out[name] = written
+    }
+    return out
   }
-  return out
 }
 
 const zeros: Readonly<Record<string, unknown>> = { string: '', integer: 0, number: 0, boolean: false }

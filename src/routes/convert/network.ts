@@ -1,7 +1,7 @@
+import { cached } from '../../env/cached.js'
 import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
 import type { Network } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
-import { cached } from './cache.js'
 import { stringifyExact } from './json.js'
 import { head, unlessEmpty } from './meta.js'
 

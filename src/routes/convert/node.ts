@@ -1,7 +1,7 @@
+import { cached } from '../../env/cached.js'
 import type { Node } from '../../model/objects.js'
 import { canonical, NodeDescriptionSchema, NodeSpecSchema } from '../../model/spec/index.js'
 import type { ManagerStatus } from '../backend.js'
-import { cached } from './cache.js'
 import { stringifyExact } from './json.js'
 import { head, unlessEmpty } from './meta.js'
 

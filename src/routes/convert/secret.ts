@@ -1,6 +1,6 @@
+import { cached } from '../../env/cached.js'
 import type { Config, Secret } from '../../model/objects.js'
 import { canonical, ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/index.js'
-import { cached } from './cache.js'
 import { stringifyExact } from './json.js'
 import { head } from './meta.js'
 

@@ -1,7 +1,7 @@
+import { cached } from '../../env/cached.js'
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.js'
 import { canonical, ServiceSpecSchema, type ServiceSpec } from '../../model/spec/index.js'
 import { formatTime } from '../../model/time.js'
-import { cached } from './cache.js'
 import { toEndpoint } from './endpoint.js'
 import { stringifyExact } from './json.js'
 import { head, unlessEmpty, versionObject } from './meta.js'

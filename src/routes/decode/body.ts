@@ -36,7 +36,7 @@ const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/httputils, CheckForJSON.
  */
 export function checkContentType(contentType: string, hasBody: boolean): void {
-  if (contentType === '' && !hasBody) return
+  if (contentType === 'application/json' || (contentType === '' && !hasBody)) return
   const fault = mediaTypeFault(contentType)
   if (fault !== undefined) {
     throw new SwarmError('InvalidArgument', `malformed Content-Type header (${contentType}): mime: ${fault}`)

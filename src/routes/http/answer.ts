@@ -29,7 +29,6 @@ export function sendNothing(reply: FastifyReply, status = 200): FastifyReply {
 const open = Buffer.from('[')
 const comma = Buffer.from(',')
 const close = Buffer.from(']\n')
-const emptyList = Buffer.from('[]\n')
 const newline = Buffer.from('\n')
 
 /**
@@ -41,53 +40,49 @@ export function sendList<T>(
   objects: readonly T[],
   encode: (object: T) => Buffer,
 ): FastifyReply {
-  if (objects.length <= sliceLength) {
-    return sendEncoded(reply, Buffer.concat([open, ...slice(objects, 0, objects.length, encode), close]))
-  }
+  if (objects.length <= sliceLength) return sendEncoded(reply, Buffer.concat(slice(objects, 0, encode)))
   reply.raw.setHeader('Content-Type', 'application/json')
   return reply.code(200).send(Readable.from(slices(objects, encode), { objectMode: false }))
 }
 
 /** A list as one piece, for answers that are given more than once. Long ones are put together in slices, too. */
 export async function assembleList<T>(objects: readonly T[], encode: (object: T) => Buffer): Promise<Buffer> {
-  const parts: Buffer[] = []
+  if (objects.length <= sliceLength) return Buffer.concat(slice(objects, 0, encode))
+  const sliced: (readonly Buffer[])[] = []
   let bytes = 0
-  for await (const part of slices(objects, encode)) {
-    parts.push(part)
-    bytes += part.length
+  for (let start = 0; start < objects.length; start += sliceLength) {
+    const parts = slice(objects, start, encode)
+    sliced.push(parts)
+    for (const part of parts) bytes += part.length
+    await nextTurn()
   }
   const list = Buffer.allocUnsafeSlow(bytes)
   let at = 0
-  for (const part of parts) {
-    at += part.copy(list, at)
-    if (parts.length > 1) await nextTurn()
+  for (const parts of sliced) {
+    for (const part of parts) at += part.copy(list, at)
+    await nextTurn()
   }
   return list
 }
 
 async function* slices<T>(objects: readonly T[], encode: (object: T) => Buffer): AsyncGenerator<Buffer> {
   for (let start = 0; start < objects.length; start += sliceLength) {
-    const end = Math.min(start + sliceLength, objects.length)
-    yield Buffer.concat([start === 0 ? open : comma, ...slice(objects, start, end, encode)])
-    if (end < objects.length) await nextTurn()
+    if (start > 0) await nextTurn()
+    yield Buffer.concat(slice(objects, start, encode))
   }
-  yield objects.length === 0 ? emptyList : close
+}
+
+/** The JSON of the slice at `start`, with the brackets of the list if it is the first or last one. */
+function slice<T>(objects: readonly T[], start: number, encode: (object: T) => Buffer): readonly Buffer[] {
+  const parts: Buffer[] = [start === 0 ? open : comma]
+  for (const object of objects.slice(start, start + sliceLength)) {
+    if (parts.length > 1) parts.push(comma)
+    parts.push(encode(object))
+  }
+  if (start + sliceLength >= objects.length) parts.push(close)
+  return parts
 }
 
 function nextTurn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
-}
-
-function slice<T>(
-  objects: readonly T[],
-  start: number,
-  end: number,
-  encode: (object: T) => Buffer,
-): readonly Buffer[] {
-  const parts: Buffer[] = []
-  for (const object of objects.slice(start, end)) {
-    if (parts.length > 0) parts.push(comma)
-    parts.push(encode(object))
-  }
-  return parts
 }

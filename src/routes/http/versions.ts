@@ -1,3 +1,4 @@
+import { memoize } from '../../env/memoize.js'
 import { SwarmError } from '../../model/errors.js'
 
 /** The newest API version that Skep speaks; what a request without a version gets. */
@@ -8,12 +9,14 @@ export const minApiVersion = '1.24'
 /** Errors of older versions are plain text. */
 const firstVersionWithJsonErrors = '1.24'
 
+const numbersOf = memoize((version) => version.split('.').map(Number))
+
 /** Compares dotted versions number by number: 1.9 < 1.10 < 1.41 < 1.41.5. Negative when `a` is older. */
 export function compareVersions(a: string, b: string): number {
-  const left = a.split('.')
-  const right = b.split('.')
+  const left = numbersOf(a)
+  const right = numbersOf(b)
   for (let at = 0; at < Math.max(left.length, right.length); at++) {
-    const difference = Number(left[at] ?? 0) - Number(right[at] ?? 0)
+    const difference = (left[at] ?? 0) - (right[at] ?? 0)
     if (difference !== 0) return difference
   }
   return 0

@@ -13,6 +13,8 @@ import { description, FakeAgent } from '../dispatcher/fixture.js'
 import { FakeRaft } from './fake-raft.js'
 
 class ReadableRaft extends FakeRaft {
+  canReadNow = false
+
   readIndex(): Promise<void> {
     return Promise.resolve()
   }
@@ -61,8 +63,22 @@ async function restarted(t: TestContext) {
       if (table === 'nodes' && after !== undefined) states.push(`${after.id} ${after.status.state}`)
   })
   const stateOf = (id: string) => store.view.nodes.get(id)?.status.state
-  return { env, manager, agent, states, stateOf }
+  return { env, raft, manager, agent, states, stateOf }
 }
+
+test('requests skip the read barrier only while the manager serves and raft allows it', async (t) => {
+  const { env, raft, manager } = await restarted(t)
+  raft.canReadNow = true
+  assert.equal(manager.canAnswerNow, false)
+  await runFor(env, 1000)
+  assert.equal(manager.canAnswerNow, true)
+  raft.canReadNow = false
+  assert.equal(manager.canAnswerNow, false)
+  raft.canReadNow = true
+  const stopped = manager.stop()
+  assert.equal(manager.canAnswerNow, false)
+  await stopped
+})
 
 test('a single manager does not count its own node as lost, however long its agent needs to start', async (t) => {
   const { env, manager, states, stateOf } = await restarted(t)

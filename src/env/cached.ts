@@ -1,7 +1,4 @@
-/**
- * One encoded form per object version. Objects are immutable, so the object itself is the key, and what
- * nobody holds any more takes its encoded form along.
- */
+/** Remembers the result of a pure function for each immutable object, for as long as the object lives. */
 export function cached<T extends object, R>(make: (object: T) => R): (object: T) => R {
   const made = new WeakMap<T, R>()
   return (object) => {
