@@ -7,15 +7,18 @@ import type { Tx } from './transaction.js'
 const costPerTurn = 100
 /** Transactions in flight before the first of them is waited for. */
 const maxInFlight = 64
+/** If a commit takes longer, the managers are busy. More transactions would only delay the writes of clients. */
+const maxCommitLagMs = 5
 
 /**
- * The writes of one tick of a loop. Transactions follow each other without waiting for their commits; the
- * tick ends when all of them are committed.
+ * The writes of one tick of a loop. Transactions follow each other without waiting, as long as the log keeps up.
+ * The tick ends when all of them are committed.
  */
 export class Work {
   readonly #store: Store
   readonly #signal: AbortSignal
-  readonly #inFlight = new Set<Promise<void>>()
+  /** With the time at which each was proposed, oldest first. */
+  readonly #inFlight = new Map<Promise<void>, number>()
   #failure: Error | undefined
   #cost = 0
 
@@ -45,7 +48,7 @@ export class Work {
         this.#failure ??= asError(error)
       },
     )
-    this.#inFlight.add(write)
+    this.#inFlight.set(write, this.#store.clock.nowMs())
   }
 
   /**
@@ -78,7 +81,11 @@ export class Work {
   }
 
   async #pauseAfter(cost: number): Promise<void> {
-    if (this.#inFlight.size >= maxInFlight) await Promise.race(this.#inFlight)
+    for (const [write, proposedAtMs] of this.#inFlight) {
+      const isLate = this.#store.clock.nowMs() - proposedAtMs > maxCommitLagMs
+      if (!isLate && this.#inFlight.size < maxInFlight) break
+      await write
+    }
     this.#cost += cost
     if (this.#cost < costPerTurn) return
     this.#cost = 0
@@ -87,7 +94,7 @@ export class Work {
 
   /** Resolves when everything is committed. Throws the first failure. */
   async end(): Promise<void> {
-    await Promise.all(this.#inFlight)
+    await Promise.all(this.#inFlight.keys())
     if (this.#failure !== undefined) throw this.#failure
   }
 }

@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Tx } from '../../../src/store/store.js'
+import { Work } from '../../../src/store/work.js'
+import { memoryStore } from '../../lib/memory-log.js'
+import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
+
+/** A tick that creates `count` configs. Each takes `eachMs`, and the log commits nothing by itself. */
+function aTick(count: number, eachMs: number) {
+  const env = new SimulatedEnv()
+  const { store, log } = memoryStore(env)
+  log.held = true
+  const work = new Work(store, new AbortController().signal)
+  const dirty = new Set(Array.from({ length: count }, (_, at) => `c${at}`))
+  const create = (tx: Tx, id: string) => {
+    env.advance(eachMs)
+    tx.create('configs', { id, spec: { Name: id } })
+    return 0
+  }
+  const ended = work.updateEach(dirty, create).then(() => work.end())
+  return { store, log, dirty, ended }
+}
+
+test('a loop has many transactions in flight, up to a limit', async () => {
+  const { log, dirty } = aTick(70, 0)
+  await settle()
+  assert.equal(dirty.size, 6)
+  log.commit(1)
+  await settle()
+  assert.equal(dirty.size, 5)
+})
+
+test('a loop pauses while a commit is late', async () => {
+  const { log, dirty } = aTick(9, 3)
+  await settle()
+  assert.equal(dirty.size, 6)
+  log.commit()
+  await settle()
+  assert.equal(dirty.size, 3)
+})
+
+test('after a failed commit, a loop stops writing and keeps its work for the next tick', async () => {
+  const { store, dirty, ended } = aTick(9, 3)
+  await settle()
+  store.leadershipLost()
+  await assert.rejects(ended, /lost leader status/)
+  assert.equal(dirty.size, 9)
+})
