@@ -1,12 +1,17 @@
 import { test } from 'node:test'
 import { DockerCli } from '../lib/docker-cli.js'
 import { needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
 import { Podman } from '../lib/podman.js'
 import { Skepd } from '../lib/skepd.js'
 import { session } from './session.js'
 
-test('a session with the stock CLI on Podman', { skip: needs('cli', 'podman') }, async (t) => {
-  const podman = await Podman.start()
+// skepd and Podman must see the same network namespaces, and no other skepd may hold the network's lock.
+const skip = needs('cli', 'podman', 'nftables')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+test('a session with the stock CLI on Podman', { skip }, async (t) => {
+  const podman = await Podman.start({ here: true })
   t.after(() => podman.stop())
   await podman.importBusybox('busybox:latest', 'busybox:other')
   const skepd = await Skepd.start({ engine: podman.host })

@@ -216,7 +216,7 @@ test('the server uses another port if a program of the host has the usual one', 
 })
 
 test('listening fails until the address exists', async () => {
-  const options = { address: '242.0.0.1', port: 0, resolvConf: '/etc/resolv.conf' }
+  const options = { address: '203.0.113.77', port: 0, resolvConf: '/etc/resolv.conf' }
   const server = new NameServer(systemEnv(silentLog), options)
   await assert.rejects(server.listen(), { code: 'EADDRNOTAVAIL' })
   assert.equal(server.port, undefined)
