@@ -87,7 +87,8 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.startTask('solo', 3, 'solo')
     await bed.apply()
     const addresses = bed.hosts.map(address4)
-    const answers = await client('outside').call('requestsFromPort', 45000, addresses, 8081)
+    // Below the ports that the kernel chooses, which earlier connections may still hold.
+    const answers = await client('outside').call('requestsFromPort', 25000, addresses, 8081)
     assert.deepEqual(
       answers,
       addresses.map(() => `solo ${address4(bed.outside)}`),
