@@ -43,6 +43,8 @@ export interface HostEngine {
 export interface EngineRequest {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
   readonly path: string
+  /** The version of the client for which Skep calls. Absent: the version that Skep itself uses. */
+  readonly apiVersion?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: unknown
 }

@@ -6,6 +6,7 @@ import type { HostEngine } from '../engine/interface.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { RouteContext } from './context.js'
+import { withBody } from './http/body.js'
 import type { BrowserGuard } from './http/browsers.js'
 import { takeOver } from './http/take-over.js'
 import { checkVersionRange, splitVersion } from './http/versions.js'
@@ -65,6 +66,17 @@ export function handOver(
 ): void {
   takeOver(reply)
   engine.passThrough(request.raw, reply.raw, path, request.apiVersion)
+}
+
+/** Like `handOver`, for a request whose body has been read. */
+export function handOverWithBody(
+  engine: HostEngine,
+  request: FastifyRequest,
+  reply: FastifyReply,
+  body: Buffer,
+): void {
+  takeOver(reply)
+  engine.passThrough(withBody(request.raw, body), reply.raw, request.url, request.apiVersion)
 }
 
 /**

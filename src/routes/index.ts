@@ -7,7 +7,7 @@ import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
 import { engineRoutes } from './engine.js'
-import { hostPortRoutes } from './host-ports.js'
+import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
 import { readBody } from './http/body.js'
 import { checkVersionRange, isOlderThan, maxApiVersion } from './http/versions.js'
@@ -94,7 +94,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   watchRoute(app, context)
   doctorRoute(app, context)
   eventRoutes(app, context)
-  hostPortRoutes(app, context)
+  containerRoutes(app, context)
   pruneRoutes(app, context)
   diskUsageRoute(app, context)
   engineRoutes(app, context)

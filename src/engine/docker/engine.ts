@@ -132,7 +132,10 @@ export class DockerEngine implements HostEngine {
     const until = signal === undefined ? this.#closed.signal : AbortSignal.any([signal, this.#closed.signal])
     await this.#refresh()
     const send = () =>
-      this.#connection.send({ ...request, path: `/v${this.#facts.ownApi}${request.path}` }, until)
+      this.#connection.send(
+        { ...request, path: this.#pathFor(request.path, request.apiVersion ?? this.#facts.ownApi) },
+        until,
+      )
     try {
       const answer = await send()
       this.#onAnswer(answer.headers)

@@ -75,3 +75,13 @@ export function withBody(request: IncomingMessage, body: Buffer): IncomingMessag
   again.push(null)
   return again
 }
+
+/** Parses a body that the engine validates. Returns an empty object for a malformed one, which the engine will refuse. */
+export function parseForEngine<T extends object>(body: Buffer): Partial<T> {
+  try {
+    const parsed: unknown = JSON.parse(body.toString())
+    return typeof parsed === 'object' && parsed !== null ? parsed : {}
+  } catch {
+    return {}
+  }
+}

@@ -1,3 +1,4 @@
+import type { FastifyRequest } from 'fastify'
 import { createdShape, readAnswer } from '../../engine/answers.js'
 import { compareApiVersions } from '../../engine/docker/api-version.js'
 import type { EngineResponse, HostEngine } from '../../engine/interface.js'
@@ -23,14 +24,13 @@ export function isBeyond(engine: HostEngine, body: Partial<ContainerCreateBody>)
 /**
  * Makes a container as current engines do. An older one makes it in its first network; it joins the others before anyone
  * can start it. If that fails, the container is removed again.
- * @param path with the query of the request.
  */
 export async function createContainer(
   engine: HostEngine,
-  path: string,
+  { url: path, apiVersion }: Pick<FastifyRequest, 'url' | 'apiVersion'>,
   body: Partial<ContainerCreateBody>,
 ): Promise<EngineResponse> {
-  if (!isBeyond(engine, body)) return engine.call({ method: 'POST', path, body })
+  if (!isBeyond(engine, body)) return engine.call({ method: 'POST', path, apiVersion, body })
   const endpoints = endpointsOf(body)
   const first = endpoints.find(([name]) => name === body.HostConfig?.NetworkMode) ?? endpoints[0]
   const { MacAddress = '' } = first?.[1] ?? {}

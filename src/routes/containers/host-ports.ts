@@ -1,0 +1,62 @@
+import type { PortMapping } from '../../dataplane/local-endpoint.js'
+import type { RouteContext } from '../context.js'
+import type { ContainerRewriter, InspectedContainer, ListedContainer, NetworkSettings } from './rewriter.js'
+
+type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
+
+/** Adds the ports that the data path publishes, because engines show none for networks of a plugin. */
+export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
+  return {
+    isActive: () => network.hostPorts().size > 0,
+    inspect: (container) => withBindings(container, network.hostPorts()),
+    list(containers) {
+      const ports = network.hostPorts()
+      return containers.map((container) => withListedPorts(container, ports))
+    },
+  }
+}
+
+function portsOf(settings: NetworkSettings | null | undefined, ports: HostPorts): readonly PortMapping[] {
+  const addresses = Object.values(settings?.Networks ?? {}).map(({ IPAddress = '' }) => IPAddress)
+  return addresses.flatMap((address) => ports.get(address) ?? []).filter(isFirst)
+}
+
+/** A container is in several networks, each of which leads to the same ports. */
+function isFirst(port: PortMapping, at: number, all: readonly PortMapping[]): boolean {
+  return all.indexOf(port) === at
+}
+
+/** Docker publishes on all addresses of both families, unless the user chose one. */
+const addressesOf = ({ hostAddr }: PortMapping): readonly string[] =>
+  hostAddr === undefined ? ['0.0.0.0', '::'] : [hostAddr]
+
+function withListedPorts(container: ListedContainer, ports: HostPorts): ListedContainer {
+  const own = portsOf(container.NetworkSettings, ports)
+  if (own.length === 0) return container
+  const isPublished = ({ PrivatePort, Type }: { readonly PrivatePort: number; readonly Type: string }) =>
+    own.some(({ containerPort, protocol }) => containerPort === PrivatePort && protocol === Type)
+  const others = (container.Ports ?? []).filter((port) => port.PublicPort !== undefined || !isPublished(port))
+  const added = own.flatMap((port) =>
+    addressesOf(port).map((IP) => ({
+      IP,
+      PrivatePort: port.containerPort,
+      PublicPort: port.hostPort,
+      Type: port.protocol,
+    })),
+  )
+  return { ...container, Ports: [...others, ...added] }
+}
+
+function withBindings(container: InspectedContainer, ports: HostPorts): InspectedContainer {
+  const { NetworkSettings: settings } = container
+  const own = portsOf(settings, ports)
+  if (own.length === 0) return container
+  const bindings = new Map<string, object[]>()
+  for (const port of own) {
+    const key = `${port.containerPort}/${port.protocol}`
+    const hosts = addressesOf(port).map((HostIp) => ({ HostIp, HostPort: String(port.hostPort) }))
+    bindings.set(key, [...(bindings.get(key) ?? []), ...hosts])
+  }
+  const all = { ...settings?.Ports, ...Object.fromEntries(bindings) }
+  return { ...container, NetworkSettings: { ...settings, Ports: all } }
+}

@@ -1,0 +1,12 @@
+import type { FastifyInstance } from 'fastify'
+import type { RouteContext } from '../context.js'
+import { createRoute } from './create.js'
+import { hostPortRewriter } from './host-ports.js'
+import { inspectRoutes } from './inspect.js'
+
+/** The engine's container routes in which Skep has a part. */
+export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
+  const rewriters = [hostPortRewriter(context)]
+  createRoute(app, context, rewriters)
+  inspectRoutes(app, context, rewriters)
+}

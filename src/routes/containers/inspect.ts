@@ -1,0 +1,51 @@
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { RouteContext } from '../context.js'
+import { handOver } from '../engine.js'
+import { sendJson } from '../http/answer.js'
+import { contentOf, relay } from '../http/engine.js'
+import { containerQuery } from '../swarm-filters.js'
+import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
+
+/** `docker ps` and `docker inspect`: the engine's responses, as the rewriters change them. */
+export function inspectRoutes(
+  app: FastifyInstance,
+  { env, backend: { engine }, remote }: RouteContext,
+  rewriters: readonly ContainerRewriter[],
+): void {
+  const isRewriting = () => rewriters.some((rewriter) => rewriter.isActive())
+
+  const respond = async (
+    reply: FastifyReply,
+    path: string,
+    change: (content: unknown) => Promise<object>,
+  ) => {
+    const response = await engine.call({ method: 'GET', path, apiVersion: reply.request.apiVersion })
+    if (response.status !== 200) return relay(reply, response)
+    const content = contentOf(response)
+    const changed = await change(content)
+    return changed === content ? relay(reply, response) : sendJson(reply, changed)
+  }
+
+  const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
+    const { path, select } = await containerQuery(env, engine, request.url)
+    if (!isRewriting() && select === undefined) return handOver(engine, request, reply, path)
+    return respond(reply, path, (content) => {
+      const all = content as readonly ListedContainer[]
+      return rewrite(rewriters, select?.(all) ?? all, (rewriter, containers) => rewriter.list(containers))
+    })
+  }
+
+  const inspect = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
+    const call = remote.find(request.method, request.url)
+    if (call !== undefined) return remote.answer(call, request, reply)
+    if (!isRewriting()) return handOver(engine, request, reply)
+    return respond(reply, request.url, (content) =>
+      rewrite(rewriters, content as InspectedContainer, (rewriter, container) => rewriter.inspect(container)),
+    )
+  }
+
+  const routes = { '/containers/json': list, '/containers/:id/json': inspect }
+  for (const [url, onRequest] of Object.entries(routes)) {
+    app.get(url, { schema: { hide: true }, onRequest }, (_request, reply) => reply)
+  }
+}

@@ -1,0 +1,56 @@
+import type { ContainerCreateBody, EndpointSettings, HostConfig } from '../../engine/types.js'
+
+/** Body of `POST /containers/create`. Only the engine validates it. */
+export type CreateBody = Partial<ContainerCreateBody>
+
+export interface NetworkSettings {
+  /** By the name of the network. */
+  readonly Networks?: Readonly<Record<string, EndpointSettings & { readonly IPAddress?: string }>> | null
+  readonly Ports?: Readonly<Record<string, unknown>> | null
+}
+
+/** One entry of `GET /containers/json`. */
+export interface ListedContainer {
+  readonly Id: string
+  readonly Labels?: Readonly<Record<string, string>> | null
+  readonly Ports?: readonly {
+    readonly PrivatePort: number
+    readonly PublicPort?: number
+    readonly Type: string
+  }[]
+  readonly HostConfig?: Pick<HostConfig, 'NetworkMode'> | null
+  readonly NetworkSettings?: NetworkSettings | null
+}
+
+/** Response of `GET /containers/{id}/json`. */
+export interface InspectedContainer {
+  readonly Id: string
+  readonly Config?: Pick<ContainerCreateBody, 'Labels'> | null
+  readonly HostConfig?: HostConfig | null
+  readonly NetworkSettings?: NetworkSettings | null
+}
+
+/**
+ * Translates one aspect of containers between what users see and what the engine has. Each method returns its argument
+ * if it has nothing to change, and keeps the fields that it does not know.
+ */
+export interface ContainerRewriter {
+  /** While no rewriter is active, requests and responses pass byte for byte. */
+  isActive(): boolean
+  create?(body: CreateBody): CreateBody | Promise<CreateBody>
+  inspect(container: InspectedContainer): InspectedContainer | Promise<InspectedContainer>
+  list(
+    containers: readonly ListedContainer[],
+  ): readonly ListedContainer[] | Promise<readonly ListedContainer[]>
+}
+
+/** Passes a value through the active rewriters, in their order. */
+export async function rewrite<T>(
+  rewriters: readonly ContainerRewriter[],
+  value: T,
+  step: (rewriter: ContainerRewriter, value: T) => T | Promise<T>,
+): Promise<T> {
+  let result = value
+  for (const rewriter of rewriters) if (rewriter.isActive()) result = await step(rewriter, result)
+  return result
+}
