@@ -111,6 +111,7 @@ async function networkState(programs: HostPrograms, network: NodeNetwork): Promi
   return {
     missingPackages: [...new Set(missing.values())],
     ...(problem !== undefined && { problem }),
+    failures: network.dataPath.failures.map(({ what }) => what),
     firewalls,
     portWarnings: warnings.filter((text) => !ofFirewalls.includes(text)),
   }

@@ -5,7 +5,7 @@ import { errorText, SwarmError } from '../model/errors.js'
 import { forgetUnanswered } from './apply/connections.js'
 import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js'
 import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
-import type { Programs } from './apply/programs.js'
+import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
@@ -41,6 +41,8 @@ interface LocalState {
 const reconcileMs = 5_000
 /** Networks in one comparison, beside the host's own namespace. On hosts with more, they take turns. */
 const networksAtOnce = 20
+/** How long a network that failed to open is reported. The next task usually tries again before that. */
+const failedOpenMs = 60_000
 
 export class Dataplane implements DataPath {
   readonly #env: Env
@@ -59,6 +61,8 @@ export class Dataplane implements DataPath {
   /** Networks that the engine has, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
   readonly #endpoints = new Map<string, LocalEndpoint>()
+  /** Networks that failed to open, by ID. Nothing else of them remains. */
+  readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
   #cancelTimer: () => void = () => undefined
@@ -143,12 +147,22 @@ export class Dataplane implements DataPath {
     try {
       if (network.encrypted && !wasOpen) await this.#openTunnel()
       await Promise.all([this.#parts.apply([network.id, hostPart]), this.#save()])
+      this.#failedOpens.delete(network.id)
     } catch (error) {
       // The engine does not close a network that it could not open.
-      if (!wasOpen) await this.closeNetwork(network.id)
-      const reason = `network ${network.name}: ${errorText(error)}`
+      // If closing fails too, `failures` reports that.
+      if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
+      const reason = `network ${network.name}: ${firstError(error)}`
+      if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
       throw new SwarmError('FailedPrecondition', reason, { cause: error })
     }
+  }
+
+  #reportFailedOpen(networkId: string, reason: string): void {
+    this.#failedOpens.set(networkId, {
+      what: `cannot set up ${reason}`,
+      untilMs: this.#env.nowMs() + failedOpenMs,
+    })
   }
 
   /** Before an encrypted network exists, its packets must have no other way than the tunnel. */
@@ -212,16 +226,31 @@ export class Dataplane implements DataPath {
     return this.#parts.repaired
   }
 
+  get failures(): readonly Drift[] {
+    const ofParts = [...this.#parts.failures].map(([networkId, reason]) => {
+      const name = this.#networks.get(networkId)?.name ?? networkId
+      const part = networkId === hostPart ? "the host's network" : `network ${name}`
+      return { networkId, what: `cannot set up ${part}: ${reason}` }
+    })
+    return [...ofParts, ...[...this.#failedOpens].map(([networkId, { what }]) => ({ networkId, what }))]
+  }
+
   async reconcile(networkIds: Iterable<string> = this.#networks.keys()): Promise<readonly Drift[]> {
+    for (const [id, { untilMs }] of this.#failedOpens)
+      if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
     if (this.#isUnused) return []
     await this.#lookAtHost()
     return this.#parts.repair([...networkIds, hostPart])
   }
 
-  diff(networkId?: string): Promise<readonly Drift[]> {
-    return this.#parts.differences(
-      networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId],
+  async diff(networkId?: string): Promise<readonly Drift[]> {
+    const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
+    // A failure explains the differences of its part. Every network depends on the host's part.
+    const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
+    const failures = this.failures.filter(
+      (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
     )
+    return [...failures, ...differences]
   }
 
   async close(): Promise<void> {

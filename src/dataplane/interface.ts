@@ -1,7 +1,7 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../model/data-path.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
-/** Something in the kernel that was not as wanted, and was repaired. */
+/** Something in the kernel that differs from the plan. */
 export interface Drift {
   /** ID of the network; `host` for what all networks share. */
   readonly networkId: string
@@ -50,6 +50,8 @@ export interface DataPath {
 
   /** Number of differences that were repaired since the start. */
   readonly repaired: number
+  /** Plans that the host refuses, one line each. `diff` lists them too. */
+  readonly failures: readonly Drift[]
   /** Compares everything with the kernel and repairs it. @returns what differed. */
   reconcile(): Promise<readonly Drift[]>
   /** What differs now, without repairing it. @param networkId only that network. */

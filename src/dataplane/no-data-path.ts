@@ -6,6 +6,7 @@ import type { LocalEndpoint } from './local-endpoint.js'
 /** The data path of a host that cannot carry networks between nodes. Its networks stay on the host. */
 export class NoDataPath implements DataPath {
   readonly description: DataPathDescription
+  readonly failures = []
   readonly repaired = 0
   readonly #problem: string
 

@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.js'
 import { Namespace } from './apply/namespace.js'
-import type { Programs } from './apply/programs.js'
+import { firstError, type Programs } from './apply/programs.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
 import { Merging } from './merging.js'
@@ -31,6 +31,8 @@ export class Parts {
   readonly #doubted = new Set<string>()
   /** Parts whose namespace was removed. */
   readonly #removed = new Set<string>()
+  /** Why the last work on a part failed. */
+  readonly #failures = new Map<string, string>()
   #repaired = 0
   #isClosed = false
 
@@ -43,6 +45,11 @@ export class Parts {
   /** Number of differences that `repair` has found so far. */
   get repaired(): number {
     return this.#repaired
+  }
+
+  /** Parts whose plan the host refused the last time, each with the reason in one line. */
+  get failures(): ReadonlyMap<string, string> {
+    return this.#failures
   }
 
   /** Brings parts to their plans. All are tried; the first error is thrown. */
@@ -122,6 +129,17 @@ export class Parts {
   }
 
   async #work(id: string, namespace: Namespace): Promise<readonly Drift[]> {
+    try {
+      const drifts = await this.#change(id, namespace)
+      this.#failures.delete(id)
+      return drifts
+    } catch (error) {
+      this.#failures.set(id, firstError(error))
+      throw error
+    }
+  }
+
+  async #change(id: string, namespace: Namespace): Promise<readonly Drift[]> {
     if (this.#isClosed) return []
     const wanted = await this.#plan(id)
     if (wanted === undefined) {

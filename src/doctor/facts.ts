@@ -45,6 +45,8 @@ export interface NetworkState {
   readonly missingPackages: readonly string[]
   /** Why overlay networks do not work on this node. Absent: they do. */
   readonly problem?: string
+  /** Plans that the host refuses, one line each. */
+  readonly failures: readonly string[]
   /** Chains that drop forwarded packets: `inet firewalld filter_FORWARD`. */
   readonly firewalls: readonly string[]
   /** Published ports that this host cannot serve, one sentence each. */

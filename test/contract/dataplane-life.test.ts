@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
 import { DataplaneLab, endpoint, network, service } from '../lib/dataplane-lab.js'
-import { needs } from '../lib/needs.js'
+import { findProgram, needs } from '../lib/needs.js'
 
 const skip = needs('nftables')
 const port = 8080
@@ -123,6 +123,62 @@ test(
     assert.equal(lab.run(1, 'sysctl -n net.ipv6.conf.all.forwarding'), '1\n')
   },
 )
+
+/** Gives the first host an `nft` for which one of our names is a keyword. @returns a function that undoes it. */
+function reserveName(name: string): () => void {
+  const nft = findProgram('nft')
+  const script = `#!/bin/sh
+[ "$1" != --version ] || exec echo nftables v9
+sed s/${name}/accept/ | /run/nft "$@"`
+  lab.run(1, `cp ${nft} /run/nft`)
+  lab.run(1, 'tee /run/future-nft', script)
+  lab.run(1, 'chmod +x /run/future-nft')
+  lab.run(1, `mount --bind /run/future-nft ${nft}`)
+  return () => lab.run(1, `umount --lazy ${nft}`)
+}
+
+test('rules that nft refuses are reported in one line until they load', { skip }, async () => {
+  const [host] = lab.hosts
+  assert.ok(host !== undefined)
+  const diff = async () => (await host.call('diff')).map(({ what }) => what).join('\n')
+  let undo = reserveName('sk_vxlan')
+  await assert.rejects(lab.setTables([]))
+  await assert.rejects(host.call('openNetwork', network), { message: /^network front: .*syntax error.*$/ })
+  assert.match(await diff(), /^cannot set up the host's network: .*syntax error.*: chain accept \{$/)
+  undo()
+  await host.call('reconcile')
+  assert.equal(await diff(), '')
+
+  undo = reserveName('sk_vips')
+  await assert.rejects(host.call('openNetwork', network))
+  assert.match(await diff(), /^cannot set up network front: .*syntax error.*$/)
+  undo()
+  await host.call('openNetwork', network)
+  assert.equal(await diff(), '')
+})
+
+test('the probe loads the real rules, and again after an upgrade of nft', { skip }, async () => {
+  reserveName('sk_vxlan')
+  const problem = await (await lab.restart(1)).call('open')
+  assert.match(problem ?? '', /^nftables v9 cannot load Skep's rules .*syntax error.* chain accept \{$/)
+})
+
+test('a firewall whose name is a keyword of nft is reported', { skip }, async () => {
+  const table = { family: 'inet', name: 'wall' }
+  const chain = {
+    ...table,
+    table: 'wall',
+    name: 'fwd',
+    type: 'filter',
+    hook: 'forward',
+    prio: 0,
+    policy: 'drop',
+  }
+  for (const host of [1, 2]) lab.run(host, `nft -j ${JSON.stringify({ nftables: [{ table }, { chain }] })}`)
+  await lab.setTables([])
+  for (const host of lab.hosts)
+    assert.match((await host.call('description')).warnings?.join() ?? '', /chain inet wall fwd drops/)
+})
 
 test('nothing is left after removal', { skip }, async () => {
   const ours = () =>

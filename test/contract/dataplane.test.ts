@@ -91,8 +91,8 @@ test('silent peers get new connections only when all are silent', { skip }, asyn
 
 const harm: Readonly<Record<string, (string | RegExp)[]>> = {
   [`nsenter --net=/run/netns/${namespace} nft flush ruleset`]: ['missing nftables table inet skep'],
-  [`nsenter --net=/run/netns/${namespace} nft flush chain inet skep svc-web`]: [
-    /^missing nftables chain svc-web: dnat ip /,
+  [`nsenter --net=/run/netns/${namespace} nft flush chain inet skep sk_svc-web`]: [
+    /^missing nftables chain sk_svc-web: dnat ip /,
   ],
   [`ip -n ${namespace} route del 10.0.2.13/32`]: [/^missing route 10\.0\.2\.13\/32 /],
   [`ip -n ${namespace} link del vx0`]: [/^missing link vx0 /],

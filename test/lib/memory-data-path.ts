@@ -5,6 +5,7 @@ import type { DataPathNetwork } from '../../src/model/data-path.js'
 /** A data path without a kernel: it keeps what it is told. */
 export class MemoryDataPath implements DataPath {
   readonly description = { addr: '' }
+  readonly failures = []
   readonly repaired = 0
   readonly open = new Map<string, DataPathNetwork>()
   readonly attached = new Map<string, LocalEndpoint>()

@@ -1,5 +1,5 @@
 /**
- * Our nftables table as text, object by object: `chain svc-web` → its whole text. Plans and `nft list` both have this
+ * Our nftables table as text, object by object: `chain sk_svc-web` → its whole text. Plans and `nft list` both have this
  * form, though not the same wording.
  */
 export type Objects = ReadonlyMap<string, string>
@@ -52,7 +52,7 @@ export function updatingScript(before: Objects, wanted: Objects): string | undef
   ) {
     return undefined
   }
-  const address = (header: string) => header.replace(' ', ' inet skep ')
+  const address = (header: string) => header.replace(/\S+$/, 'inet skep $&')
   const emptied = [...gone.filter(isEmptied), ...changed.map(([header]) => header)]
   return [
     ...emptied.map((header) => `flush ${address(header)}\n`),
@@ -74,7 +74,7 @@ const declaration = (text: string) =>
     .filter((line) => /^(type|typeof|flags|size|timeout) /.test(line))
     .join('\n')
 
-/** Lines that differ: `missing rule … in chain svc-web`. */
+/** Lines that differ: `missing rule … in chain sk_svc-web`. */
 export function objectDifferences(actual: Objects, wanted: Objects): readonly string[] {
   if (actual.size === 0 && wanted.size > 0) return ['missing nftables table inet skep']
   return [...new Set([...wanted.keys(), ...actual.keys()])].flatMap((header) => {

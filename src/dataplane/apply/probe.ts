@@ -2,7 +2,7 @@ import { access, readFile } from 'node:fs/promises'
 import { errorText } from '../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
 import { meshDevice } from '../plan/mesh-nodes.js'
-import { nftChain, nftObject } from '../plan/nft.js'
+import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
 
 /** What this host can do, as tried. */
@@ -44,32 +44,25 @@ const trials = {
   vxlan: 'ip link add vx0 type vxlan id 1 dstport 4789 nolearning',
   bridge: 'ip link add gw0 type bridge',
   veth: 'ip link add ve0 type veth peer name ve1',
-  nat: chain(
-    'type nat hook prerouting priority -100',
-    'dnat ip to numgen inc mod 2 map { 0 : 10.0.0.1, 1 : 10.0.0.2 }',
-  ),
-  fib: chain('type nat hook prerouting priority -100', 'fib daddr type local accept'),
+  nftables: loadRules({ ipv6: false, idleTimeouts: false }),
   ipv6: 'ip link set lo up && ip -6 addr add fd00::1/128 dev lo',
-  timeouts: load(
-    nftObject('ct timeout idle', ['protocol tcp', 'l3proto ip', 'policy = { established : 60 }']),
-  ),
-  zones: chain('type filter hook prerouting priority -300', 'ct original zone set 2'),
+  nftables6: loadRules({ ipv6: true, idleTimeouts: false }),
+  timeouts: loadRules({ ipv6: false, idleTimeouts: true }),
   rules: 'ip rule add pref 500 fwmark 1/1 table 5001 protocol 83',
   wireguard: 'ip link add wg0 type wireguard',
 }
 
-function chain(hook: string, rule: string): string {
-  return load(nftChain('tried', [`${hook};`, rule]))
+function loadRules(features: Parameters<typeof sampleRules>[0]): string {
+  // Each set of rules gets its own table, because replacing one makes the kernel wait.
+  const suffix = Object.values(features).join('_')
+  const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
+  return `printf %s '${tables.join('')}' | nft -f -`
 }
 
-function load(object: string): string {
-  const table = 'table inet skep_probe'
-  return `printf %s '${table}\ndelete ${table}\n${nftObject(table, [object])}' | nft -f -`
-}
-
-/** Trials that succeeded for a process with these capabilities. */
+/** Trials that succeeded for a process with these capabilities and this version of `nft`. */
 interface Passed {
   readonly capabilities: string
+  readonly nft: string
   readonly commands: readonly string[]
 }
 
@@ -87,29 +80,33 @@ export async function probeHost(
     return { problem: `${[...missing.keys()].join(', ')} not found: install ${[...packages].join(', ')}` }
   }
   const capabilities = /^CapEff:.*$/m.exec(await readFile('/proc/self/status', 'utf8'))?.[0] ?? ''
+  const nft = (await run.run('nft', ['--version'])).trim()
   const before = await file.read()
-  const passed = new Set(before?.capabilities === capabilities ? before.commands : [])
+  const passed = new Set(before?.capabilities === capabilities && before.nft === nft ? before.commands : [])
   const open = Object.entries(trials).filter(([, command]) => !passed.has(command))
   const script = open.map(
-    ([name, command]) => `if out=$( { ${command}; } 2>&1 ); then echo ${name}; else echo "-${name} "$out; fi`,
+    ([name, command]) =>
+      `if out=$( { ${command}; } 2>&1 ); then echo ${name}; else echo "-${name} "$(echo "$out" | head -n 2); fi`,
   )
   let lines: readonly string[]
   try {
     const output =
-      script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `${script.join('\n')}\n`)
+      script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `set -f\n${script.join('\n')}\n`)
     lines = output.split('\n')
   } catch (error) {
     if (!(error instanceof ProgramError)) throw error
     return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
   }
   for (const [name, command] of open) if (lines.includes(name)) passed.add(command)
-  await file.write({ capabilities, commands: [...passed] })
+  await file.write({ capabilities, nft, commands: [...passed] })
   const works = (trial: keyof typeof trials) => passed.has(trials[trial])
+  const reason = (trial: keyof typeof trials) =>
+    lines.find((line) => line.startsWith(`-${trial} `))?.slice(trial.length + 2) ?? 'no reason given'
   for (const [trial, what] of needed) {
-    if (works(trial)) continue
-    const reason = lines.find((line) => line.startsWith(`-${trial} `))?.slice(trial.length + 2)
-    return { problem: `the kernel of this host lacks ${what}: ${reason ?? 'no reason given'}` }
+    if (!works(trial)) return { problem: `the kernel of this host lacks ${what}: ${reason(trial)}` }
   }
+  const rules = works('ipv6') ? 'nftables6' : 'nftables'
+  if (!works(rules)) return { problem: `${nft} cannot load Skep's rules on this kernel: ${reason(rules)}` }
   const disabled = await run.run('sh', ['-c', 'sysctl -n net.ipv6.conf.default.disable_ipv6 || echo 1'])
   return {
     facts: {
@@ -125,9 +122,6 @@ const needed = [
   ['vxlan', 'VXLAN devices'],
   ['bridge', 'bridges'],
   ['veth', 'veth pairs'],
-  ['nat', 'address translation by nftables'],
-  ['fib', 'the fib expression of nftables'],
-  ['zones', 'connection tracking zones'],
   ['rules', 'policy routing'],
 ] as const
 
@@ -155,7 +149,9 @@ export async function foreignFirewalls(run: Programs): Promise<readonly string[]
     .filter(({ table, name }) => !(table === 'filter' && name === 'FORWARD'))
   const closed: string[] = []
   for (const { family, table, name } of dropping) {
-    const rules = await run.run('nft', ['list', 'chain', family, table, name])
+    // In JSON, because a name may be a keyword of this `nft`.
+    const command = { nftables: [{ list: { chain: { family, table, name } } }] }
+    const rules = await run.run('nft', ['-j', JSON.stringify(command)])
     if (!rules.includes(meshDevice)) closed.push(`${family} ${table} ${name}`)
   }
   return closed

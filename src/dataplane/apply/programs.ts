@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { errorText } from '../../model/errors.js'
 
 /** Runs programs of the host. Tests replace it. */
 export interface Programs {
@@ -93,3 +94,11 @@ function namingLines(errors: string, batch: string): string {
     return line === undefined ? text : `in "${line}"`
   })
 }
+
+/** The first of a program's errors as one line. `nft` and `ip` name the faulty input in the line after the reason. */
+export function firstError(error: unknown): string {
+  const [reason = '', input] = errorText(error).split('\n')
+  return input === undefined ? reason : `${reason}: ${input.trim().slice(0, maxInputLength)}`
+}
+
+const maxInputLength = 120

@@ -22,7 +22,7 @@ export function withTunnel(
 ): WantedNamespace {
   const devices = slots.map(deviceOf)
   // Without the devices, the default route would take the packets, and they would leave the host in plain.
-  const guard = nftChain('plain', [
+  const guard = nftChain('sk_plain', [
     'type filter hook output priority 0; policy accept;',
     `oifname != { ${devices.map((device) => `"${device}"`).join(', ')} } ip daddr ${tunnelSubnet} drop`,
   ])

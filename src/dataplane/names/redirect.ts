@@ -9,7 +9,7 @@ import { dnsPort } from './server.js'
  */
 export function redirectNames(host: WantedNamespace, port: number | undefined): WantedNamespace {
   if (port === undefined || port === dnsPort) return host
-  const chain = nftChain('names', [
+  const chain = nftChain('sk_names', [
     // Before the chain that leaves these packets alone.
     'type nat hook prerouting priority -110; policy accept;',
     `iifname "skg*" ip daddr ${legGateway} meta l4proto { tcp, udp } th dport ${dnsPort} redirect to :${port}`,

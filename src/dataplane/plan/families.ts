@@ -1,4 +1,5 @@
 import { isIpv6 } from '../addresses.js'
+import type { NftName } from './nft.js'
 
 /** How nftables words things of each IP family. */
 export const families = [
@@ -7,10 +8,16 @@ export const families = [
     nfproto: 'ipv4',
     type: 'ipv4_addr',
     /** Name of the family's own set or map. */
-    name: (name: string) => name,
+    name: (name: NftName): NftName => name,
     is: (element: string) => !isElement6(element),
   },
-  { ip: 'ip6', nfproto: 'ipv6', type: 'ipv6_addr', name: (name: string) => `${name}6`, is: isElement6 },
+  {
+    ip: 'ip6',
+    nfproto: 'ipv6',
+    type: 'ipv6_addr',
+    name: (name: NftName): NftName => `${name}6`,
+    is: isElement6,
+  },
 ] as const
 export type Family = (typeof families)[number]
 

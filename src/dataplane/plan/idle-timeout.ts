@@ -1,5 +1,5 @@
 import { isIpv6 } from '../addresses.js'
-import { nftObject } from './nft.js'
+import { nftTimeout, type NftName } from './nft.js'
 
 /** An object of nftables that says how long the kernel remembers a silent connection. */
 export interface IdleTimeout {
@@ -24,15 +24,11 @@ export function idleTimeout(
   const states = silentStates.get(protocol)
   if (idleMs === undefined || states === undefined) return undefined
   const seconds = Math.max(1, Math.ceil(idleMs / 1000))
-  const name = `idle-${seconds}-${protocol}-${family}`
+  const name: NftName = `sk_idle-${seconds}-${protocol}-${family}`
   const policy = states.map((state) => `${state} : ${seconds}`).join(', ')
   return {
     name,
-    object: nftObject(`ct timeout ${name}`, [
-      `protocol ${protocol}`,
-      `l3proto ${family}`,
-      `policy = { ${policy} }`,
-    ]),
+    object: nftTimeout(name, [`protocol ${protocol}`, `l3proto ${family}`, `policy = { ${policy} }`]),
     statement: `ct timeout set "${name}"`,
   }
 }

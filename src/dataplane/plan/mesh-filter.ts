@@ -45,18 +45,18 @@ export function meshRules(input: MeshRulesInput): string {
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
     publishedRules(ports, held),
-    ...families.map(({ name, type, is }) => nftSet(name('isolated'), type, isolated.filter(is))),
-    ...families.map(({ name, type, is }) => nftMap(name('here'), `${type} : ${type}`, here.filter(is))),
+    ...families.map(({ name, type, is }) => nftSet(name('sk_isolated'), type, isolated.filter(is))),
+    ...families.map(({ name, type, is }) => nftMap(name('sk_here'), `${type} : ${type}`, here.filter(is))),
     ...families.map(({ name, type, is }) =>
-      nftSet(name('returning'), `${type} . ${type}`, returning.filter(is)),
+      nftSet(name('sk_returning'), `${type} . ${type}`, returning.filter(is)),
     ),
     nftMap(
-      'entries',
+      'sk_entries',
       'ether_addr : mark',
       serves ? (mesh?.peers ?? []).map(({ index }) => `${nodeMac(index)} : ${hex(entryMark(index))}`) : [],
     ),
     ...(tables === undefined ? [] : vxlanRules(tables)),
-    nftChain('raw', [
+    nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
       // These devices forward for 127.0.0.1, which must not open the host's own services to containers.
       'iifname { "skg*", "skmesh" } ip daddr 127.0.0.0/8 drop',
@@ -64,40 +64,40 @@ export function meshRules(input: MeshRulesInput): string {
       // address, keeps the connections apart.
       'iifname "skmesh" ct original zone set @ll,80,16',
     ]),
-    nftChain('entry', [
+    nftChain('sk_entry', [
       'type filter hook prerouting priority -150; policy accept;',
-      'iifname "skmesh" ct state new ct mark set ether saddr map @entries',
+      'iifname "skmesh" ct state new ct mark set ether saddr map @sk_entries',
       // For the reverse path check of firewalld, which comes next.
       `iifname "skmesh" ct mark ${isEntryMark} meta mark set ct mark`,
     ]),
-    nftChain('answer', [
+    nftChain('sk_answer', [
       'type filter hook prerouting priority 20; policy accept;',
       `iifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
       `iifname "skg*" ct mark ${isEntryMark} meta mark set ct mark`,
     ]),
-    nftChain('tunnel', [
+    nftChain('sk_tunnel', [
       'type filter hook postrouting priority 110; policy accept;',
       // The VXLAN packet inherits the mark, which would lead it back into the device.
       `oifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
     ]),
-    nftChain('pre', [
+    nftChain('sk_pre', [
       'type nat hook prerouting priority -105; policy accept;',
       ...idleTasks(mesh).map(({ rule }) => rule),
-      'iifname "skmesh" dnat ip to ip daddr map @here',
-      'iifname "skmesh" dnat ip6 to ip6 daddr map @here6',
+      'iifname "skmesh" dnat ip to ip daddr map @sk_here',
+      'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       'iifname "skmesh" return',
       // The DNS server, also where a service publishes port 53.
       `iifname "skg*" ip daddr ${legGateway} return`,
       `iifname "skg*" ip6 daddr ${legGateway6} return`,
-      'fib daddr type local meta l4proto . th dport vmap @published',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
-    nftChain('out', [
+    nftChain('sk_out', [
       'type nat hook output priority -105; policy accept;',
       // No IPv6 packet leaves the loopback device with this source: skepd's socket on the port forwards.
       'ip6 daddr ::1 return',
-      'fib daddr type local meta l4proto . th dport vmap @published',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
-    nftChain('forw', [
+    nftChain('sk_forw', [
       'type filter hook forward priority -1; policy accept;',
       'oifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set rt mtu',
       ...(mesh === undefined
@@ -106,21 +106,21 @@ export function meshRules(input: MeshRulesInput): string {
             `iifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set ${mesh.link.mtu - largestHeaders}`,
           ]),
       'ct state established,related accept',
-      'iifname "skg*" ip saddr @isolated drop',
-      'iifname "skg*" ip6 saddr @isolated6 drop',
+      'iifname "skg*" ip saddr @sk_isolated drop',
+      'iifname "skg*" ip6 saddr @sk_isolated6 drop',
       'oifname { "skg*", "skmesh" } ct state invalid drop',
       'oifname { "skg*", "skmesh" } ct status & dnat != dnat drop',
     ]),
-    nftChain('post', [
+    nftChain('sk_post', [
       'type nat hook postrouting priority 95; policy accept;',
       'iifname "skmesh" return',
-      'oifname { "skg*", "skmesh" } ct status dnat goto source',
+      'oifname { "skg*", "skmesh" } ct status dnat goto sk_source',
       'iifname "skg*" oifname != { "skg*", "skmesh" } masquerade',
     ]),
-    nftChain('source', sourceRules(mesh?.self)),
-    nftChain('in', [
+    nftChain('sk_source', sourceRules(mesh?.self)),
+    nftChain('sk_in', [
       'type filter hook input priority -5; policy accept;',
-      ...(tables === undefined ? [] : [`udp dport ${tables.port} jump vxlan`]),
+      ...(tables === undefined ? [] : [`udp dport ${tables.port} jump sk_vxlan`]),
       `iifname != { "skg*", "lo" } ip daddr ${legGateway} drop`,
       `iifname != { "skg*", "lo" } ip6 daddr ${legGateway6} drop`,
       'ct state established,related accept',
@@ -128,9 +128,9 @@ export function meshRules(input: MeshRulesInput): string {
       'iifname "skmesh" meta l4proto != { icmp, ipv6-icmp } drop',
       `iifname "skg*" ip daddr ${legGateway} meta l4proto { tcp, udp } ct original proto-dst 53 accept`,
       `iifname "skg*" ip6 daddr ${legGateway6} meta l4proto { tcp, udp } th dport 53 accept`,
-      'iifname "skg*" ip saddr @isolated drop',
-      'iifname "skg*" ip6 saddr @isolated6 drop',
-      'meta l4proto . th dport vmap @refused',
+      'iifname "skg*" ip saddr @sk_isolated drop',
+      'iifname "skg*" ip6 saddr @sk_isolated6 drop',
+      'meta l4proto . th dport vmap @sk_refused',
     ]),
   ].join('')
 }
@@ -153,11 +153,11 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
   return [
     `meta nfproto ipv4 fib saddr type local snat ip to ${own}`,
     `ip saddr ${legSubnet} snat ip to ${own}`,
-    `oifname "skmesh" ip saddr . ip daddr @returning snat ip to ${own}`,
+    `oifname "skmesh" ip saddr . ip daddr @sk_returning snat ip to ${own}`,
     `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${own}`,
     `meta nfproto ipv6 fib saddr type local snat ip6 to ${own6}`,
     `ip6 saddr ${legSubnet6} snat ip6 to ${own6}`,
-    `oifname "skmesh" ip6 saddr . ip6 daddr @returning6 snat ip6 to ${own6}`,
+    `oifname "skmesh" ip6 saddr . ip6 daddr @sk_returning6 snat ip6 to ${own6}`,
     `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${own6}`,
   ]
 }
@@ -174,12 +174,14 @@ function vxlanRules({ nodeId, nodes, networks: byId }: NetworkTables): readonly 
   // Other users of the port on this host take ids from below.
   const ours = `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...low].join(', ')} }`
   return [
-    ...families.map(({ name, type, is }) => nftSet(name('nodes'), type, [...new Set(addresses.filter(is))])),
-    nftChain('vxlan', [
+    ...families.map(({ name, type, is }) =>
+      nftSet(name('sk_nodes'), type, [...new Set(addresses.filter(is))]),
+    ),
+    nftChain('sk_vxlan', [
       'iifname "skwg*" return',
       ...(encrypted.length === 0 ? [] : [`@th,96,24 { ${encrypted.join(', ')} } drop`]),
-      `${ours} ip saddr != @nodes drop`,
-      `${ours} ip6 saddr != @nodes6 drop`,
+      `${ours} ip saddr != @sk_nodes drop`,
+      `${ours} ip6 saddr != @sk_nodes6 drop`,
     ]),
   ]
 }

@@ -3,7 +3,7 @@ import { balance, byId, targetsOf } from './balancing.js'
 import { families } from './families.js'
 import { groupBy } from '../../env/group-by.js'
 import { idleRules } from './idle-timeout.js'
-import { nftChain, nftMap, nftSet } from './nft.js'
+import { nftChain, nftMap, nftSet, type NftName } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 
 /**
@@ -31,7 +31,7 @@ export function overlayRules(
     ...idleTimeouts(input.idleTimeouts ? services : []),
     ...families.map(({ name, type, is }) =>
       nftMap(
-        name('vips'),
+        name('sk_vips'),
         `${type} : verdict`,
         virtualIps
           .filter(({ address }) => is(address))
@@ -40,7 +40,7 @@ export function overlayRules(
     ),
     ...families.map(({ name, type, is }) =>
       nftSet(
-        name('self'),
+        name('sk_self'),
         `${type} . ${type}`,
         [...here].filter(is).map((address) => `${address} . ${address}`),
       ),
@@ -53,31 +53,33 @@ export function overlayRules(
         families.flatMap(({ is }) => balance(balancing, addresses.filter(is))),
       )
     }),
-    nftChain('pre', [
+    nftChain('sk_pre', [
       'type nat hook prerouting priority -100; policy accept;',
-      ...families.map(({ ip, name }) => `meta l4proto { tcp, udp, sctp } ${ip} daddr vmap @${name('vips')}`),
+      ...families.map(
+        ({ ip, name }) => `meta l4proto { tcp, udp, sctp } ${ip} daddr vmap @${name('sk_vips')}`,
+      ),
     ]),
-    nftChain('post', [
+    nftChain('sk_post', [
       'type nat hook postrouting priority 100; policy accept;',
       // A container that reaches itself by a virtual IP must see another address than its own.
       ...families.flatMap(({ ip, name, is }) =>
         gateways
           .filter(is)
           .slice(0, 1)
-          .map((gateway) => `${ip} saddr . ${ip} daddr @${name('self')} snat ${ip} to ${gateway}`),
+          .map((gateway) => `${ip} saddr . ${ip} daddr @${name('sk_self')} snat ${ip} to ${gateway}`),
       ),
     ]),
   ].join('')
 }
 
-const chainOf = (serviceId: string) => `svc-${serviceId}`
+const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`
 
 function idleTimeouts(services: readonly DataPathService[]): readonly string[] {
   const timeouts = services.flatMap(({ virtualIps, options }) => idleRules(options.idleMs, virtualIps))
   if (timeouts.length === 0) return []
   return [
     ...new Set(timeouts.map(({ object }) => object)),
-    nftChain('idle', [
+    nftChain('sk_idle', [
       'type filter hook prerouting priority -150; policy accept;',
       ...timeouts.map(({ rule }) => rule),
     ]),

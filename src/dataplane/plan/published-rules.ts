@@ -9,7 +9,7 @@ import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from
 export const hiddenClientMark = '0x5c000000'
 
 /**
- * Maps `published`, which translates connections to a container, and `refused`, which answers where there is none.
+ * Maps `sk_published`, which translates connections to a container, and `sk_refused`, which answers where there is none.
  * @param held ports that are missing here are left alone.
  */
 export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts): string {
@@ -28,12 +28,12 @@ export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts)
   const translated = rules.filter(({ translate }) => translate.length > 0)
   const refused = rules.filter(({ refuse }) => refuse.length > 0)
   const verdicts = (of: typeof rules, prefix: string) =>
-    of.map(({ key, name }) => `${key} : goto ${prefix}-${name}`)
+    of.map(({ key, name }) => `${key} : goto sk_${prefix}-${name}`)
   return [
-    nftMap('published', 'inet_proto . inet_service : verdict', verdicts(translated, 'to')),
-    nftMap('refused', 'inet_proto . inet_service : verdict', verdicts(refused, 'no')),
-    ...translated.map(({ name, translate }) => nftChain(`to-${name}`, translate)),
-    ...refused.map(({ name, refuse }) => nftChain(`no-${name}`, refuse)),
+    nftMap('sk_published', 'inet_proto . inet_service : verdict', verdicts(translated, 'to')),
+    nftMap('sk_refused', 'inet_proto . inet_service : verdict', verdicts(refused, 'no')),
+    ...translated.map(({ name, translate }) => nftChain(`sk_to-${name}`, translate)),
+    ...refused.map(({ name, refuse }) => nftChain(`sk_no-${name}`, refuse)),
   ].join('')
 }
 

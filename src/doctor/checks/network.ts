@@ -7,12 +7,17 @@ const restart = 'systemctl restart skepd'
 export const networkChecks = [
   check('kernel and programs', 'network', (network) => {
     if (network === undefined) return []
-    const { missingPackages, problem } = network
+    const { missingPackages, problem, failures } = network
     if (missingPackages.length > 0) {
       const packages = missingPackages.join(' ')
       return fail(
         `programs of ${packages} are missing, so containers do not reach other nodes`,
         `Install them: \`apt-get install -y ${packages} && ${restart}\``,
+      )
+    }
+    if (failures.length > 0) {
+      return failures.map((text) =>
+        fail(text, 'skepd retries by itself. See the whole error: `journalctl -u skepd`'),
       )
     }
     return problem === undefined

@@ -195,7 +195,7 @@ test('a kernel without timeouts for single connections gets no such rules', () =
   const service = { ...web, options: { ...web.options, idleMs: 5_000 } }
   const cluster = { nodes: [node(1), node(2)], tasks: [task(2, 2)], service }
   const input = inputOf(cluster)
-  assert.match(planMesh(input, allHeld(input)).nftables, /ct timeout idle-5-tcp-ip /)
+  assert.match(planMesh(input, allHeld(input)).nftables, /ct timeout sk_idle-5-tcp-ip /)
   const poor = inputOf({ ...cluster, idleTimeouts: false })
   assert.doesNotMatch(planMesh(poor, allHeld(poor)).nftables, /ct timeout/)
 })

@@ -41,7 +41,7 @@ const wanted = (routes: readonly WantedRoute[], target: number): WantedNamespace
   neighbours: [],
   forwarding: [],
   rules: [],
-  nftables: nftChain('svc-web', [`dnat ip to 10.0.2.${target}`]),
+  nftables: nftChain('sk_svc-web', [`dnat ip to 10.0.2.${target}`]),
 })
 
 const setUp = async () => {
@@ -58,7 +58,7 @@ test('a change of one rule loads that rule and reads nothing else', async () => 
   await namespace.apply(wanted([route(2)], 12))
   await namespace.close()
   assert.deepEqual(programs.take(), [
-    'nft -f -\nflush chain inet skep svc-web\ntable inet skep {\nchain svc-web {\ndnat ip to 10.0.2.12\n}\n}\n',
+    'nft -f -\nflush chain inet skep sk_svc-web\ntable inet skep {\nchain sk_svc-web {\ndnat ip to 10.0.2.12\n}\n}\n',
     'nft list table inet skep',
   ])
   await namespace.apply(wanted([route(2)], 12))

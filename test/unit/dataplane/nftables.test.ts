@@ -8,21 +8,21 @@ import {
 } from '../../../src/dataplane/apply/nftables.js'
 import { nftChain, nftMap } from '../../../src/dataplane/plan/nft.js'
 
-const base = nftChain('pre', ['type nat hook prerouting priority -100;', 'ip daddr vmap @vips'])
-const vips = (...elements: readonly string[]) => nftMap('vips', 'ipv4_addr : verdict', elements)
+const base = nftChain('sk_pre', ['type nat hook prerouting priority -100;', 'ip daddr vmap @sk_vips'])
+const vips = (...elements: readonly string[]) => nftMap('sk_vips', 'ipv4_addr : verdict', elements)
 
 test('a change of one service replaces only its chain', () => {
   const before = nftObjects(
-    `${vips('10.0.2.2 : goto svc-a')}${nftChain('svc-a', ['dnat ip to 10.0.2.11'])}${base}`,
+    `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.11'])}${base}`,
   )
   const after = nftObjects(
-    `${vips('10.0.2.2 : goto svc-a')}${nftChain('svc-a', ['dnat ip to 10.0.2.12'])}${base}`,
+    `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.12'])}${base}`,
   )
   assert.equal(
     updatingScript(before, after),
-    `flush chain inet skep svc-a
+    `flush chain inet skep sk_svc-a
 table inet skep {
-chain svc-a {
+chain sk_svc-a {
 dnat ip to 10.0.2.12
 }
 }
@@ -32,9 +32,9 @@ dnat ip to 10.0.2.12
 })
 
 test('a service that is gone leaves the map before its chain is deleted', () => {
-  const before = nftObjects(`${vips('10.0.2.2 : goto svc-a')}${nftChain('svc-a', [])}${base}`)
+  const before = nftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
   const script = updatingScript(before, nftObjects(`${vips()}${base}`))
-  assert.match(script ?? '', /flush map inet skep vips\n[^]*delete chain inet skep svc-a\n$/)
+  assert.match(script ?? '', /flush map inet skep sk_vips\n[^]*delete chain inet skep sk_svc-a\n$/)
 })
 
 test('a change that is impossible in place replaces the whole table', () => {
@@ -45,10 +45,10 @@ test('a change that is impossible in place replaces the whole table', () => {
 })
 
 test('differences name the single rule', () => {
-  const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain svc-a {\n\t\t${rule}\n\t}\n}\n`)
+  const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
   assert.deepEqual(objectDifferences(listing('accept'), listing('drop')), [
-    'missing nftables chain svc-a: drop',
-    'foreign nftables chain svc-a: accept',
+    'missing nftables chain sk_svc-a: drop',
+    'foreign nftables chain sk_svc-a: accept',
   ])
   assert.deepEqual(objectDifferences(new Map(), listing('drop')), ['missing nftables table inet skep'])
   assert.deepEqual(objectDifferences(listing('drop'), listing('drop')), [])

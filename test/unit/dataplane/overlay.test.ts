@@ -48,7 +48,7 @@ const input: OverlayInput = {
 /** The rules of the service's chain. */
 function chain(changed: Partial<OverlayInput>): readonly string[] {
   const { nftables } = planOverlay({ ...input, ...changed })
-  const body = /^chain svc-web \{\n([^}]*(?:\{[^}]*\}[^}]*)*)^\}/m.exec(nftables)?.[1]
+  const body = /^chain sk_svc-web \{\n([^}]*(?:\{[^}]*\}[^}]*)*)^\}/m.exec(nftables)?.[1]
   assert.ok(body !== undefined, nftables)
   return body.split('\n').flatMap((line) => (line === '' ? [] : [line.trim()]))
 }
@@ -95,35 +95,35 @@ test('a network connects a container here and one on another node', () => {
   })
   assert.equal(
     nftables,
-    `map vips {
+    `map sk_vips {
   type ipv4_addr : verdict
-  elements = { 10.0.2.2 : goto svc-web }
+  elements = { 10.0.2.2 : goto sk_svc-web }
 }
-map vips6 {
+map sk_vips6 {
   type ipv6_addr : verdict
-  elements = { fd00:2::2 : goto svc-web }
+  elements = { fd00:2::2 : goto sk_svc-web }
 }
-set self {
+set sk_self {
   type ipv4_addr . ipv4_addr
   elements = { 10.0.2.11 . 10.0.2.11 }
 }
-set self6 {
+set sk_self6 {
   type ipv6_addr . ipv6_addr
   elements = { fd00:2::11 . fd00:2::11 }
 }
-chain svc-web {
+chain sk_svc-web {
   dnat ip to numgen inc mod 2 map { 0 : 10.0.2.11, 1 : 10.0.2.12 }
   dnat ip6 to numgen inc mod 2 map { 0 : fd00:2::11, 1 : fd00:2::12 }
 }
-chain pre {
+chain sk_pre {
   type nat hook prerouting priority -100; policy accept;
-  meta l4proto { tcp, udp, sctp } ip daddr vmap @vips
-  meta l4proto { tcp, udp, sctp } ip6 daddr vmap @vips6
+  meta l4proto { tcp, udp, sctp } ip daddr vmap @sk_vips
+  meta l4proto { tcp, udp, sctp } ip6 daddr vmap @sk_vips6
 }
-chain post {
+chain sk_post {
   type nat hook postrouting priority 100; policy accept;
-  ip saddr . ip daddr @self snat ip to 10.0.2.1
-  ip6 saddr . ip6 daddr @self6 snat ip6 to fd00:2::1
+  ip saddr . ip daddr @sk_self snat ip to 10.0.2.1
+  ip6 saddr . ip6 daddr @sk_self6 snat ip6 to fd00:2::1
 }
 `,
   )
@@ -207,6 +207,6 @@ test('a host without IPv6 gets no IPv6 entry', () => {
 test('a service can shorten the idle timeout of its connections', () => {
   const services = byId({ ...web, options: { ...web.options, idleMs: 90_000 } })
   const { nftables } = planOverlay({ ...input, services })
-  assert.match(nftables, /ip daddr 10\.0\.2\.2 meta l4proto tcp ct timeout set "idle-90-tcp-ip"/)
+  assert.match(nftables, /ip daddr 10\.0\.2\.2 meta l4proto tcp ct timeout set "sk_idle-90-tcp-ip"/)
   assert.doesNotMatch(planOverlay({ ...input, services, idleTimeouts: false }).nftables, /ct timeout/)
 })

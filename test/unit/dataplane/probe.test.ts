@@ -9,7 +9,7 @@ const host = (answer: (program: string, input: string) => string): Programs => (
   run: async (program, _args, input = '') => answer(program, input),
 })
 
-const everything = 'vxlan bridge veth nat fib ipv6 timeouts zones rules wireguard'.replaceAll(' ', '\n')
+const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts rules wireguard'.replaceAll(' ', '\n')
 const skip = needs('netns')
 
 /** A host that has just booted. */
@@ -77,7 +77,7 @@ test('a firewall that drops forwarded packets is reported, unless it is iptables
       Promise.resolve(
         args.includes('chains')
           ? JSON.stringify({ nftables: chains })
-          : args.includes('open')
+          : args.join().includes('open')
             ? 'iifname "skmesh" accept'
             : '',
       ),

@@ -13,6 +13,6 @@ test('a table that somebody deletes right after it was loaded is reported as mis
     },
   }
   const ruleset = new Ruleset(undefined, programs, silentLog)
-  await ruleset.load(nftChain('svc-web', ['accept']))
+  await ruleset.load(nftChain('sk_svc-web', ['accept']))
   assert.deepEqual(await ruleset.differences(), ['missing nftables table inet skep'])
 })

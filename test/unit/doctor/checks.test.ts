@@ -23,7 +23,7 @@ const quorum: Quorum = {
   lags: new Map([['b', 2]]),
 }
 const engine = { description: 'Docker 28.2.2 at unix:///run/docker.sock', url: 'unix:///run/docker.sock' }
-const network = { missingPackages: [], firewalls: [], portWarnings: [] }
+const network = { missingPackages: [], failures: [], firewalls: [], portWarnings: [] }
 const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
 
 const healthy: Facts = {
@@ -165,6 +165,12 @@ const faults: Readonly<
     [
       { peers: [...healthy.peers, { addr: '10.0.0.3', isSilent: true, port: 4790 }] },
       [/^fail data path: 10.0.0.3 .* UDP port 4790.*`iptables -I INPUT -p udp --dport 4790 -j ACCEPT`/],
+    ],
+  ],
+  'a plan that the host refuses': [
+    [
+      { network: { ...network, failures: ['cannot set up network front: nft: syntax error'] } },
+      [/^fail kernel and programs: cannot set up network front: nft: syntax error -> /],
     ],
   ],
   'firewalls and taken ports that keep the mesh from working': [
