@@ -11,6 +11,8 @@ import { engineCommand, type EngineKind } from './engine-command.js'
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { Machine } from './machine.js'
+import { needs } from './needs.js'
+import { mountNetworkTools, networkTools } from './network-tools.js'
 import { removePodmanCgroups } from './podman.js'
 import type { Switch, Cut } from './switch.js'
 import { TrafficClient, type LoadReport, type Protocol } from './traffic.js'
@@ -21,6 +23,16 @@ export interface HostOptions {
   readonly engine?: EngineKind
   /** More flags of the engine, such as `--live-restore`. */
   readonly args?: readonly string[]
+}
+
+/**
+ * The Debian suite whose network tools a host has; undefined: the machine's own. Every second host has the newest, unless
+ * SKEP_TEST_TOOLS names a suite for all.
+ */
+function toolsSuite(host: number): string | undefined {
+  return (
+    process.env['SKEP_TEST_TOOLS'] ?? (host % 2 === 0 && needs('current-tools') === false ? 'sid' : undefined)
+  )
 }
 
 /** A machine at a switch, on which an engine can be started. */
@@ -56,6 +68,8 @@ export class Host implements Site {
 
   async boot(): Promise<void> {
     this.#machine = await Machine.boot(this.name)
+    const suite = toolsSuite(this.number)
+    if (suite !== undefined) await this.exec('sh', '-euc', mountNetworkTools, 'sh', networkTools(suite))
     this.#switch.connect(this.number, this.#machine.initPid)
     const { gateway, gateway6 } = this.#switch
     const usual = this.#options.engine === 'podman' ? 'podman/podman.sock' : 'docker.sock'

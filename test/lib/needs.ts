@@ -2,16 +2,19 @@ import { spawnSync } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { currentDockerUsr } from './current-docker.js'
+import { networkTools } from './network-tools.js'
 
 /**
  * What a machine may lack. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
  * docker CLI; `compose`: docker-compose; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
+ * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
   | 'current-docker'
+  | 'current-tools'
   | 'netns'
   | 'nftables'
   | 'cli'
@@ -52,6 +55,15 @@ export function findProgram(name: string): string | undefined {
 
 const answers = new Map<Need, string | undefined>()
 
+function failureOf(download: () => unknown): string | undefined {
+  try {
+    download()
+    return undefined
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
 /** What `need` lacks on this machine, as a sentence fragment, or undefined when it is there. */
 function lacking(need: Need): string | undefined {
   const without = (...programs: string[]) => {
@@ -87,16 +99,10 @@ function lacking(need: Need): string | undefined {
         lacking('netns') ??
         without('dockerd', 'containerd', 'docker-init', 'busybox', 'setpriv', 'mount', 'tar')
       )
-    case 'current-docker': {
-      const missing = lacking('engine') ?? without('apt-get', 'dpkg-deb', 'flock')
-      if (missing !== undefined) return missing
-      try {
-        currentDockerUsr()
-        return undefined
-      } catch (error) {
-        return (error as Error).message
-      }
-    }
+    case 'current-docker':
+      return lacking('engine') ?? without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(currentDockerUsr)
+    case 'current-tools':
+      return without('apt-get', 'dpkg-deb', 'flock') ?? failureOf(() => networkTools('sid'))
     case 'podman':
       return (
         lacking('netns') ??
