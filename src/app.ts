@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { IncomingMessage } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from './env/env.js'
 import type { Backend } from './routes/backend.js'
@@ -69,6 +69,13 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   })
   // A client that closes its side after the request still gets its answer.
   Object.assign(app.server, { httpAllowHalfOpen: true })
+  // dockerd keeps idle connections forever, and sends no `Keep-Alive` header. HTTP/2 forbids that header, so it breaks
+  // proxies that copy it, such as Portainer's agent.
+  app.server.keepAliveTimeout = 0
+  app.server.prependListener('request', (request: IncomingMessage, response: ServerResponse) => {
+    // HTTP/2 forbids `Connection`, too. In HTTP/1.1, `keep-alive` is the default.
+    if (request.httpVersion === '1.1' && response.shouldKeepAlive) response.removeHeader('Connection')
+  })
   const remote = new RemoteContainers(env, backend.swarm)
   const webSockets = new WebSockets(env, app.server, backend.swarm, options.guard)
   acceptUpgrades(env, app.server, backend.engine, remote, webSockets, options.guard)
