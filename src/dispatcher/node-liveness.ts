@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { NodeFacts } from '../model/node-facts.js'
+import { statusAddress } from '../model/node-address.js'
 import type { Node } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { Store, View } from '../store/store.js'
@@ -115,7 +116,7 @@ export class NodeLiveness {
   }
 
   /** The node has a session. Resolves once that is committed. */
-  async opened(nodeId: string, addr: string, facts: NodeFacts, periodMs: number): Promise<void> {
+  async opened(nodeId: string, peerAddr: string, facts: NodeFacts, periodMs: number): Promise<void> {
     this.#endWait(nodeId)
     this.#watched.get(nodeId)?.cancelTimer()
     this.#brake.returned(nodeId)
@@ -132,6 +133,7 @@ export class NodeLiveness {
     await this.#writer.write((tx) => {
       const node = tx.nodes.get(nodeId)
       if (node === undefined || this.#watched.get(nodeId) !== watched) return
+      const addr = statusAddress(node.managerAddr, peerAddr)
       const { state, addr: knownAddr } = node.status
       const same = state === 'ready' && knownAddr === addr
       if (same && isKnown(node, facts)) return

@@ -1,5 +1,6 @@
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
+import { managerAddressPatch } from '../model/node-address.js'
 import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
 import type { Store, Tx } from '../store/store.js'
@@ -46,7 +47,8 @@ export async function bootstrap(
 function ensureNode(tx: Tx, node: LeaderNode): boolean {
   const known = tx.nodes.get(node.id)
   if (known !== undefined) {
-    if (known.managerAddr !== node.managerAddr) tx.update('nodes', node.id, { managerAddr: node.managerAddr })
+    if (known.managerAddr !== node.managerAddr)
+      tx.update('nodes', node.id, managerAddressPatch(known, node.managerAddr))
     return false
   }
   tx.create('nodes', {

@@ -3,6 +3,7 @@ import Value from 'typebox/value'
 import type { NodeIdentity } from '../ca/index.js'
 import type { RaftMembers } from '../control/context.js'
 import { clusterError, errorText } from '../model/errors.js'
+import { managerAddressPatch } from '../model/node-address.js'
 import type { Node } from '../model/objects.js'
 import {
   decodeMemberContext,
@@ -207,8 +208,9 @@ export class ManagerMembers implements RaftMembers {
 
   async #noteAddress(node: Node, addr: string): Promise<void> {
     await this.#store.update((tx) => {
-      if (tx.nodes.get(node.id) !== undefined && tx.nodes.get(node.id)?.managerAddr !== addr) {
-        tx.update('nodes', node.id, { managerAddr: addr })
+      const known = tx.nodes.get(node.id)
+      if (known !== undefined && known.managerAddr !== addr) {
+        tx.update('nodes', node.id, managerAddressPatch(known, addr))
       }
     })
   }

@@ -65,6 +65,7 @@ test(
           (await cluster.list()).includes('node-3 ready active reachable'),
       )
       assert.equal(await movedDocker.ok('info --format {{.Swarm.NodeAddr}}'), '127.0.0.7\n')
+      assert.equal(await one.docker.ok('node inspect node-3 --format {{.Status.Addr}}'), '127.0.0.7\n')
     })
 
     await t.test('the new address works after a change of leader', async () => {

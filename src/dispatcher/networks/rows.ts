@@ -17,6 +17,7 @@ import {
   type Task,
   type TaskNetwork,
 } from '../../model/objects.js'
+import { statusAddress } from '../../model/node-address.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../model/template.js'
@@ -57,11 +58,10 @@ export function dataPathAddress(node: Node): string | undefined {
   return node.dataPath?.addr || seenAddress(node)
 }
 
-/** Where managers see the node. A manager that leads sees itself on the loopback interface: what it announces is better. */
-export function seenAddress({ managerAddr, status }: Node): string | undefined {
-  const announced = managerAddr?.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
-  const seen = status.addr.replace(/^::ffff:/, '')
-  return [announced, seen].find((address) => address !== undefined && isIP(address) !== 0)
+/** Where managers see the node. Undefined before its first session. */
+export function seenAddress(node: Node): string | undefined {
+  const address = statusAddress(node.managerAddr, node.status.addr)
+  return isIP(address) === 0 ? undefined : address
 }
 
 /** Undefined where the task has no container that uses addresses: not yet, or no longer. */
