@@ -20,6 +20,8 @@ export async function bundle(out) {
   const programs = {
     skepd: 'src/main.ts',
     skep: 'src/cli/main.ts',
+    // Holds the API's socket for containers while skepd restarts.
+    'relay-main': 'src/executor/socket-mounts/relay-main.ts',
     // Threads, which are started by the name that their file has beside the program's.
     worker: 'src/db/worker.ts',
     'checkpoint-worker': 'src/db/checkpoint-worker.ts',

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
+import { dockerSocketFdName, isDockerSocket } from '../engine/docker-socket.js'
 import { OptionError, mergeOptions, parseConfigFile, type RawOptions } from './options.js'
 import { defaultsOf, type Defaults, type Machine } from './program.js'
 import type { BrowserRules } from '../routes/http/browsers.js'
@@ -13,6 +14,8 @@ import { spawnConfig, type SpawnConfig } from './spawn-settings.js'
 /** The daemon's settings, checked, with defaults filled in. */
 export interface DaemonConfig {
   readonly listeners: readonly ListenAddress[]
+  /** After `skep socket on`: one of the listeners is Docker's usual socket, and dockerd listens elsewhere. */
+  readonly ownsDockerSocket: boolean
   /** Group ID of the unix sockets. Absent: the daemon's own. */
   readonly socketGroup: number | undefined
   /** Skep's own state. */
@@ -77,8 +80,12 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   checkEngine(engine)
   const spawn = spawnConfig(options, engine, { user: userRoot, own: dataRoot }, defaults, machine)
   const hosts = options.host ?? []
+  const ownsDockerSocket = machine.environment['LISTEN_FDNAMES'] === dockerSocketFdName
+  if (ownsDockerSocket) checkEngineIsDocker(engine)
   const listeners = [
-    ...hosts.flatMap((host) => parseHost(host, tls !== undefined, defaults.socketPath(userRoot), machine)),
+    ...(ownsDockerSocket ? [...new Set([...hosts, 'fd://'])] : hosts).flatMap((host) =>
+      parseHost(host, tls !== undefined, defaults.socketPath(userRoot), machine),
+    ),
     ...defaultListeners(defaults, userRoot, hosts),
   ]
   const openTcp =
@@ -90,6 +97,7 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   }
   return {
     listeners,
+    ownsDockerSocket,
     socketGroup: socketGroup(options.group, defaults.group),
     dataRoot,
     pidfile: pidfileOf(options.pidfile ?? defaults.pidfile),
@@ -116,6 +124,13 @@ function checkEngine(engine: string): void {
   if (/^(auto|simulated|spawn(:.+)?|unix:\/\/\/.+)$/.test(engine)) return
   throw new OptionError(
     `invalid --engine "${engine}": must be auto, simulated, unix:///path/to/engine.sock or spawn[:/path/to/dockerd]`,
+  )
+}
+
+function checkEngineIsDocker(engine: string): void {
+  if (engine === 'auto' || isDockerSocket(engine.replace('unix://', ''))) return
+  throw new OptionError(
+    `--engine ${engine} does not work with "skep socket on": remove that setting, or keep the socket off`,
   )
 }
 

@@ -1,11 +1,13 @@
 import { fileURLToPath } from 'node:url'
 import { createApp } from '../app.js'
 import type { NodeNetwork } from '../dataplane/node-network.js'
-import { openEngine, openSpawnedEngine, type SpawnedEngine } from '../engine/index.js'
+import { dockerSocket } from '../engine/docker-socket.js'
+import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from '../engine/index.js'
 import { findLocalNetwork } from '../engine/local-networks.js'
 import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
 import { createExecutor } from '../executor/index.js'
+import { SocketMounts } from '../executor/socket-mounts/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/addresses.js'
 import { systemInterfaces } from '../node/interfaces.js'
@@ -19,7 +21,13 @@ import { createDoctor } from './doctor.js'
 import { hostNetwork, networkBackend, openNetwork } from './network.js'
 import { claimDataFormat } from './data-format.js'
 import { lockDataRoot, writePidfile } from './data-root.js'
-import { engineToOpen, readEngineOfTasks, writeEngineOfTasks } from './known-engine.js'
+import {
+  engineToOpen,
+  followDockerSocket,
+  readEngineOfTasks,
+  writeEngineOfTasks,
+  type EngineChoice,
+} from './known-engine.js'
 import { endOnErrors } from './last-words.js'
 import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
@@ -99,13 +107,14 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
 }
 
 interface Prepared {
-  readonly engine: ReturnType<typeof engineToOpen>
+  readonly engine: EngineChoice
   readonly network: NodeNetwork | undefined
+  readonly socketMounts: SocketMounts | undefined
   /** Only with `--engine spawn`. */
   readonly spawned?: SpawnedEngine
 }
 
-/** Takes the data root, serves the engine's network plugin and, with `--engine spawn`, brings the engine up. */
+/** Takes the data root, serves what the engine's containers need and, with `--engine spawn`, brings the engine up. */
 async function prepare(
   env: Env,
   config: DaemonConfig,
@@ -118,10 +127,12 @@ async function prepare(
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
   const isInSwarm = new SwarmDirectory(config.dataRoot).holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
-  const wanted = engineToOpen(env, config.engine, known)
+  const wanted = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
   const network = await openNetwork(env, wanted.engine, config.dataRoot)
   if (network !== undefined) base.add('the network', () => network.close())
-  if (config.spawn === undefined) return { engine: wanted, network }
+  const socketMounts = await openSocketMounts(env, wanted.engine, config)
+  if (socketMounts !== undefined) base.add('the socket mounts', () => socketMounts.close())
+  if (config.spawn === undefined) return { engine: wanted, network, socketMounts }
   const binary = config.spawn.dockerd ?? invocation.dockerd
   if (binary === undefined)
     throw new OptionError('no dockerd found in PATH: name one with --engine spawn:/path/to/dockerd')
@@ -140,14 +151,25 @@ async function prepare(
   base.add('reloading', () => {
     process.off('SIGHUP', reload)
   })
-  return { engine: { ...wanted, engine: engine.url }, network, spawned: engine }
+  return { engine: { ...wanted, engine: engine.url }, network, socketMounts, spawned: engine }
+}
+
+/** @returns undefined if containers are simulated, or run in a virtual machine that cannot mount this host's sockets. */
+async function openSocketMounts(
+  env: Env,
+  engine: string,
+  config: DaemonConfig,
+): Promise<SocketMounts | undefined> {
+  if (engine === 'simulated' || process.platform !== 'linux') return undefined
+  const paths = config.listeners.flatMap((address) => (address.kind === 'unix' ? address.path : []))
+  return SocketMounts.open(env, config.dataRoot, config.ownsDockerSocket ? [...paths, dockerSocket] : paths)
 }
 
 /** Opens the engine and creates this node, which starts later. */
 async function createNode(
   env: Env,
   config: DaemonConfig,
-  { engine: wanted, network: opened }: Prepared,
+  { engine: wanted, network: opened, socketMounts }: Prepared,
   cleanup: Cleanup,
 ) {
   const engine = await openEngine(env, {
@@ -161,7 +183,9 @@ async function createNode(
   // With `--engine auto`, only now is it known that the containers are simulated.
   const network = engine.kind === 'simulated' ? undefined : opened
   await writeEngineOfTasks(config.dataRoot, engine)
+  if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)
   const executor = createExecutor(env, engine, {
+    socketMounts,
     hostname: config.hostname,
     labels: config.labels,
     genericResources: config.genericResources,
@@ -204,6 +228,7 @@ async function start(
     swarm: node,
     engine,
     network: networkBackend(network),
+    socketMounts: prepared.socketMounts,
     daemon: {
       version,
       gitCommit: '',
@@ -237,6 +262,8 @@ async function start(
     cleanup.add('the metrics', served.close)
     env.log.info({ port: served.port }, 'serving metrics')
   }
+  if (prepared.socketMounts !== undefined)
+    await listeners.listen({ kind: 'unix', path: prepared.socketMounts.upstreamPath })
   const addresses: ListenAddress[] = []
   for (const address of config.listeners) {
     const bound = await listeners.listen(address)

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import Type from 'typebox'
 import Value from 'typebox/value'
 import { readIfPresent, replaceFile } from '../ca/durable-file.js'
+import { dockerSocket, isDockerSocket, movedDockerSocket } from '../engine/docker-socket.js'
 import {
   DockerEngine,
   KnownEngineSchema,
@@ -41,6 +42,26 @@ export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promis
   return replaceFile(pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
 }
 
+export interface EngineChoice {
+  /** In the form of `--engine`. */
+  readonly engine: string
+  readonly known?: KnownEngine
+}
+
+/** `skep socket on` moves dockerd's socket, and `off` moves it back. Both paths mean the same engine. */
+export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boolean): EngineChoice {
+  const follow = (path: string) => {
+    if (isMoved) return isDockerSocket(path) ? movedDockerSocket : path
+    return path === movedDockerSocket ? dockerSocket : path
+  }
+  // A search would find skepd's own socket first.
+  if (isMoved && engine === 'auto' && known === undefined) return { engine: `unix://${movedDockerSocket}` }
+  return {
+    engine: isMoved ? engine.replace(/(?<=^unix:\/\/).*/, follow) : engine,
+    ...(known !== undefined && { known: { ...known, socketPath: follow(known.socketPath) } }),
+  }
+}
+
 /**
  * Chooses the engine to open. `auto` never moves a node's tasks from the simulated engine to a real one.
  * @param asked value of `--engine`
@@ -50,7 +71,7 @@ export function engineToOpen(
   asked: string,
   known: EngineOfTasks | undefined,
   sockets = usualSockets(process.env['XDG_RUNTIME_DIR']),
-): { readonly engine: string; readonly known?: KnownEngine } {
+): EngineChoice {
   if (known === undefined) return { engine: asked }
   if ('facts' in known) return { engine: asked, known }
   if (asked !== 'auto') return { engine: asked }

@@ -11,6 +11,7 @@ const number = Type.Optional(Type.Number())
 const flag = Type.Optional(Type.Boolean())
 const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
+const mounts = orNull(Type.Array(Type.Object({ Type: text, Source: orNull(Type.String()) })))
 /** Keys matter, values do not. */
 const names = orNull(Type.Record(Type.String(), Type.Unknown()))
 
@@ -75,6 +76,7 @@ const ContainerSummarySchema = Type.Object({
   Labels: labels,
   /** `created`, `running`, `exited` … */
   State: text,
+  Mounts: mounts,
   /** By the name of the network. */
   NetworkSettings: orNull(Type.Object({ Networks: names })),
 })
@@ -113,7 +115,9 @@ export const containerShape = new Shape(
         }),
       ),
     }),
-    HostConfig: orNull(Type.Object({ NetworkMode: text })),
+    HostConfig: orNull(
+      Type.Object({ NetworkMode: text, RestartPolicy: orNull(Type.Object({ Name: text })) }),
+    ),
     NetworkSettings: Type.Object({
       /** Path of the container's network namespace. */
       SandboxKey: text,
@@ -131,6 +135,9 @@ export const containerShape = new Shape(
   }),
 )
 export type ContainerInspect = Spec<typeof containerShape.schema>
+
+/** A `HostConfig` whose mounts are well-formed. */
+export const mountsShape = new Shape(Type.Object({ Binds: texts, Mounts: mounts }))
 
 /** `POST /containers/create`. */
 export const createdShape = new Shape(Type.Object({ Id: Type.String() }))

@@ -3,6 +3,7 @@ import { cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../env/env.js'
 import { errorText, SwarmError, hasCode } from '../model/errors.js'
+import { dockerSocket } from './docker-socket.js'
 import { DockerEngine } from './docker/engine.js'
 import { unknownEngine, type KnownEngine } from './docker/facts.js'
 import type { HostEngine } from './interface.js'
@@ -75,7 +76,7 @@ async function findEngine(env: Env): Promise<HostEngine | undefined> {
 /** Where engines listen, in the order in which they are tried. */
 export function usualSockets(runtimeDir: string | undefined): readonly string[] {
   return [
-    '/var/run/docker.sock',
+    dockerSocket,
     '/run/podman/podman.sock',
     ...(runtimeDir === undefined || runtimeDir === '' ? [] : [join(runtimeDir, 'podman/podman.sock')]),
   ]

@@ -1,8 +1,9 @@
 import { execFile } from 'node:child_process'
+import { dockerSocket } from './docker-socket.js'
 
 /** Units of engines, with the socket that each will listen on. */
 const units = [
-  ['docker.service', '/var/run/docker.sock'],
+  ['docker.service', dockerSocket],
   ['podman.service', '/run/podman/podman.sock'],
 ] as const
 

@@ -9,6 +9,7 @@ import { parseGenericResources } from './generic-resources.js'
 import type { Executor } from './interface.js'
 import { DockerConfigCredentials } from './registry/docker-config.js'
 import { SimExecutor } from './sim/executor.js'
+import type { SocketMounts } from './socket-mounts/index.js'
 
 export * from './interface.js'
 export { DockerExecutor, type DockerExecutorOptions } from './dockerd/executor.js'
@@ -23,6 +24,8 @@ export interface ExecutorOptions {
   readonly dataRoot: string
   /** The network between the nodes. Absent: this node is not part of it. */
   readonly dataPath?: DataPath
+  /** Absent: tasks that mount the engine's socket reach the engine. */
+  readonly socketMounts?: SocketMounts | undefined
 }
 
 /** The executor that runs tasks on `engine`. */

@@ -5,6 +5,7 @@ import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import type { ChangeFeed } from '../events/change-feed.js'
 import type { EventLog } from '../events/event-log.js'
+import type { SocketMounts } from '../executor/socket-mounts/index.js'
 import type { LogBatch, LogOptions, LogSelector } from '../model/logs.js'
 import type { Node } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
@@ -21,6 +22,8 @@ export interface Backend {
   readonly swarm: SwarmBackend
   readonly engine: HostEngine
   readonly network: NetworkBackend
+  /** Absent on the simulated engine. */
+  readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
   /** Looks for faults of this node. Never rejects. */
   readonly examine: () => Promise<readonly Finding[]>

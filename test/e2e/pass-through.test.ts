@@ -4,6 +4,7 @@ import { importBusybox } from '../lib/busybox.js'
 import { DockerCli } from '../lib/docker-cli.js'
 import { Dockerd } from '../lib/dockerd.js'
 import { eventually } from '../lib/eventually.js'
+import { request } from '../lib/http-client.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
@@ -30,6 +31,20 @@ describe('requests that do not concern the swarm go to the engine', { skip }, ()
     assert.equal(await docker.ok('run --rm busybox echo hello'), 'hello\n')
     assert.equal((await docker.run(['run', '--rm', 'busybox', 'sh', '-c', 'exit 7'])).code, 7)
     assert.equal(await docker.ok('run --rm -i busybox cat', 'from stdin'), 'from stdin')
+  })
+
+  test("responses have no headers that HTTP/2 forbids, like dockerd's", async () => {
+    for (const daemon of [dockerd, skepd]) {
+      for (const path of ['/_ping', '/images/json', '/services', '/no-such-page']) {
+        const { headers } = await request({ socketPath: daemon.socketPath }, 'GET', path)
+        assert.deepEqual([headers['keep-alive'], headers['connection']], [undefined, undefined], path)
+      }
+    }
+  })
+
+  test('skepd refuses another skepd as its engine', async () => {
+    const wrap = dockerd.inside.bind(dockerd)
+    await assert.rejects(Skepd.start({ engine: skepd.host, wrap }), /is the socket of a skepd/)
   })
 
   test('exec, logs, cp, inspect, stop and rm of a container', async () => {

@@ -81,6 +81,10 @@ export class DockerEngine implements HostEngine {
     }
   }
 
+  get socketPath(): string {
+    return this.#connection.socketPath
+  }
+
   get kind(): 'docker' | 'podman' {
     return this.#facts.kind
   }

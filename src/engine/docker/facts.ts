@@ -78,6 +78,12 @@ function factsOf(
   socketPath: string,
   headers: EngineStream['headers'],
 ): Omit<EngineFacts, 'containerRoot'> {
+  if (answer.Components?.some(({ Name }) => Name === 'Skep')) {
+    throw new SwarmError(
+      'FailedPrecondition',
+      `unix://${socketPath} is the socket of a skepd, not of a container engine: name the engine's own socket with --engine, or use --engine simulated`,
+    )
+  }
   const isPodman = (answer.Components ?? []).some(({ Name = '' }) => /podman/i.test(Name))
   const minApiVersion = answer.MinAPIVersion || '1.12'
   const description = `${isPodman ? 'Podman' : 'Docker'} ${answer.Version ?? ''} at unix://${socketPath}`

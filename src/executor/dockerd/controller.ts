@@ -15,6 +15,7 @@ import {
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
 import { destroyedText, exitError, noSuchImage, startError, unhealthyText } from '../task-errors.js'
+import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
@@ -37,6 +38,7 @@ export interface ControllerHost {
   readonly files: FileStore
   readonly images: Images
   readonly networks: Attacher
+  readonly socketMounts: SocketMounts | undefined
 }
 
 const removalRetryMs = 100
@@ -77,7 +79,8 @@ export class DockerController implements Controller {
       await this.#createVolumes(signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files)
-      const body = containerConfig(task, this.#dependencies, mounts, network)
+      const config = containerConfig(task, this.#dependencies, mounts, network)
+      const body = (await this.#host.socketMounts?.redirect(config)) ?? config
       try {
         await this.#host.api.createContainer(taskName(task), body, signal)
       } catch (error) {

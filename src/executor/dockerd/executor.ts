@@ -7,6 +7,7 @@ import type { GenericResource, NodeDescription } from '../../model/spec/index.js
 import { nodeIdLabel, taskIdLabel } from '../container-config.js'
 import { parseLabels } from '../generic-resources.js'
 import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
+import type { SocketMounts } from '../socket-mounts/index.js'
 import { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
 import { ContainerEvents } from './container-events.js'
@@ -25,6 +26,8 @@ export interface DockerExecutorOptions extends ImagesOptions {
   readonly dataRoot: string
   /** The network between the nodes. Absent: this node is not part of it. */
   readonly dataPath?: DataPath
+  /** Absent: tasks that mount the engine's socket reach the engine. */
+  readonly socketMounts?: SocketMounts | undefined
 }
 
 /** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
@@ -50,6 +53,7 @@ export class DockerExecutor implements Executor {
         return attacher
       },
       images: new Images(env, api, options),
+      socketMounts: options.socketMounts,
     }
   }
 

@@ -3,10 +3,11 @@ import type { RouteContext } from '../context.js'
 import { createRoute } from './create.js'
 import { hostPortRewriter } from './host-ports.js'
 import { inspectRoutes } from './inspect.js'
+import { socketMountRewriter } from './socket-mounts.js'
 
 /** The engine's container routes in which Skep has a part. */
 export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
-  const rewriters = [hostPortRewriter(context)]
+  const rewriters = [hostPortRewriter(context), socketMountRewriter(context)]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)
 }

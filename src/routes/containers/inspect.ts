@@ -5,6 +5,7 @@ import { sendJson } from '../http/answer.js'
 import { contentOf, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
+import { withUserSources } from './socket-mounts.js'
 
 /** `docker ps` and `docker inspect`: the engine's responses, as the rewriters change them. */
 export function inspectRoutes(
@@ -12,7 +13,7 @@ export function inspectRoutes(
   { env, backend: { engine }, remote }: RouteContext,
   rewriters: readonly ContainerRewriter[],
 ): void {
-  const isRewriting = () => rewriters.some((rewriter) => rewriter.isActive())
+  const active = () => rewriters.filter((rewriter) => rewriter.isActive())
 
   const respond = async (
     reply: FastifyReply,
@@ -28,19 +29,23 @@ export function inspectRoutes(
 
   const list = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const { path, select } = await containerQuery(env, engine, request.url)
-    if (!isRewriting() && select === undefined) return handOver(engine, request, reply, path)
+    if (active().length === 0 && select === undefined) return handOver(engine, request, reply, path)
     return respond(reply, path, (content) => {
       const all = content as readonly ListedContainer[]
-      return rewrite(rewriters, select?.(all) ?? all, (rewriter, containers) => rewriter.list(containers))
+      return rewrite(active(), select?.(all) ?? all, (rewriter, containers) => rewriter.list(containers))
     })
   }
 
   const inspect = async (request: FastifyRequest, reply: FastifyReply): Promise<unknown> => {
     const call = remote.find(request.method, request.url)
-    if (call !== undefined) return remote.answer(call, request, reply)
-    if (!isRewriting()) return handOver(engine, request, reply)
+    if (call !== undefined) {
+      const response = await remote.get(call, reply)
+      if (response.status !== 200) return relay(reply, response)
+      return sendJson(reply, withUserSources(contentOf(response) as InspectedContainer))
+    }
+    if (active().length === 0) return handOver(engine, request, reply)
     return respond(reply, request.url, (content) =>
-      rewrite(rewriters, content as InspectedContainer, (rewriter, container) => rewriter.inspect(container)),
+      rewrite(active(), content as InspectedContainer, (rewriter, container) => rewriter.inspect(container)),
     )
   }
 

@@ -1,4 +1,5 @@
 import type { ContainerCreateBody, EndpointSettings, HostConfig } from '../../engine/types.js'
+import type { WithMounts } from '../../executor/socket-mounts/sources.js'
 
 /** Body of `POST /containers/create`. Only the engine validates it. */
 export type CreateBody = Partial<ContainerCreateBody>
@@ -10,7 +11,7 @@ export interface NetworkSettings {
 }
 
 /** One entry of `GET /containers/json`. */
-export interface ListedContainer {
+export interface ListedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
   readonly Labels?: Readonly<Record<string, string>> | null
   readonly Ports?: readonly {
@@ -23,7 +24,7 @@ export interface ListedContainer {
 }
 
 /** Response of `GET /containers/{id}/json`. */
-export interface InspectedContainer {
+export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
   readonly Id: string
   readonly Config?: Pick<ContainerCreateBody, 'Labels'> | null
   readonly HostConfig?: HostConfig | null
@@ -35,7 +36,7 @@ export interface InspectedContainer {
  * if it has nothing to change, and keeps the fields that it does not know.
  */
 export interface ContainerRewriter {
-  /** While no rewriter is active, requests and responses pass byte for byte. */
+  /** While no rewriter is active, responses pass byte for byte. `create` always runs. */
   isActive(): boolean
   create?(body: CreateBody): CreateBody | Promise<CreateBody>
   inspect(container: InspectedContainer): InspectedContainer | Promise<InspectedContainer>
@@ -44,13 +45,13 @@ export interface ContainerRewriter {
   ): readonly ListedContainer[] | Promise<readonly ListedContainer[]>
 }
 
-/** Passes a value through the active rewriters, in their order. */
+/** Passes a value through the rewriters, in their order. */
 export async function rewrite<T>(
   rewriters: readonly ContainerRewriter[],
   value: T,
   step: (rewriter: ContainerRewriter, value: T) => T | Promise<T>,
 ): Promise<T> {
   let result = value
-  for (const rewriter of rewriters) if (rewriter.isActive()) result = await step(rewriter, result)
+  for (const rewriter of rewriters) result = await step(rewriter, result)
   return result
 }

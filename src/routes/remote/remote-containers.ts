@@ -5,10 +5,12 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { readAll, sendThrough } from '../../engine/docker/connection.js'
 import type { EngineDoor } from '../../engine/docker/door.js'
 import { passThrough, upgrade } from '../../engine/docker/proxy.js'
+import type { EngineResponse } from '../../engine/interface.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import { mustAllowRemoteAccess } from '../../model/remote-access.js'
 import type { SwarmBackend } from '../backend.js'
+import { readBody } from '../http/body.js'
 import { takeOver } from '../http/take-over.js'
 import { locate, type TaskContainer } from './locate.js'
 
@@ -29,6 +31,8 @@ const containerVerbs: Readonly<Record<string, readonly string[]>> = {
 /** An exec that was made long ago is over, or its client is. */
 const maxExecs = 10_000
 const maxExecBytes = 1024 * 1024
+/** A worker must not be able to fill a manager's memory. */
+const maxResponseBytes = 8 * 1024 * 1024
 const longestPurpose = 500
 
 /**
@@ -88,6 +92,21 @@ export class RemoteContainers {
     apiVersion: string,
   ): void {
     upgrade(this.#env, this.#door(call, request, ''), request, socket, head, `/v${apiVersion}${call.path}`)
+  }
+
+  /** The whole response to a GET request. @throws {SwarmError} PermissionDenied; Unavailable. */
+  async get(call: RemoteCall, { request, raw }: FastifyReply): Promise<EngineResponse> {
+    this.mustBeAllowed()
+    const door = this.#door(call, request.raw, '')
+    const closed = new AbortController()
+    raw.once('close', () => closed.abort(new SwarmError('Aborted', 'the client hung up')))
+    const path = `/v${request.apiVersion}${call.path}`
+    const response = await sendThrough(door, { method: 'GET', path }, closed.signal)
+    try {
+      return { ...response, body: await readBody(this.#env, response.body, maxResponseBytes) }
+    } catch (error) {
+      throw door.unreachable(new Error('its response is incomplete or too large', { cause: error }))
+    }
   }
 
   /** Read here, as its answer says what the next requests will be about. */

@@ -1,0 +1,12 @@
+/** Where Docker's clients connect by default. */
+export const dockerSocket = '/var/run/docker.sock'
+
+/** Where dockerd listens after `skep socket on`. */
+export const movedDockerSocket = '/run/skep-engine.sock'
+
+/** After `skep socket on`, systemd passes `dockerSocket` to skepd under this name. */
+export const dockerSocketFdName = 'docker.sock'
+
+/** `/var/run` is a link to `/run`. */
+export const isDockerSocket = (path: string): boolean =>
+  path === dockerSocket || `/var${path}` === dockerSocket

@@ -1,0 +1,59 @@
+import { join } from 'node:path'
+import { unescape } from 'node:querystring'
+
+// The path of a relay's socket contains the path that the user gave:
+// DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock. So any node can show it without further state.
+
+export const mountsFolder = 'socket-mounts'
+/** In the folder of each relay. Containers mount it. */
+export const relaySocket = 'api.sock'
+/** In `mountsFolder`. skepd listens there for the relays. */
+export const upstreamSocket = 'skepd.sock'
+
+/** The socket that the engine mounts instead of `source`. */
+export function relaySource(dataRoot: string, source: string): string {
+  return join(dataRoot, mountsFolder, encodeURIComponent(source), relaySocket)
+}
+
+/** The reverse of `relaySource`. Returns other paths unchanged. */
+export function userSource(source: string): string {
+  const [folder, name = '', file] = source.split('/').slice(-3)
+  return folder === mountsFolder && file === relaySocket ? unescape(name) : source
+}
+
+/** A container's `HostConfig`, or a container as inspect and list show it. */
+export interface WithMounts {
+  /** `SOURCE:TARGET[:OPTIONS]`, or only `TARGET` for an anonymous volume. */
+  readonly Binds?: readonly string[] | null
+  readonly Mounts?: readonly { readonly Type?: string; readonly Source?: string | null }[] | null
+}
+
+const bindSource = /^\/[^:]*(?=:)/
+
+/** The paths of the host that `holder` mounts. */
+export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
+  return [
+    ...(Binds ?? []).flatMap((bind) => bindSource.exec(bind)?.[0] ?? []),
+    ...(Mounts ?? []).flatMap(({ Type, Source }) =>
+      Type === 'bind' && Source?.startsWith('/') ? Source : [],
+    ),
+  ]
+}
+
+/** Whether `holder` mounts the socket of a relay. */
+export const mountsRelay = (holder: WithMounts): boolean =>
+  bindSources(holder).some((source) => userSource(source) !== source)
+
+/** Replaces the source of each bind mount. Targets and options stay. */
+export function mapBindSources<T extends WithMounts>(holder: T, map: (source: string) => string): T {
+  const { Binds, Mounts } = holder
+  return {
+    ...holder,
+    ...(Binds && { Binds: Binds.map((bind) => bind.replace(bindSource, map)) }),
+    ...(Mounts && {
+      Mounts: Mounts.map((mount) =>
+        mount.Type === 'bind' && mount.Source ? { ...mount, Source: map(mount.Source) } : mount,
+      ),
+    }),
+  }
+}
