@@ -113,7 +113,7 @@ Where it serves the API, for the group skep
  * @param {import('./node.mjs').Runtime} runtime
  */
 function addModules(target, { addon }) {
-  const found = new Set(separatePackages)
+  const found = new Set([...separatePackages, `@koromix/koffi-linux-${process.arch}`])
   for (const name of found) {
     const source = join('node_modules', name)
     const { dependencies = {} } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
@@ -123,7 +123,7 @@ function addModules(target, { addon }) {
     }
     // The addon's package is mostly SQLite's source.
     const isNeeded = (path) =>
-      !/\.(map|d\.[cm]?ts)$/.test(path) &&
+      !/\.(map|d\.[cm]?ts)$|\/musl_\w+$/.test(path) &&
       !['build', 'deps', 'src'].some((folder) => path === `node_modules/better-sqlite3/${folder}`)
     cpSync(source, join(target, name), { recursive: true, filter: isNeeded })
   }

@@ -7,8 +7,8 @@ import { build } from 'esbuild'
 import { bundleDashboard } from '../dashboard/bundle.mjs'
 import { licencesOf } from './licences.mjs'
 
-/** Packages that stay out of the bundle: one has a native module, the other the pages at /docs. */
-export const separatePackages = ['better-sqlite3', '@fastify/swagger-ui']
+/** Packages that stay out of the bundle: two have a native module, the last one the pages at /docs. */
+export const separatePackages = ['better-sqlite3', 'koffi', '@fastify/swagger-ui']
 /** Fastify loads these only for apps without their own compilers, and for tests. To parse them took a tenth of the start. */
 const unusedPackages = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'light-my-request']
 
@@ -22,10 +22,12 @@ export async function bundle(out) {
     skep: 'src/cli/main.ts',
     // Holds the API's socket for containers while skepd restarts.
     'relay-main': 'src/executor/socket-mounts/relay-main.ts',
-    // Threads, which are started by the name that their file has beside the program's.
+    // Threads and processes, which are started by the name that their file has beside the program's.
     worker: 'src/db/worker.ts',
     'checkpoint-worker': 'src/db/checkpoint-worker.ts',
     'copy-worker': 'src/db/copy-worker.ts',
+    'dns-monitor': 'src/dataplane/dns/dns-monitor.ts',
+    'dns-server': 'src/dataplane/dns/dns-server.ts',
   }
   const bundled = Object.entries(programs).map(([name, source]) => bundleProgram(folder, name, source))
   const inputs = await Promise.all([...bundled, bundleDashboard(`${folder}/ui`)])

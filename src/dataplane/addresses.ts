@@ -12,6 +12,9 @@ export const legGateway = '242.0.0.1'
 export const legSubnet6 = `${prefix6}:2::/64`
 export const legGateway6 = `${prefix6}:2::1`
 
+/** The name server inside every container, as in Docker. */
+export const resolverAddress = '127.0.0.11'
+
 /** Address number `offset` of `<first>.0.0.0/8`. */
 const addressIn = (first: number, offset: number): string =>
   formatIp({ family: 4, value: BigInt(first * 2 ** 24 + offset) })

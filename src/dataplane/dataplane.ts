@@ -7,10 +7,10 @@ import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js
 import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
+import type { DnsSupervisor } from './dns/supervisor.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
-import { redirectNames } from './names/redirect.js'
 import { hostPart, Parts } from './parts.js'
 import { planMesh, portsOf } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
@@ -25,10 +25,8 @@ export interface DataplaneOptions {
   readonly stateDir: string
   /** Address to which other nodes send VXLAN packets. Empty: the one that managers see. */
   readonly addr: string
-  /** Containers have come, gone or changed. */
-  readonly onEndpoints?: () => void
-  /** Where the containers' name server listens, undefined if nowhere. Its usual port may be taken. */
-  readonly namePort?: () => number | undefined
+  /** Absent: containers get no DNS server. */
+  readonly dns?: DnsSupervisor
 }
 
 /** Networks and containers that exist in this node's kernel until the next boot. */
@@ -47,8 +45,8 @@ const failedOpenMs = 60_000
 export class Dataplane implements DataPath {
   readonly #env: Env
   readonly #addr: string
-  readonly #onEndpoints: () => void
-  readonly #namePort: () => number | undefined
+  readonly #dns: DnsSupervisor | undefined
+  readonly #announced = new Set<string>()
   readonly #programs: Programs
   readonly #facts: HostFacts
   readonly #tunnel: Tunnel
@@ -69,7 +67,7 @@ export class Dataplane implements DataPath {
   #closed = false
 
   constructor(
-    { env, addr, stateDir, onEndpoints = () => undefined, namePort = () => undefined }: DataplaneOptions,
+    { env, addr, stateDir, dns }: DataplaneOptions,
     programs: Programs,
     facts: HostFacts,
     tunnel: Tunnel,
@@ -77,8 +75,7 @@ export class Dataplane implements DataPath {
   ) {
     this.#env = env
     this.#addr = addr
-    this.#onEndpoints = onEndpoints
-    this.#namePort = namePort
+    this.#dns = dns
     this.#programs = programs
     this.#facts = facts
     this.#tunnel = tunnel
@@ -96,12 +93,13 @@ export class Dataplane implements DataPath {
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
     await this.#lookAtHost()
     this.#schedule(0)
+    void this.#updateDns()
   }
 
   get description(): DataPathDescription {
     const { others } = this.#addresses
     const { publicKeys } = this.#tunnel
-    const warnings = [...this.#warnings, ...this.#ports.warnings]
+    const warnings = [...this.#warnings, ...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
     return {
       addr: this.#addr,
       ...(others.length > 0 && { otherAddrs: others }),
@@ -124,7 +122,7 @@ export class Dataplane implements DataPath {
     const changed = [...this.#networks.keys()].filter(
       (id) => !isSame || before.networks.get(id) !== tables.networks.get(id),
     )
-    await this.#parts.apply([...changed, hostPart])
+    await Promise.all([this.#parts.apply([...changed, hostPart]), this.#updateDns()])
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
@@ -183,12 +181,11 @@ export class Dataplane implements DataPath {
       throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
     }
     this.#endpoints.set(id, endpoint)
-    this.#onEndpoints()
     this.#parts.expect(part, device)
-    await Promise.all([this.#parts.apply([part, hostPart]), this.#save()])
+    await Promise.all([this.#parts.apply([part, hostPart]), this.#save(), this.#updateDns()])
     const problem = this.#parts.lacks(part, device)
       ? `interface ${device} does not exist`
-      : this.#portProblem(endpoint)
+      : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
     if (problem === undefined) return
     await this.detach(id)
     throw new SwarmError('FailedPrecondition', problem)
@@ -209,9 +206,31 @@ export class Dataplane implements DataPath {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
     this.#endpoints.delete(endpointId)
-    this.#onEndpoints()
     const isOpen = this.#networks.has(endpoint.networkId)
-    await Promise.all([this.#parts.apply([...(isOpen ? [endpoint.networkId] : []), hostPart]), this.#save()])
+    await Promise.all([
+      this.#parts.apply([...(isOpen ? [endpoint.networkId] : []), hostPart]),
+      this.#save(),
+      this.#updateDns(),
+    ])
+  }
+
+  async announce(taskId: string): Promise<void> {
+    this.#announced.add(taskId)
+    await this.#updateDns()
+  }
+
+  withdraw(taskId: string): void {
+    this.#announced.delete(taskId)
+  }
+
+  async #updateDns(): Promise<void> {
+    if (this.#closed) return
+    await this.#dns?.update({
+      tables: this.#tables,
+      networks: this.#networks,
+      endpoints: this.endpoints(),
+      announced: this.#announced,
+    })
   }
 
   endpoints(): readonly LocalEndpoint[] {
@@ -258,6 +277,7 @@ export class Dataplane implements DataPath {
     this.#closed = true
     this.#cancelTimer()
     await this.#parts.close()
+    await this.#dns?.close()
     this.#ports.close()
     await this.#release()
   }
@@ -267,7 +287,8 @@ export class Dataplane implements DataPath {
     this.#tables = undefined
     this.#networks.clear()
     this.#endpoints.clear()
-    this.#onEndpoints()
+    await this.#updateDns()
+    await this.#dns?.remove()
     await this.#parts.apply([...open, hostPart])
     await this.#parts.removeOthers()
     await this.#file.remove()
@@ -328,7 +349,7 @@ export class Dataplane implements DataPath {
       const held = await this.#ports.hold(portsOf(input))
       if (this.#isUnused) return undefined
       const mesh = planMesh(input, held)
-      return { ...redirectNames(this.#tunnel.plan(mesh), this.#namePort()), isIncomplete }
+      return { ...this.#tunnel.plan(mesh), isIncomplete }
     }
     const opened = this.#networks.get(part)
     if (opened === undefined) return undefined

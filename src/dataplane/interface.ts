@@ -38,6 +38,10 @@ export interface DataPath {
    */
   attach(endpoint: LocalEndpoint): Promise<void>
   detach(endpointId: string): Promise<void>
+  /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
+  announce(taskId: string): Promise<void>
+  /** Forgets an announced task, which has ended. */
+  withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
   /** Networks that containers of this node are in. */
   networks(): readonly DataPathNetwork[]

@@ -18,8 +18,10 @@ export interface LocalEndpoint {
   readonly addresses: readonly string[]
   /** Ports of the host that lead to this container alone (mode `host`). Legs only. */
   readonly hostPorts?: readonly PortMapping[]
-  /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. Legs only. */
+  /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. */
   readonly dnsServers?: readonly string[]
+  /** The engine runs its own resolver in the sandbox. */
+  readonly hasEngineResolver?: true
 }
 
 export interface PortMapping {

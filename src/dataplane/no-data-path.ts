@@ -15,6 +15,8 @@ export class NoDataPath implements DataPath {
     this.#problem = problem
   }
 
+  async announce(): Promise<void> {}
+  withdraw(): void {}
   async setTables(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
 

@@ -3,34 +3,24 @@ import { join } from 'node:path'
 import type { Env } from '../env/env.js'
 import type { DataPathDescription, NetworkTables } from '../model/data-path.js'
 import { errorText, SwarmError } from '../model/errors.js'
-import { legGateway } from './addresses.js'
 import { NetworkPlugin } from './attach/index.js'
+import { DnsSupervisor } from './dns/supervisor.js'
 import type { DataPath } from './interface.js'
 import { NoDataPath } from './no-data-path.js'
-import { dnsPort, NameServer } from './names/server.js'
 import { openDataPath } from './open.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probeNode } from './peers/probe.js'
 
-/** How often the name server tries to listen until the data path has made its address. */
-const listenRetryMs = 1000
-
 /** The network of this host as its daemon runs it: the data path, and what containers, engine and peers ask of it. */
 export class NodeNetwork {
   readonly dataPath: DataPath
-  readonly #env: Env
   readonly #plugin: NetworkPlugin | undefined
-  readonly #names: NameServer
   readonly #probes: PeerProbes
   #tables: NetworkTables | undefined
-  #cancelListen: () => void = () => undefined
-  #isClosed = false
 
-  private constructor(env: Env, dataPath: DataPath, names: NameServer, plugin: NetworkPlugin | undefined) {
-    this.#env = env
+  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
     this.dataPath = dataPath
     this.#plugin = plugin
-    this.#names = names
     this.#probes = new PeerProbes(env, probeNode, (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
@@ -47,31 +37,18 @@ export class NodeNetwork {
    */
   static async open(env: Env, stateDir: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
-    const changed = { endpoints: () => {} }
-    const names = new NameServer(env, { address: legGateway, port: dnsPort, resolvConf: '/etc/resolv.conf' })
-    const dataPath = await openDataPath({
-      env,
-      stateDir,
-      addr: '',
-      onEndpoints: () => changed.endpoints(),
-      namePort: () => names.port,
-    })
+    const dataPath = await openDataPath({ env, stateDir, addr: '', dns: new DnsSupervisor(env, stateDir) })
     try {
       const { problem } = dataPath.description
       const recordsPath = join(stateDir, 'engine-networks.json')
       const plugin =
         problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      const network = new NodeNetwork(env, dataPath, names, plugin)
-      if (plugin === undefined) return network
-      changed.endpoints = () => network.#updateNames()
-      network.#updateNames()
-      network.#listen()
-      return network
+      return new NodeNetwork(env, dataPath, plugin)
     } catch (error) {
       await dataPath.close()
       if (!(error instanceof SwarmError)) throw error
       // Another daemon's plugin does not keep this one from running.
-      return new NodeNetwork(env, new NoDataPath('', error.message), names, undefined)
+      return new NodeNetwork(env, new NoDataPath('', error.message), undefined)
     }
   }
 
@@ -95,7 +72,6 @@ export class NodeNetwork {
   /** Takes the managers' tables. Resolves when they are in force. */
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
-    this.#updateNames()
     this.#probes.update(tables)
     await this.dataPath.setTables(tables)
   }
@@ -109,31 +85,8 @@ export class NodeNetwork {
 
   /** Ends this process's part; containers keep their network. */
   async close(): Promise<void> {
-    this.#isClosed = true
-    this.#cancelListen()
     this.#probes.close()
-    this.#names.close()
     await this.#plugin?.stop()
     await this.dataPath.close()
-  }
-
-  #updateNames(): void {
-    this.#names.update(this.#tables, this.dataPath.endpoints())
-  }
-
-  #listen(): void {
-    this.#listenOnce()
-      .catch((error: unknown) => {
-        this.#env.log.debug({ err: errorText(error) }, 'name server: cannot listen yet')
-      })
-      .finally(() => {
-        if (!this.#isClosed) this.#cancelListen = this.#env.after(listenRetryMs, () => this.#listen())
-      })
-  }
-
-  async #listenOnce(): Promise<void> {
-    const isNew = await this.#names.listen()
-    // Another program has the usual port: the data path leads the containers to ours.
-    if (isNew && this.#names.port !== dnsPort) await this.dataPath.reconcile()
   }
 }

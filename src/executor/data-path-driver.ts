@@ -1,4 +1,3 @@
-import { legGateway } from '../dataplane/addresses.js'
 import {
   addressOption,
   dnsServersOption,
@@ -9,7 +8,6 @@ import {
 import type { DataPath } from '../dataplane/interface.js'
 import { dataPathNetwork } from '../model/data-path-network.js'
 import type { AssignedTask } from './interface.js'
-import type { PlannedFile } from './secret-files.js'
 import { isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
 
 /**
@@ -20,14 +18,14 @@ export const gatewayNetworkName = 'docker_gwbridge'
 
 /**
  * Carries an overlay network to all nodes. Containers get no aliases: the engine's DNS would answer them with one
- * address. The DNS server at the gateway answers them instead.
+ * address. Skep's DNS server answers them instead.
  */
 export const dataPathDriver: OverlayDriver = {
   name: driverName,
   sharesRoutes: false,
   gatewayNetwork: gatewayNetworkName,
   network: (network) => ({
-    // The engine would leave out the way to the DNS server. The data path closes the way out.
+    // The engine would leave out the gateway endpoint, which published ports need. The data path closes the way out.
     Internal: false,
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
@@ -40,7 +38,6 @@ export const dataPathDriver: OverlayDriver = {
       },
     }
   },
-  host: () => ({ Dns: [legGateway] }),
 }
 
 /**
@@ -75,19 +72,3 @@ export function isIsolated(
 /** Asked for names that the swarm does not have. */
 export const userDnsServers = (task: Pick<AssignedTask, 'spec'>): readonly string[] =>
   task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? []
-
-/**
- * A `/etc/resolv.conf` for tasks that set `ndots`: with it, the engine's DNS keeps names without a dot to itself, so
- * that no service would be found. Seen on Docker 20.10 and 28.5.
- */
-export function resolvConfFiles(task: Pick<AssignedTask, 'spec'>): readonly PlannedFile[] {
-  const { Options = [], Search = [] } = task.spec.ContainerSpec?.DNSConfig ?? {}
-  if (!Options.some((option) => option.startsWith('ndots'))) return []
-  const lines = [
-    `nameserver ${legGateway}`,
-    ...(Search.length > 0 ? [`search ${Search.join(' ')}`] : []),
-    `options ${Options.join(' ')}`,
-  ]
-  const data = Buffer.from(`${lines.join('\n')}\n`)
-  return [{ kind: 'resolv.conf', id: '', target: '/etc/resolv.conf', uid: 0, gid: 0, mode: 0o644, data }]
-}

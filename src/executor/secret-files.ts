@@ -7,7 +7,7 @@ import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
 
 /** A secret or config as the container sees it. */
 export interface PlannedFile {
-  readonly kind: 'secret' | 'config' | 'resolv.conf'
+  readonly kind: 'secret' | 'config'
   /** Of the secret or config; different references to one ID are different files. */
   readonly id: string
   /** Absolute path in the container. */

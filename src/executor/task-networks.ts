@@ -1,7 +1,7 @@
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
 import type { NetworkSummary } from '../engine/answers.js'
-import type { EndpointSettings, HostConfig, NetworkCreateBody } from '../engine/types.js'
+import type { EndpointSettings, NetworkCreateBody } from '../engine/types.js'
 import { mtuOption } from '../model/data-path-network.js'
 import { predefinedNetworkLabel } from '../model/objects.js'
 import type { AssignedTask } from './interface.js'
@@ -19,7 +19,6 @@ export interface OverlayDriver {
   readonly gatewayNetwork?: string
   network(network: AssignedNetwork['network']): Pick<NetworkCreateBody, 'Internal' | 'Options'>
   endpoint(task: AssignedTask, place?: AssignedNetwork): EndpointSettings
-  host(task: AssignedTask): Pick<HostConfig, 'Dns'>
 }
 
 /** Carries an overlay network as far as this node reaches. */
@@ -38,7 +37,6 @@ export const bridgeDriver: OverlayDriver = {
     const names = [task.serviceAnnotations.name, ...(place?.aliases ?? [])].filter((name) => name !== '')
     return { Aliases: [...new Set(names), ...[...new Set(names)].map((name) => `tasks.${name}`)] }
   },
-  host: () => ({}),
 }
 
 /** The networks of a task that the engine has to carry. The routing mesh is none of them. */

@@ -67,6 +67,8 @@ export interface DataPathEndpoint {
   readonly names: readonly string[]
   /** Takes new connections. A container that starts, is unhealthy or drains does not, but keeps its routes. */
   readonly serving: boolean
+  /** Only for a container that is on its way to serving. `started`: it runs and is healthy, but does not listen yet. */
+  readonly phase?: 'starting' | 'started'
 }
 
 export interface DataPathService {

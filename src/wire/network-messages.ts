@@ -71,6 +71,7 @@ const EndpointSchema = typed<DataPathEndpoint>(
     addresses: Type.Array(AddressSchema),
     names: Type.Array(Type.String()),
     serving: Type.Boolean(),
+    phase: Type.Optional(Type.Enum(['starting', 'started'])),
   }),
 )
 

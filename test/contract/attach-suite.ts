@@ -177,14 +177,12 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       assert.match(await inside('ip', '-6', 'route'), /^default via fd73:6b65:7000:2::1/m)
     })
 
-    it('use the DNS server at the gateway, which forwards to the user’s servers', async () => {
+    it('have Docker’s name server and the user’s resolver options', async () => {
       const { task, inside } = await start([place(71, 14)], {
         DNSConfig: { Nameservers: ['10.9.9.9'], Search: ['example.org'], Options: ['ndots:2'] },
       })
-      assert.equal(
-        await inside('cat', '/etc/resolv.conf'),
-        'nameserver 242.0.0.1\nsearch example.org\noptions ndots:2\n',
-      )
+      const lines = (await inside('cat', '/etc/resolv.conf')).match(/^\w.*/gm)
+      assert.deepEqual(lines?.toSorted(), ['nameserver 127.0.0.11', 'options ndots:2', 'search example.org'])
       const leg = dataPath
         .endpoints()
         .find(({ networkId, taskId }) => networkId === 'gateway' && taskId === task.id)
@@ -194,7 +192,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     it('do not reach the host if the network is internal', async () => {
       const { inside } = await start([place(75, 11, { Internal: true })])
       await inside('ping', '-c1', '-W5', '10.75.0.1')
-      assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1/m, 'the way to the DNS server')
+      assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1/m)
       await assert.rejects(inside('ping', '-c1', '-W1', '10.200.0.2'), 'the host cannot be reached')
     })
 

@@ -219,23 +219,21 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual(answers.flat(), Array(5).fill('timeout'))
   })
 
-  test('a container of an internal network reaches the DNS server and nothing else', async () => {
+  test('a container of an internal network reaches neither the host nor the outside', async () => {
     bed.services.set('inner', service('inner', 8088))
     const { traffic } = await bed.startTask('inner', 2, 'inner')
     clients.set('inner', traffic)
     bed.internal.add('inner')
     await bed.apply()
     await bed.traffic(2, 'dns').call('listen', 53)
-    bed.run(2, 'iptables -P INPUT DROP')
     for (const protocol of ['tcp', 'udp'] as const) {
       const answers = await Promise.all([
         ask('inner', protocol, '242.0.0.1', 53, 1),
         ask('inner', protocol, address4(bed.outside), 7000, 1),
         ask('inner', protocol, address6(2), 8080, 1),
       ])
-      assert.deepEqual(answers.flat().map(nameIn), ['dns', 'timeout', 'timeout'])
+      assert.deepEqual(answers.flat().map(nameIn), ['timeout', 'timeout', 'timeout'])
     }
-    bed.run(2, 'iptables -P INPUT ACCEPT')
     assert.deepEqual(await ask('outside', 'tcp', '242.0.0.1', 53, 1), ['timeout'])
     assert.deepEqual((await ask('outside', 'tcp', address4(1), 8088, 1)).map(nameIn), ['inner'])
   })

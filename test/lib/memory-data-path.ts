@@ -31,6 +31,8 @@ export class MemoryDataPath implements DataPath {
   networks(): readonly DataPathNetwork[] {
     return [...this.open.values()]
   }
+  async announce(): Promise<void> {}
+  withdraw(): void {}
   async setTables(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
   async reconcile(): Promise<readonly never[]> {

@@ -10,6 +10,7 @@ import { serveCalls } from './call-process.js'
 const opened = NodeNetwork.open(systemEnv(silentLog), process.argv[2] ?? '')
 
 const calls = {
+  remove: async () => (await opened).remove(),
   setTables: async (tables: NetworkTables) => (await opened).setTables(tables),
   openNetwork: async (network: DataPathNetwork) => (await opened).dataPath.openNetwork(network),
   attach: async (endpoint: LocalEndpoint) => (await opened).dataPath.attach(endpoint),

@@ -153,6 +153,7 @@ export class NetworkDriver {
         id: EndpointID,
         sandbox: SandboxKey,
         device: pair.outer,
+        hasEngineResolver: true,
         ...planned,
         ...(purpose.kind === 'gateway' && this.#ofSandbox(SandboxKey)),
         networkId: purpose.kind === 'gateway' ? gatewayNetworkId : purpose.network.id,

@@ -86,9 +86,6 @@ export function meshRules(input: MeshRulesInput): string {
       'iifname "skmesh" dnat ip to ip daddr map @sk_here',
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       'iifname "skmesh" return',
-      // The DNS server, also where a service publishes port 53.
-      `iifname "skg*" ip daddr ${legGateway} return`,
-      `iifname "skg*" ip6 daddr ${legGateway6} return`,
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
     nftChain('sk_out', [
@@ -126,8 +123,6 @@ export function meshRules(input: MeshRulesInput): string {
       'ct state established,related accept',
       `iifname "skmesh" tcp dport ${probePort} reject with tcp reset`,
       'iifname "skmesh" meta l4proto != { icmp, ipv6-icmp } drop',
-      `iifname "skg*" ip daddr ${legGateway} meta l4proto { tcp, udp } ct original proto-dst 53 accept`,
-      `iifname "skg*" ip6 daddr ${legGateway6} meta l4proto { tcp, udp } th dport 53 accept`,
       'iifname "skg*" ip saddr @sk_isolated drop',
       'iifname "skg*" ip6 saddr @sk_isolated6 drop',
       'meta l4proto . th dport vmap @sk_refused',

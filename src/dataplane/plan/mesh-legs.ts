@@ -10,7 +10,7 @@ export interface Leg {
   readonly addresses: readonly string[]
   /** Absent: no task of the swarm, or not yet known. */
   readonly taskId: string | undefined
-  /** The container is in internal networks only: it reaches nothing but the DNS server. */
+  /** The container is in internal networks only: it reaches nothing through this interface. */
   readonly isolated: boolean
   readonly hostPorts: readonly PortMapping[]
 }

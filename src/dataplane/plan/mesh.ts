@@ -9,7 +9,7 @@ import { publishedPorts, type HeldPorts, type PublishedPort } from './published.
 import type { Underlay } from './underlay.js'
 import type { WantedIptablesRule, WantedNamespace } from './wanted.js'
 
-/** Holds the address of the DNS server, also while no container has a leg. */
+/** Holds the gateway address, also while no container has a leg. */
 const gatewayDevice = 'skhost'
 
 export interface MeshInput {
@@ -114,12 +114,7 @@ function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
     `-o ${device} -j ACCEPT`,
   ])
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
-  return families.flatMap((family) => [
-    ...forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
-    ...['udp', 'tcp'].map((protocol) => {
-      const server = family === 4 ? legGateway : legGateway6
-      const rule = `-i skg+ -d ${server} -p ${protocol} -m conntrack --ctorigdstport 53 -j ACCEPT`
-      return { family, chain: 'INPUT', position: 'first', rule } as const
-    }),
-  ])
+  return families.flatMap((family) =>
+    forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
+  )
 }

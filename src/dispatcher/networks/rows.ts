@@ -72,8 +72,10 @@ export function endpointRow(
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status, desiredState } = task
   if (nodeId === undefined || addresses.length === 0 || !usesAddresses(task)) return undefined
-  const isWanted = desiredState <= TaskState.Complete
-  const isUp = status.state === TaskState.Running && status.serving !== false && status.isolated !== true
+  const isWanted =
+    desiredState <= TaskState.Complete && status.isolated !== true && node?.status.state !== 'down'
+  const isRunning = status.state === TaskState.Running
+  const serving = isWanted && isRunning && status.serving !== false
   return {
     id,
     nodeId,
@@ -81,7 +83,8 @@ export function endpointRow(
     addresses: addresses.map(plain),
     // A container that attached itself to a network brings its names along.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
-    serving: isWanted && isUp && node?.status.state !== 'down',
+    serving,
+    ...(isWanted && !serving && { phase: isRunning ? 'started' : 'starting' }),
   }
 }
 

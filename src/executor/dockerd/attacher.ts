@@ -2,7 +2,6 @@ import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import type { ContainerInspect } from '../../engine/answers.js'
 import type { NetworkPlan } from '../container-config.js'
 import type { AssignedTask } from '../interface.js'
-import type { PlannedFile } from '../secret-files.js'
 
 /** How the containers of tasks get their interfaces. Every call may come again. */
 export interface Attacher {
@@ -11,8 +10,6 @@ export interface Attacher {
    * @throws {TaskError}
    */
   plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
-  /** Files that the container gets because of its networks. */
-  files(task: AssignedTask): readonly PlannedFile[]
   /** Before the start of the created container: puts back what has gone since. @throws {TaskError} */
   join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void>
   /** The task's container has stopped for good. */

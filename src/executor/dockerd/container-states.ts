@@ -15,3 +15,7 @@ export const isHealthStarting = ({ State }: ContainerInspect): boolean => State.
 
 export const isUnhealthy = ({ State }: ContainerInspect): boolean =>
   State.Running && State.Health?.Status === 'unhealthy'
+
+/** Also true for a check that comes from the image. */
+export const hasHealthCheck = ({ Config }: ContainerInspect): boolean =>
+  (Config.Healthcheck?.Test?.[0]?.toUpperCase() ?? 'NONE') !== 'NONE'

@@ -89,10 +89,9 @@ export class DockerController implements Controller {
     })
   }
 
-  /** After the networks are there: they have files, too. */
   #writeFiles(files: readonly PlannedFile[]): Promise<readonly FileMount[]> {
-    const { api, files: store, networks } = this.#host
-    return store.write(this.#task.id, [...files, ...networks.files(this.#task)], api.engine.containerRoot)
+    const { api, files: store } = this.#host
+    return store.write(this.#task.id, files, api.engine.containerRoot)
   }
 
   /** Volumes with a driver or labels of their own. Others the engine makes along with the container. */

@@ -3,6 +3,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { parseTime } from '../../model/time.js'
 import type { EngineApi } from './api.js'
+import { hasHealthCheck } from './container-states.js'
 
 /** How late a systemd timer may be (its accuracy is a second) before nobody seems to run the check. */
 const timerSlackMs = 1500
@@ -27,8 +28,7 @@ export interface CheckPlan {
  */
 export function planCheck(container: ContainerInspect, ownEnd: string | undefined): CheckPlan | undefined {
   const { Healthcheck: check } = container.Config
-  const kind = check?.Test?.[0]?.toUpperCase()
-  if (!check || kind === undefined || kind === 'NONE') return undefined
+  if (!check || !hasHealthCheck(container)) return undefined
   const startedMs = parseTime(container.State.StartedAt) ?? 0
   const latest = latestEnd(container)
   const afterMs = latest === undefined ? startedMs : (parseTime(latest) ?? startedMs)

@@ -8,9 +8,8 @@ import type { DataPath } from '../../dataplane/interface.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { abortable } from '../abort.js'
 import { taskIdLabel, type NetworkPlan } from '../container-config.js'
-import { dataPathDriver, isIsolated, resolvConfFiles, successorDriver } from '../data-path-driver.js'
+import { dataPathDriver, isIsolated, successorDriver } from '../data-path-driver.js'
 import { TaskError, type AssignedTask } from '../interface.js'
-import type { PlannedFile } from '../secret-files.js'
 import {
   bridgeDriver,
   endpointSettings,
@@ -24,7 +23,7 @@ import {
 } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
-import { finishedStates } from './container-states.js'
+import { finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
 
@@ -71,7 +70,7 @@ export class EngineNetworks implements Attacher {
   }
 
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
-    const { endpoints, driver } = await this.#endpoints(task, signal)
+    const { endpoints } = await this.#endpoints(task, signal)
     const [first] = endpoints
     // In a network of the host, such as `host` itself, a container begins there.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
@@ -79,16 +78,8 @@ export class EngineNetworks implements Attacher {
     const takesAll = compareApiVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
     return {
       NetworkMode: first[0],
-      ...driver.host(task),
       NetworkingConfig: { EndpointsConfig: Object.fromEntries(takesAll ? endpoints : [first]) },
     }
-  }
-
-  files(task: AssignedTask): readonly PlannedFile[] {
-    const isAttached = overlayNetworks(task).length > 0 || isPublished(task)
-    return this.#dataPath !== undefined && this.#problem === undefined && isAttached
-      ? resolvConfFiles(task)
-      : []
   }
 
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
@@ -96,6 +87,7 @@ export class EngineNetworks implements Attacher {
     const { endpoints, earlier } = await this.#endpoints(task, signal)
     // An earlier build made the container: it would have the same subnet twice.
     if (earlier.some((name) => Object.hasOwn(joined, name))) return
+    if (!hasHealthCheck(container)) await this.#dataPath?.announce(task.id)
     for (const [name, endpoint] of endpoints) {
       if (!Object.hasOwn(joined, name)) await this.#api.connectNetwork(name, container.Id, endpoint, signal)
     }
@@ -120,6 +112,7 @@ export class EngineNetworks implements Attacher {
   /** The task's networks may have gone from it before. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     this.#planned.delete(task.id)
+    this.#dataPath?.withdraw(task.id)
     await abortable(signal, this.tidy())
   }
 
@@ -147,11 +140,11 @@ export class EngineNetworks implements Attacher {
     })
   }
 
-  /** The engine's networks that the task's container joins, by name, and the driver of the first. */
+  /** The engine's networks that the task's container joins, by name. */
   async #endpoints(task: AssignedTask, signal: AbortSignal) {
     const networks = carriedNetworks(task)
     const isGatewayOnly = networks.length === 0 && isPublished(task) && this.#dataPath !== undefined
-    if (networks.length === 0 && !isGatewayOnly) return { endpoints: [], driver: bridgeDriver, earlier: [] }
+    if (networks.length === 0 && !isGatewayOnly) return { endpoints: [], earlier: [] }
     this.#planned.set(
       task.id,
       networks.map(({ network }) => network.id),
@@ -163,7 +156,7 @@ export class EngineNetworks implements Attacher {
     if (isGatewayOnly) {
       const { gatewayNetwork } = driver
       const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]
-      return { endpoints, driver, earlier }
+      return { endpoints, earlier }
     }
     const endpoints = networks.flatMap((place, index) => {
       const carrier = carriers[index]
@@ -171,8 +164,7 @@ export class EngineNetworks implements Attacher {
         ? []
         : [[carrier.name, endpointSettings(task, place, carrier.driver)] as const]
     })
-    const onDataPath = carriers.find((carrier) => carrier.driver.name === dataPathDriver.name)
-    return { endpoints, driver: (onDataPath ?? carriers[0])?.driver ?? driver, earlier }
+    return { endpoints, earlier }
   }
 
   async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal) {

@@ -1,4 +1,4 @@
-import { legGateway } from '../../dataplane/addresses.js'
+import { resolverAddress } from '../../dataplane/addresses.js'
 import { HostPrograms } from '../../dataplane/apply/programs.js'
 import { NamedNamespaces, namespacePath, type WantedHostPort } from '../../dataplane/attach/index.js'
 import type { DataPath } from '../../dataplane/interface.js'
@@ -10,13 +10,12 @@ import { errorText } from '../../model/errors.js'
 import { taskName } from '../../model/objects.js'
 import { abortable } from '../abort.js'
 import { hostPorts, taskIdLabel, type NetworkPlan } from '../container-config.js'
-import { isIsolated, resolvConfFiles, userDnsServers } from '../data-path-driver.js'
+import { isIsolated, userDnsServers } from '../data-path-driver.js'
 import { TaskError, type AssignedTask } from '../interface.js'
-import type { PlannedFile } from '../secret-files.js'
 import { isPublished, overlayNetworks } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
-import { finishedStates } from './container-states.js'
+import { finishedStates, hasHealthCheck } from './container-states.js'
 import { EngineNetworks } from './networks.js'
 
 const rootlessProblem =
@@ -53,7 +52,7 @@ export class TaskNamespaces implements Attacher {
     )
     return {
       NetworkMode: `ns:${namespacePath(task.id)}`,
-      Dns: [legGateway],
+      Dns: [resolverAddress],
       // Published by the data path.
       PortBindings: {},
       // Podman writes no line for a container whose addresses it does not know.
@@ -63,10 +62,6 @@ export class TaskNamespaces implements Attacher {
     }
   }
 
-  files(task: AssignedTask): readonly PlannedFile[] {
-    return this.#planned.has(task.id) ? resolvConfFiles(task) : []
-  }
-
   /** A reboot ends the namespaces of containers that were not started yet. */
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     if (!isAttached(task)) return
@@ -74,10 +69,12 @@ export class TaskNamespaces implements Attacher {
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
     if (isInNamespace) await this.#build(task, signal)
     else await this.#onNode.join(task, container, signal)
+    if (!hasHealthCheck(container)) await this.#dataPath.announce(task.id)
   }
 
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     this.#planned.delete(task.id)
+    this.#dataPath.withdraw(task.id)
     // A container that a user made in an attachable network goes on without a task.
     const isOfUser = task.spec.ContainerSpec === undefined
     await abortable(signal, isOfUser ? this.tidy() : this.#namespaces.remove(task.id))

@@ -49,14 +49,6 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     skep: /^"overlay1"$/,
   },
   {
-    name: 'dns-server-of-the-node',
-    reason: "dockerd's DNS knows the names of its own swarm only; skepd's answers those of Skep's networks.",
-    steps: /^container of networked$/,
-    at: /^body\.HostConfig\.Dns$/,
-    docker: /^null$/,
-    skep: /^\["242\.0\.0\.1"\]$/,
-  },
-  {
     name: 'no-container-no-status',
     reason: 'A task whose container was never made has no container; dockerd shows one without an ID.',
     steps: /^task of (no-source|(.*-)?credentials)$/,

@@ -103,6 +103,7 @@ describe('the network driver for Docker', () => {
       sandbox: '/ns/1',
       taskId: 'task1',
       dnsServers: ['10.9.9.9', '10.9.9.8'],
+      hasEngineResolver: true,
       mac: '02:42:0a:00:02:0b',
       addresses: ['10.0.2.11', 'fd00:2::11'],
     })

@@ -1,27 +1,29 @@
-import type { DataPathEndpoint, DataPathService, NetworkTable } from '../../model/data-path.js'
-import { reverseName } from './reverse.js'
+import type { DataPathEndpoint, DataPathService } from '../../../model/data-path.js'
+import type { Zone } from '../config.js'
+import { reverseName } from './messages.js'
 
-/** What the names of one network stand for. All keys are in lower case. */
+/** The names of one zone, indexed. All names are in lower case. */
 export interface Directory {
-  /** IPv4 and IPv6 together. Empty: a service has the name, but no container that takes connections. */
+  /** IPv4 and IPv6 together. Empty: a service has the name, but no container. */
   readonly addresses: ReadonlyMap<string, readonly string[]>
   /** `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet` */
   readonly pointers: ReadonlyMap<string, string>
+  /** By task ID, the names of its own `dnsrr` service. A task uses them to find its peers, not to balance load. */
+  readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
 }
 
-const directories = new WeakMap<NetworkTable, Directory>()
+const directories = new WeakMap<Zone, Directory>()
 
-/** Remembers its result: a table that changes is another object. */
-export function directoryOf(table: NetworkTable): Directory {
-  const known = directories.get(table)
+/** Caches its result, because zones are immutable. */
+export function directoryOf(zone: Zone): Directory {
+  const known = directories.get(zone)
   if (known !== undefined) return known
-  const endpoints = [...table.endpoints.values()]
-  const directory = { addresses: addressesIn(table, endpoints), pointers: pointersIn(table, endpoints) }
-  directories.set(table, directory)
+  const directory = { ...namesIn(zone), pointers: pointersIn(zone) }
+  directories.set(zone, directory)
   return directory
 }
 
-function addressesIn(table: NetworkTable, endpoints: readonly DataPathEndpoint[]) {
+function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
   const ofContainers = new Map<string, DataPathEndpoint[]>()
   const ofServices = new Map<string, DataPathEndpoint[]>()
   for (const endpoint of endpoints) {
@@ -30,32 +32,35 @@ function addressesIn(table: NetworkTable, endpoints: readonly DataPathEndpoint[]
   }
 
   const addresses = new Map<string, string[]>()
-  for (const service of table.services.values()) {
+  const peerNames = new Map<string, ReadonlySet<string>>()
+  for (const service of services) {
     const tasks = ofServices.get(service.id) ?? []
-    const serving = tasks.filter((task) => task.serving).flatMap((task) => task.addresses)
-    for (const name of namesOf(service)) {
-      push(addresses, `tasks.${name}`, ...serving)
-      push(addresses, name, ...serviceAddresses(service, tasks, serving))
+    const started = tasks.filter(({ serving, phase }) => serving || phase === 'started')
+    const names = namesOf(service)
+    for (const name of names) {
+      push(addresses, `tasks.${name}`, ...started.flatMap((task) => task.addresses))
+      push(addresses, name, ...serviceAddresses(service, tasks, started))
     }
+    if (service.virtualIps.length === 0) for (const { id } of started) peerNames.set(id, names)
   }
   // A service's name wins over the same hostname of its containers: that one would lead past the virtual IP, to
   // containers that drain.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }
-  return addresses
+  return { addresses, peerNames }
 }
 
 /**
  * As in libnetwork's `addEndpointNameResolution`: the virtual IP has a name as long as the service has a container in
- * the network, even if none takes connections; names of a `dnsrr` service end with its last serving container.
+ * the network, even if none takes connections; names of a `dnsrr` service end with its last started container.
  */
 function serviceAddresses(
   service: DataPathService,
   tasks: readonly DataPathEndpoint[],
-  serving: readonly string[],
+  started: readonly DataPathEndpoint[],
 ): readonly string[] {
-  if (service.virtualIps.length === 0) return serving
+  if (service.virtualIps.length === 0) return containerAddresses(started)
   return tasks.length > 0 ? service.virtualIps : []
 }
 
@@ -69,12 +74,12 @@ function containerAddresses(containers: readonly DataPathEndpoint[]): string[] {
   return (serving.length > 0 ? serving : containers).flatMap((container) => container.addresses)
 }
 
-function pointersIn(table: NetworkTable, endpoints: readonly DataPathEndpoint[]) {
+function pointersIn(zone: Zone) {
   const pointers = new Map<string, string>()
-  for (const { names, addresses } of endpoints) {
+  for (const { names, addresses } of zone.endpoints) {
     const [name] = names
     if (name === undefined) continue
-    for (const address of addresses) pointers.set(reverseName(address), `${name}.${table.network.name}`)
+    for (const address of addresses) pointers.set(reverseName(address), `${name}.${zone.name}`)
   }
   return pointers
 }

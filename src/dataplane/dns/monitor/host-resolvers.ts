@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import type { Env } from '../../env/env.js'
+import type { Env } from '../../../env/env.js'
 
 const checkEveryMs = 1000
 /** As many as the C library uses. */
@@ -36,9 +36,8 @@ export class HostResolvers {
   #read(): readonly string[] {
     try {
       return parseResolvConf(readFileSync(this.#path, 'utf8'))
-    } catch (error) {
-      // A program that replaces the file may have it away for a moment.
-      this.#env.log.warn({ error, path: this.#path }, 'names: could not read the list of DNS servers')
+    } catch {
+      // The file can be missing for a moment while a program replaces it.
       return this.#servers.length > 0 ? this.#servers : [localServer]
     }
   }

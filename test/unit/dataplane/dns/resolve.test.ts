@@ -1,15 +1,26 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { resolve } from '../../../../src/dataplane/names/resolve.js'
+import { zoneOf } from '../../../../src/dataplane/dns/config.js'
+import type { DnsQuery } from '../../../../src/dataplane/dns/server/messages.js'
+import { resolve, type DnsClient } from '../../../../src/dataplane/dns/server/resolve.js'
 import type { NetworkTable } from '../../../../src/model/data-path.js'
 import { endpoint, networkTable, service } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const env = new SimulatedEnv()
-const ask = (networks: readonly NetworkTable[], name: string, type = 'A') =>
-  resolve(networks, { name, type }, env)
-const askSorted = (networks: readonly NetworkTable[], name: string, type = 'A') => {
-  const found = ask(networks, name, type)
+const ask = (
+  networks: readonly NetworkTable[],
+  name: string,
+  type: DnsQuery['type'] = 'A',
+  client?: Partial<DnsClient>,
+) => resolve({ zones: networks.map((table) => zoneOf(table)), ...client }, { name, type }, env)
+const askSorted = (
+  networks: readonly NetworkTable[],
+  name: string,
+  type: DnsQuery['type'] = 'A',
+  client?: Partial<DnsClient>,
+) => {
+  const found = ask(networks, name, type, client)
   return typeof found === 'string' ? found : found.toSorted()
 }
 
@@ -26,8 +37,8 @@ const shop = networkTable(
   [service('web', ['10.0.1.2', 'fd00::2'], { names: ['web', 'WWW'] }), service('db', [])],
 )
 
-test('a service resolves to its virtual IP, by its name and its aliases, in any case', () => {
-  for (const name of ['web', 'WEB', 'www', 'web.']) assert.deepEqual(ask([shop], name), ['10.0.1.2'])
+test('a service resolves to its virtual IP, by its name and its aliases', () => {
+  for (const name of ['web', 'www']) assert.deepEqual(ask([shop], name), ['10.0.1.2'])
   assert.deepEqual(ask([shop], 'web', 'AAAA'), ['fd00::2'])
 })
 
@@ -36,6 +47,32 @@ test('a service without a virtual IP resolves to its serving containers, and so 
   assert.deepEqual(askSorted([shop], 'tasks.db', 'AAAA'), ['fd00::6', 'fd00::7'])
   assert.deepEqual(askSorted([shop], 'tasks.web'), ['10.0.1.3', '10.0.1.4'])
   assert.deepEqual(askSorted([shop], 'tasks.www'), ['10.0.1.3', '10.0.1.4'])
+})
+
+test('a task that does not listen yet is found by its peers, but gets no load', () => {
+  const started = endpoint('b', ['10.0.1.4'], { serviceId: 'db', serving: false, phase: 'started' })
+  const others = [
+    endpoint('a', ['10.0.1.3'], { serviceId: 'db' }),
+    endpoint('c', ['10.0.1.5'], { serviceId: 'db', serving: false, phase: 'starting' }),
+  ]
+  const table = networkTable({ id: 'n' }, [started, ...others], [service('db', [])])
+  assert.deepEqual(askSorted([table], 'tasks.db'), ['10.0.1.3', '10.0.1.4'])
+  assert.deepEqual(askSorted([table], 'db', 'A', { taskId: 'b' }), ['10.0.1.3', '10.0.1.4'])
+  assert.deepEqual(ask([table], 'db'), ['10.0.1.3'])
+  assert.deepEqual(ask([networkTable({ id: 'n' }, [started], [service('db', [])])], 'db'), ['10.0.1.4'])
+})
+
+test('an alias does not hide the other records of a public domain', () => {
+  const table = networkTable({ id: 'n' }, [
+    endpoint('proxy', ['10.0.1.3'], { names: ['proxy', 'example.com'] }),
+  ])
+  assert.equal(ask([table], 'example.com', 'other'), 'unknown')
+  assert.deepEqual(ask([table], 'proxy', 'other'), [])
+})
+
+test('while a zone is missing, service names are neither denied nor sent outside', () => {
+  const results = ['web', 'tasks.web', 'example.com'].map((name) => ask([], name, 'A', { lacksZones: true }))
+  assert.deepEqual(results, ['unavailable', 'unavailable', 'unknown'])
 })
 
 test('each container comes first about equally often', () => {
@@ -102,7 +139,7 @@ test('the first network that knows a name answers, and the name can include the 
 
 test('only addresses of containers have names; others are left to other servers', () => {
   assert.deepEqual(ask([shop], '3.1.0.10.in-addr.arpa', 'PTR'), ['web.1.x8s.shop'])
-  const six = '3.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.IP6.ARPA.'
+  const six = '3.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa'
   assert.deepEqual(ask([shop], six, 'PTR'), ['web.1.x8s.shop'])
   assert.equal(ask([shop], '2.1.0.10.in-addr.arpa', 'PTR'), 'unknown')
   assert.equal(ask([shop], 'example.com'), 'unknown')

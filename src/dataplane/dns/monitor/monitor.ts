@@ -1,0 +1,108 @@
+import type { ChildProcess } from 'node:child_process'
+import { isIPv6 } from 'node:net'
+import { chunksOf } from '../../../env/chunks.js'
+import type { Env } from '../../../env/env.js'
+import { resolverAddress } from '../../addresses.js'
+import { HostPrograms } from '../../apply/programs.js'
+import { Channel, type ChannelMessage } from '../channel.js'
+import type { DnsConfig, DnsSandbox } from '../config.js'
+import type { DialRequest, DialResponse, MonitorStatus } from '../protocol.js'
+import { HostResolvers } from './host-resolvers.js'
+import { dnsPort, forwarderAddress } from './redirect.js'
+import { ServedSandbox, type SandboxTools } from './sandbox.js'
+import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
+import { upstreamsOf } from './upstreams.js'
+
+/** Sandboxes that change at once. No change waits in a queue, where `standBy` could not stop it. */
+const batchSize = 8
+
+/** Does everything for the server that needs privileges. It never reads a DNS message. */
+export class DnsMonitor {
+  readonly #tools: SandboxTools
+  readonly #hostResolvers: HostResolvers
+  readonly #sandboxes = new Map<string, ServedSandbox>()
+  #isStandingBy = false
+
+  constructor(env: Env, server: ChildProcess) {
+    this.#hostResolvers = new HostResolvers(env, '/etc/resolv.conf')
+    this.#tools = {
+      env,
+      programs: new HostPrograms(),
+      // The fields of a request only select from our own lists, so no value can do harm.
+      server: new Channel(server, ({ body }) => this.#dial(body as DialRequest)),
+      mayChangeRules: () => !this.#isStandingBy,
+    }
+  }
+
+  get status(): MonitorStatus {
+    const problems = [...this.#sandboxes].flatMap(([path, { problem }]) =>
+      problem === undefined ? [] : [[path, problem] as const],
+    )
+    return { problems: Object.fromEntries(problems) }
+  }
+
+  get isIdle(): boolean {
+    return [...this.#sandboxes.values()].every(({ isActive }) => !isActive)
+  }
+
+  /** Resolves when the server answers from `config` in all namespaces that exist. */
+  async configure(config: DnsConfig): Promise<void> {
+    await this.#tools.server.request({ type: 'configure', config })
+    for (const sandbox of this.#sandboxes.values()) sandbox.desired = undefined
+    for (const desired of config.sandboxes) {
+      const sandbox = this.#sandboxes.get(desired.path) ?? new ServedSandbox(desired.path, this.#tools)
+      sandbox.desired = desired
+      this.#sandboxes.set(desired.path, sandbox)
+    }
+    await this.reconcile()
+  }
+
+  /** Retries after failures, and closes the sockets of containers that have ended. */
+  async reconcile(): Promise<void> {
+    for (const batch of chunksOf([...this.#sandboxes.values()], batchSize)) {
+      await Promise.all(batch.map((sandbox) => sandbox.reconcile()))
+    }
+    for (const [path, { desired, isActive }] of this.#sandboxes) {
+      if (desired === undefined && !isActive) this.#sandboxes.delete(path)
+    }
+  }
+
+  async ping(): Promise<void> {
+    await this.#tools.server.request({ type: 'ping' })
+  }
+
+  /** Keeps serving, but leaves the rules in the containers to a successor. */
+  standBy(): void {
+    this.#isStandingBy = true
+  }
+
+  /** @throws if the sandbox has no such server, or has gone. */
+  async #dial(request: DialRequest): Promise<ChannelMessage<DialResponse>> {
+    const sandbox = this.#sandboxes.get(request.sandbox)?.desired
+    if (sandbox === undefined) throw new Error('unknown sandbox')
+    const upstreams = upstreamsOf(sandbox, {
+      hostServers: this.#hostResolvers.current(),
+      mayBeLocalName: sandbox.isInternal && request.isSingleLabel && (await hasLocalNetwork(sandbox)),
+    })
+    const upstream = upstreams.at(request.index)
+    if (upstream === undefined) throw new Error('no upstream server')
+    const { address, from } = upstream
+    const namespace = from === 'host' ? hostNamespace : sandbox.path
+    const localAddress = sourceFor(address)
+    return {
+      body: { address, port: dnsPort, isLast: upstream === upstreams.at(-1) },
+      socket: await (request.transport === 'udp'
+        ? bindUdp(namespace, localAddress)
+        : connectTcp(namespace, { localAddress, host: address, port: dnsPort })),
+    }
+  }
+}
+
+function sourceFor(address: string): string {
+  if (address === resolverAddress) return forwarderAddress
+  return isIPv6(address) ? '::' : '0.0.0.0'
+}
+
+async function hasLocalNetwork({ path, addresses }: DnsSandbox): Promise<boolean> {
+  return (await addressesIn(path)).some((address) => !addresses.includes(address))
+}

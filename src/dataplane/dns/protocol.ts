@@ -1,0 +1,43 @@
+import type { DnsConfig } from './config.js'
+
+/**
+ * Messages on the IPC channels between skepd, the monitor and the server. They need no version, because each skepd starts
+ * its own monitor.
+ */
+
+/** Keeps both processes small, also under load. */
+export const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1']
+
+export type DnsTransport = 'udp' | 'tcp'
+
+/** From skepd. `reload` puts the file in force. `ping` shows that both processes respond. */
+export type MonitorRequest = { readonly type: 'reload' | 'ping' }
+
+export interface MonitorStatus {
+  /** Why a sandbox has no DNS server, by its path. */
+  readonly problems: Readonly<Record<string, string>>
+}
+
+/** From the monitor. `listen` comes with the socket. */
+export type DnsServerRequest =
+  | { readonly type: 'configure'; readonly config: DnsConfig }
+  | { readonly type: 'listen' | 'close'; readonly sandbox: string }
+  | { readonly type: 'ping' }
+
+/** From the server: asks for a socket to an upstream server. The monitor chooses the address. */
+export interface DialRequest {
+  readonly sandbox: string
+  readonly transport: DnsTransport
+  /** Position in the sandbox's list of upstream servers. */
+  readonly index: number
+  /** The name has no dot, so a container in a local network can have it. */
+  readonly isSingleLabel: boolean
+}
+
+/** Comes with the socket, unless the upstream server is unreachable. A TCP socket is connected. */
+export interface DialResponse {
+  readonly address: string
+  readonly port: number
+  /** The list has no further server. */
+  readonly isLast: boolean
+}

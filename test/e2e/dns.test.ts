@@ -1,0 +1,132 @@
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { test, type TestContext } from 'node:test'
+import { TestCluster } from '../lib/cluster.js'
+import { dnsPeer, type DnsPeer } from '../lib/dns.js'
+import type { EngineKind } from '../lib/engine-command.js'
+import { eventually } from '../lib/eventually.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+import { isSoak } from '../sim/seeds.js'
+
+const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+
+for (const engine of ['docker', 'docker-current', 'podman'] as const) {
+  test(`names in containers of ${engine}`, { skip }, (t) => checkNames(t, engine, 'skep'))
+}
+if (isSoak) test('names in Docker’s own swarm', { skip }, (t) => checkNames(t, 'docker-current', 'docker'))
+
+/** The host has `ndots:2` and a resolver on its loopback device. The current Docker is configured with another one. */
+async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'docker'): Promise<void> {
+  const hasOwnServer = engine === 'docker-current'
+  const hosts = await Hosts.create([{ engine, args: hasOwnServer ? ['--dns', '10.201.0.254'] : [] }])
+  let cluster: TestCluster | undefined
+  t.after(async () => {
+    await cluster?.stop()
+    await hosts.stop()
+  })
+  const host = hosts.host(1)
+  writeFileSync(host.path('/run/resolv.conf'), 'nameserver 127.0.0.1\noptions ndots:2\n')
+  const upstream = dnsPeer(hasOwnServer ? hosts.outside : host)
+  await upstream.call('serve', hasOwnServer ? '10.201.0.254' : '127.0.0.1', '192.0.2.1')
+  await host.startEngine()
+  if (swarm === 'skep') {
+    cluster = await TestCluster.start(1, [], { sites: [host], engines: [`unix://${host.socketPath}`] })
+  }
+  const { docker } = cluster?.node(1) ?? host
+  await docker.ok(`swarm init --autolock --advertise-addr ${host.address}`)
+  await docker.ok('network create -d overlay --attachable --subnet 10.70.0.0/24 shop')
+
+  const peerIn = async (container: string) => {
+    const pid = await host.docker.ok(`inspect --format {{.State.Pid}} ${container}`)
+    return dnsPeer(host, `/proc/${pid.trim()}/ns/net`)
+  }
+  const run = async (name: string, flags: string) => {
+    await docker.ok(`run -d --name ${name} ${flags} busybox sleep 9999`)
+    return peerIn(name)
+  }
+  const finds = async (peer: DnsPeer, name: string, result: RegExp) => {
+    assert.match(await peer.call('ask', name, 'udp'), result, name)
+    assert.match(await peer.call('ask', name, 'tcp'), result, name)
+  }
+  const inShop = /^10\.70\.0\.\d+$/
+  const outside = /^192\.0\.2\.1$/
+
+  /** Creates a service whose task first looks up its own service. @returns the result. */
+  const firstLookUp = async (name: string, flags: readonly string[] = []) => {
+    // Docker lists a task a moment after its start.
+    const script = `sleep ${swarm === 'docker' ? 1 : 0}; nslookup -type=a tasks.${name}; echo done; exec sleep 9999`
+    const create = `service create -d --no-resolve-image --endpoint-mode dnsrr --network shop --name ${name}`
+    await docker.run([...create.split(' '), ...flags, 'busybox', 'sh', '-c', script])
+    return eventually(`the look-up of ${name}`, async () => {
+      const id = await docker.ok(`ps -q --filter label=com.docker.swarm.service.name=${name}`)
+      const log = await docker.ok(`logs ${id.trim()}`)
+      return log.includes('done') && log
+    })
+  }
+
+  await t.test('a task is listed from its start, unless it has a health check', async () => {
+    assert.match(await firstLookUp('db'), /Address: 10\.70\.0\./)
+    assert.match(await firstLookUp('slow', ['--health-cmd=false', '--health-start-period=1h']), /NXDOMAIN/)
+  })
+
+  const plain = await run('plain', '--network shop --ip 10.70.0.200')
+  await t.test('services resolve despite ndots, and other names go to the engine’s servers', async () => {
+    await finds(plain, 'db', inShop)
+    await finds(plain, 'a.example', outside)
+    assert.match(await docker.ok('exec plain cat /etc/resolv.conf'), /^options.* ndots:2/m)
+  })
+
+  await t.test('--dns can name a server in the overlay network', async () => {
+    await plain.call('serve', '0.0.0.0', '192.0.2.7')
+    const custom = await run('custom', '--network shop --dns 10.70.0.200')
+    await finds(custom, 'a.example', /^192\.0\.2\.7$/)
+    await finds(custom, 'db', inShop)
+  })
+
+  await t.test('queries do not leave an internal network', async () => {
+    await docker.ok('network create -d overlay --attachable --internal vault')
+    await finds(await run('enclosed', '--network vault'), 'secret.example', /SERVFAIL/)
+    assert.ok(!(await upstream.call('seen')).includes('secret.example'))
+  })
+
+  if (engine !== 'podman') {
+    await t.test(
+      'a container in a bridge network gains and loses the names of an overlay network',
+      async () => {
+        await docker.ok('network create --subnet 172.30.0.0/24 local')
+        const both = await run('both', '--network local --network-alias nearby')
+        await finds(both, 'db', /^[A-Z]+$/)
+        await docker.ok('network connect shop both')
+        const findsAll = async (peer: DnsPeer) => {
+          await finds(peer, 'db', inShop)
+          await finds(peer, 'nearby', /^172\.30\.0\.\d+$/)
+          await finds(peer, 'a.example', outside)
+        }
+        await findsAll(both)
+        await both.kill()
+        await docker.ok('restart -t 0 both')
+        const restarted = await peerIn('both')
+        await findsAll(restarted)
+        await docker.ok('network disconnect shop both')
+        await finds(restarted, 'db', /^[A-Z]+$/)
+        await finds(restarted, 'a.example', outside)
+      },
+    )
+
+    await t.test('a container of the default bridge can publish port 53, and connect later', async () => {
+      await run('late', hasOwnServer ? '-p 53:53/udp' : `-p ${host.address}:53:53/udp`)
+      await docker.ok('network connect shop late')
+      assert.match(await docker.ok('exec late nslookup -type=a db'), /Address: 10\.70\.0\./)
+    })
+  }
+
+  if (cluster === undefined) return
+  const { skepd } = cluster.node(1)
+  await t.test('names resolve while the manager is locked', async () => {
+    await skepd.restart()
+    assert.match(await docker.fails('node ls'), /unlock/)
+    await finds(plain, 'db', inShop)
+    await finds(plain, 'a.example', outside)
+  })
+}
