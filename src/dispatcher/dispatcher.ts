@@ -188,6 +188,7 @@ class Term implements SessionHost {
     this.#facts = new SessionFacts(store.view, options.managerId)
     this.#liveness = new NodeLiveness(env, store, this.#writer, {
       isAlive: (nodeId) => nodeId === options.managerId && options.isOwnAgentAlive?.() === true,
+      graceFactor: () => this.#facts.graceFactor,
       onSilent: (nodeId) => this.#sessions.get(nodeId)?.close(CloseCode.Silent, 'heartbeat failure'),
     })
     this.logs = new LogBroker(env, store.view, (nodeId) => this.#openSession(nodeId))
@@ -302,7 +303,7 @@ class Term implements SessionHost {
     if (this.#sessions.get(session.nodeId) !== session) return
     this.#sessions.delete(session.nodeId)
     this.logs.onNodeLost(session.nodeId)
-    if (!session.isLeaving) this.#liveness.lost(session.nodeId, session.hasLostRelay)
+    if (!session.isLeaving) this.#liveness.lost(session.nodeId, session.closeCode)
   }
 
   #serve(connection: Connection, nodeId: string, addr: string): Session | undefined {

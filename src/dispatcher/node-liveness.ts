@@ -6,7 +6,7 @@ import { statusAddress } from '../model/node-address.js'
 import type { Node } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { Store, View } from '../store/store.js'
-import type { LostNode } from '../wire/index.js'
+import { CloseCode, type LostNode } from '../wire/index.js'
 import { Brake } from './brake.js'
 import { claimsOf } from './networks/claims.js'
 import { dataPathAddress } from './networks/rows.js'
@@ -21,6 +21,8 @@ const reconnectGraceMs = 3000
 const relayGoneGraceMs = 12_000
 /** What is left of that where others saw it die: managers that have not told of their nodes yet may have it. */
 const leastGraceMs = 2000
+/** A daemon that stops in order usually restarts, while its containers keep serving. Docker waits as long. */
+const restartGraceMs = 15_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
 /** A node that is so many periods late with a heartbeat may have vanished. Periods differ by a tenth. */
@@ -51,6 +53,8 @@ interface Wait {
 export interface NodeLivenessHost {
   /** Whether a node is known to live although nothing is heard of it: a slow start costs it no tasks. */
   isAlive(nodeId: string): boolean
+  /** Multiplies the time that a node without a session has to come back. */
+  graceFactor(): number
   /** A node with a session has fallen silent. */
   onSilent(nodeId: string): void
 }
@@ -161,11 +165,11 @@ export class NodeLiveness {
 
   /**
    * The session ended without word of the node's end.
-   * @param isRelayGone because the manager that relayed it died: that says nothing about the node.
+   * @param closeCode decides how long the node has to come back.
    */
-  lost(nodeId: string, isRelayGone: boolean): void {
+  lost(nodeId: string, closeCode: number | undefined): void {
     this.#unwatch(nodeId)
-    const graceMs = isRelayGone ? relayGoneGraceMs : reconnectGraceMs
+    const graceMs = graceMsAfter(closeCode) * this.#host.graceFactor()
     this.#wait(nodeId, 'lost', graceMs, () => this.#vanished(nodeId, 'lost', 'heartbeat failure'))
   }
 
@@ -173,7 +177,7 @@ export class NodeLiveness {
   lostBefore(nodes: readonly LostNode[]): void {
     for (const { nodeId, agoMs } of nodes) {
       if (this.#waits.get(nodeId)?.for !== 'unknown') continue
-      const leftMs = Math.max(leastGraceMs, reconnectGraceMs - agoMs)
+      const leftMs = Math.max(leastGraceMs, reconnectGraceMs * this.#host.graceFactor() - agoMs)
       this.#wait(nodeId, 'lost', leftMs, () => this.#vanished(nodeId, 'lost', 'heartbeat failure'))
     }
   }
@@ -370,4 +374,9 @@ function isKnown(node: Node, { description, dataPath }: NodeFacts): boolean {
 
 function canBeOrphan(state: TaskState): boolean {
   return state >= TaskState.Assigned && state <= TaskState.Running
+}
+
+function graceMsAfter(closeCode: number | undefined): number {
+  if (closeCode === CloseCode.GoingAway) return restartGraceMs
+  return closeCode === CloseCode.RelayGone ? relayGoneGraceMs : reconnectGraceMs
 }

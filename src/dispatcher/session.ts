@@ -44,8 +44,8 @@ export class Session {
   isOpen = false
   /** The node said that it goes. */
   isLeaving = false
-  /** The session ended because the manager that relayed it is gone. */
-  hasLostRelay = false
+  /** The `CloseCode` with which the connection ended. */
+  closeCode: number | undefined
   readonly #env: Env
   readonly #connection: Connection
   readonly #host: SessionHost
@@ -78,7 +78,7 @@ export class Session {
     peer.connection.onMessage((data) => this.#receive(data))
     peer.connection.onClose((code, reason) => {
       if (!this.#closed) env.log.debug({ node: peer.nodeId, code, reason }, 'a session ended')
-      this.hasLostRelay = code === CloseCode.RelayGone
+      this.closeCode = code
       this.#end()
     })
   }

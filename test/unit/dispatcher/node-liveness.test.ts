@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TaskState } from '../../../src/model/task-state.js'
+import { CloseCode } from '../../../src/wire/index.js'
 import { Fixture } from './fixture.js'
 
 const hourMs = 3_600_000
@@ -25,6 +26,40 @@ test('2.10 a node whose connection died is DOWN 3 s later', async () => {
   await cluster.run(200)
   assert.equal(cluster.node()?.status.state, 'down')
   assert.equal(cluster.node()?.status.message, 'heartbeat failure')
+  await cluster.dispatcher.stop()
+})
+
+test('a daemon that stops in order has 15 s to restart', async () => {
+  const cluster = await Fixture.start()
+  const agent = await cluster.open()
+  agent.near.close(CloseCode.GoingAway, 'the agent stops')
+  await cluster.run(14_900)
+  assert.equal(cluster.node()?.status.state, 'ready')
+  await cluster.run(200)
+  assert.equal(cluster.node()?.status.state, 'down')
+  await cluster.dispatcher.stop()
+})
+
+test('a longer heartbeat period gives a crashed daemon more time', async () => {
+  const cluster = await Fixture.start()
+  await cluster.store.update((tx) => {
+    tx.create('clusters', {
+      id: 'c',
+      spec: { Dispatcher: { HeartbeatPeriod: 20e9 } },
+      rootCa: { certPem: 'PEM', lastForcedRotation: 0 },
+      joinTokens: { worker: '', manager: '' },
+      defaultAddressPools: null,
+      subnetSize: 24,
+      dataPathPort: 4789,
+      blacklistedCertificates: {},
+    })
+  })
+  const agent = await cluster.open()
+  agent.link.cut()
+  await cluster.run(11_900)
+  assert.equal(cluster.node()?.status.state, 'ready')
+  await cluster.run(200)
+  assert.equal(cluster.node()?.status.state, 'down')
   await cluster.dispatcher.stop()
 })
 
