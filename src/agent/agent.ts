@@ -89,6 +89,8 @@ export class Agent {
   #facts: NodeFacts = { description: {} }
   /** As the data path described itself last. */
   #networkFacts: DataPathDescription | undefined
+  /** The last result of `Executor.dataPathProblem`. */
+  #driverProblem: string | undefined = "the container engine has not tried skepd's network driver yet"
   readonly #descriptions = new SerialQueue()
   #starting: Promise<void> | undefined
   /** The agent was stopped before the engine answered. */
@@ -356,15 +358,16 @@ export class Agent {
     const own = { ...(await executor.describe()), Hostname: hostname }
     const description = describe?.(own) ?? own
     if (network === undefined) return { description }
-    const problem = await withDeadline(this.#env, engineAnswerMs, async (signal) => {
+    this.#driverProblem = await withDeadline(this.#env, engineAnswerMs, async (signal) => {
       try {
         return await executor.dataPathProblem?.(signal)
       } catch (error) {
-        // It tells at one of the next times.
-        if (signal.aborted) return "the container engine has not tried skepd's network driver yet"
+        // A problem takes the node off the data path, so a slow engine must not cause one.
+        if (signal.aborted) return this.#driverProblem
         throw error
       }
     })
+    const problem = this.#driverProblem
     this.#networkFacts = network.description
     const dataPath = { ...this.#networkFacts, ...(problem !== undefined && { problem }) }
     return { description, dataPath: boundedDescription(dataPath) }

@@ -134,9 +134,15 @@ export class DockerExecutor implements Executor {
   }
 
   async dataPathProblem(signal: AbortSignal): Promise<string | undefined> {
-    // An engine that was slow at the start is known to be Docker or Podman only when it has answered.
-    await this.#host.api.ping(signal)
-    return this.#host.networks.problem(signal)
+    try {
+      // An engine that was slow at the start is known to be Docker or Podman only when it has answered.
+      await this.#host.api.ping(signal)
+      return await this.#host.networks.problem(signal)
+    } catch (error) {
+      // The engine is slow, but containers from before skepd's restart show that it can use the data path.
+      if (signal.aborted && (this.#options.dataPath?.endpoints().length ?? 0) > 0) return undefined
+      throw error
+    }
   }
 
   planNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {

@@ -394,6 +394,9 @@ test('a node says why its containers cannot reach those of others, until they ca
   problem = undefined
   await node.run(21_000)
   assert.deepEqual(node.manager.of('description').at(-1)?.dataPath, simulatedNetwork.description)
+  isStuck = true
+  await node.run(25_000)
+  assert.deepEqual(node.agent.dataPath, simulatedNetwork.description, 'a slow engine changes nothing')
   await node.stop()
 })
 

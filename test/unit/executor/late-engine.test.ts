@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import { unknownEngine } from '../../../src/engine/docker/facts.js'
 import { DockerEngine } from '../../../src/engine/index.js'
 import { silentLog } from '../../../src/env/log.js'
@@ -12,7 +12,7 @@ import { systemEnv } from '../../../src/env/system.js'
 import { DockerExecutor } from '../../../src/executor/index.js'
 import { MemoryDataPath } from '../../lib/memory-data-path.js'
 
-test('a Podman that answers late gets no network driver of Docker', async (t) => {
+async function latePodman(t: TestContext) {
   const dir = mkdtempSync(join(tmpdir(), 'skep-late-'))
   const created: string[] = []
   const podman = createServer(({ method, url = '' }, response) => {
@@ -31,13 +31,26 @@ test('a Podman that answers late gets no network driver of Docker', async (t) =>
     podman.close()
     rmSync(dir, { recursive: true })
   })
+  const dataPath = new MemoryDataPath()
   const executor = new DockerExecutor(env, engine, {
     hostname: 'host1',
     labels: [],
     genericResources: [],
     dataRoot: dir,
-    dataPath: new MemoryDataPath(),
+    dataPath,
   })
+  return { executor, dataPath, created }
+}
+
+test('a Podman that answers late gets no network driver of Docker', async (t) => {
+  const { executor, created } = await latePodman(t)
   assert.equal(await executor.dataPathProblem(new AbortController().signal), undefined)
   assert.deepEqual(created, [])
+})
+
+test('a slow engine stays on the data path if it has containers there', async (t) => {
+  const { executor, dataPath } = await latePodman(t)
+  await assert.rejects(executor.dataPathProblem(AbortSignal.abort()))
+  await dataPath.attach({ id: 'e', networkId: 'n', sandbox: '/s', device: 'd', mac: '', addresses: [] })
+  assert.equal(await executor.dataPathProblem(AbortSignal.abort()), undefined)
 })
