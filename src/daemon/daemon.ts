@@ -25,7 +25,7 @@ import {
   engineToOpen,
   followDockerSocket,
   readEngineOfTasks,
-  writeEngineOfTasks,
+  trackEngineOfTasks,
   type EngineChoice,
 } from './known-engine.js'
 import { endOnErrors } from './last-words.js'
@@ -182,7 +182,7 @@ async function createNode(
   cleanup.add('the connection to the engine', () => engine.close())
   // With `--engine auto`, only now is it known that the containers are simulated.
   const network = engine.kind === 'simulated' ? undefined : opened
-  await writeEngineOfTasks(config.dataRoot, engine)
+  cleanup.add('the record of the engine', await trackEngineOfTasks(env, config.dataRoot, engine))
   if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)
   const executor = createExecutor(env, engine, {
     socketMounts,

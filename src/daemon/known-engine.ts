@@ -12,6 +12,8 @@ import {
   type KnownEngine,
 } from '../engine/index.js'
 import type { Env } from '../env/env.js'
+import { SerialQueue } from '../env/serial-queue.js'
+import { errorText } from '../model/errors.js'
 
 const simulated = { kind: 'simulated' } as const
 const EngineOfTasksSchema = Type.Union([
@@ -40,6 +42,24 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
 export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promise<void> {
   const known = engine instanceof DockerEngine ? engine.known : simulated
   return replaceFile(pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
+}
+
+/**
+ * Writes the file now, and again whenever the engine identifies itself: a slow engine does that only after skepd's start.
+ * @returns a function that waits for the last write.
+ */
+export async function trackEngineOfTasks(
+  env: Env,
+  dataRoot: string,
+  engine: HostEngine,
+): Promise<() => Promise<void>> {
+  const writes = new SerialQueue()
+  const write = () => writes.run(() => writeEngineOfTasks(dataRoot, engine))
+  const warn = (error: unknown) =>
+    env.log.warn({ err: errorText(error) }, `could not update ${pathIn(dataRoot)}`)
+  if (engine instanceof DockerEngine) engine.onIdentified(() => void write().catch(warn))
+  await write()
+  return () => writes.idle()
 }
 
 export interface EngineChoice {

@@ -34,6 +34,9 @@ export class DockerEngine implements HostEngine {
   #asking: Promise<void> | undefined
   /** It has not answered since this process began. */
   #isExpected = true
+  /** `GET /info` of skepd's last run, while `#resume` waits for a new response. */
+  #resumedInfo: EngineResponse | undefined
+  #onIdentified: () => void = () => undefined
 
   private constructor(env: Env, { socketPath, facts, info }: KnownEngine) {
     this.#env = env
@@ -51,7 +54,7 @@ export class DockerEngine implements HostEngine {
    */
   static async open(env: Env, socketPath: string, known = unknownEngine(socketPath)): Promise<DockerEngine> {
     const engine = new DockerEngine(env, known)
-    const answered = engine.#ask().then(
+    const answered = engine.#resume().then(
       () => true,
       (error: unknown) => {
         if (hasCode(error, 'DeadlineExceeded')) return false
@@ -79,6 +82,11 @@ export class DockerEngine implements HostEngine {
       facts: this.#facts,
       ...(info !== undefined && { info: JSON.parse(info.body.toString()) as Record<string, unknown> }),
     }
+  }
+
+  /** Calls `listener` each time that `known` has been read from the engine again. */
+  onIdentified(listener: () => void): void {
+    this.#onIdentified = listener
   }
 
   get socketPath(): string {
@@ -122,6 +130,11 @@ export class DockerEngine implements HostEngine {
         },
       )
     }
+  }
+
+  /** `GET /info` for callers that need only what rarely changes. The response may come from skepd's last run. */
+  async lastingInfo(): Promise<EngineResponse> {
+    return this.#resumedInfo ?? this.ask('/info')
   }
 
   ask(path: string): Promise<LatestAnswer> {
@@ -213,6 +226,28 @@ export class DockerEngine implements HostEngine {
     }
   }
 
+  /**
+   * As `#ask`, but a known Podman only has to answer a ping. Podman runs the package manager for `/version` and `/info`,
+   * which can take longer than the managers wait for a node that restarts.
+   */
+  async #resume(): Promise<void> {
+    const info = this.#latest.last('/info')
+    if (this.kind !== 'podman' || info === undefined) return this.#ask()
+    const { headers, body } = await this.#connection.send(
+      { method: 'GET', path: '/_ping' },
+      this.#closed.signal,
+    )
+    body.resume()
+    const isSame = 'libpod-api-version' in headers && headers['api-version'] === this.#facts.headerVersion
+    if (!isSame) return this.#ask()
+    this.#isStale = false
+    this.#resumedInfo = info
+    void this.#ask()
+      // The next request asks again, and reports the error.
+      .catch(() => (this.#isStale = true))
+      .finally(() => (this.#resumedInfo = undefined))
+  }
+
   /** @throws {SwarmError} as `open`; DeadlineExceeded if the engine has never answered `/info`. */
   async #ask(): Promise<void> {
     this.#facts = { ...this.#facts, ...(await askVersions(this.#connection, this.#closed.signal)) }
@@ -223,6 +258,7 @@ export class DockerEngine implements HostEngine {
       refuseSwarm(info, this.description)
       this.#facts = { ...this.#facts, containerRoot: containerRootOf(info) }
       this.#isExpected = false
+      this.#onIdentified()
     } catch (error) {
       this.#isStale = true
       throw error

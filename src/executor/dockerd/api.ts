@@ -49,7 +49,7 @@ export class EngineApi {
 
   /** Returns the previous answer if the engine is slow. */
   async info(): Promise<EngineInfo> {
-    const { status, body } = await this.engine.ask('/info')
+    const { status, body } = await this.engine.lastingInfo()
     if (status >= 400) throw refusal(status, body)
     return readAnswer(infoShape, 'GET /info', body)
   }

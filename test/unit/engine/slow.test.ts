@@ -14,10 +14,13 @@ class SlowEngine {
   readonly socketPath = join(this.#dir, 'engine.sock')
   readonly waiting: ServerResponse[] = []
   isSlow = false
+  isPodman = false
   cpus = 2
   readonly #server = createServer(({ url = '' }, response) => {
+    const Components = this.isPodman ? [{ Name: 'Podman Engine' }] : []
+    if (this.isPodman) response.setHeader('Libpod-API-Version', '4.3.1')
     if (url === '/version')
-      response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24' }))
+      response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24', Components }))
     else if (!url.endsWith('/info')) response.end('{}')
     else if (this.isSlow) this.waiting.push(response)
     else response.end(JSON.stringify({ NCPU: this.cpus }))
@@ -111,4 +114,31 @@ test('skepd can start before an engine that its flags name', async (t) => {
   await host.start()
   assert.equal((await call()).status, 200)
   assert.equal(engine.apiVersion, '1.44')
+})
+
+test('a restart does not wait for a known Podman, and reads its facts later', async (t) => {
+  const { host, env } = slowEngine(t)
+  host.isPodman = true
+  await host.start()
+  const { known } = await DockerEngine.open(env, host.socketPath)
+  host.isSlow = true
+  host.cpus = 3
+  const engine = await DockerEngine.open(env, host.socketPath, known)
+  assert.equal((await engine.lastingInfo()).body.toString(), '{"NCPU":2}')
+  const identified = new Promise<void>((resolve) => {
+    engine.onIdentified(resolve)
+  })
+  await eventually('the request', () => host.waiting.length > 0)
+  host.answer()
+  await identified
+  assert.deepEqual(engine.known.info, { NCPU: 3 })
+})
+
+test('a restart notices that Docker has replaced Podman', async (t) => {
+  const { host, env } = slowEngine(t)
+  host.isPodman = true
+  await host.start()
+  const { known } = await DockerEngine.open(env, host.socketPath)
+  host.isPodman = false
+  assert.equal((await DockerEngine.open(env, host.socketPath, known)).kind, 'docker')
 })
