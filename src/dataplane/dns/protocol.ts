@@ -40,4 +40,6 @@ export interface DialResponse {
   readonly port: number
   /** The list has no further server. */
   readonly isLast: boolean
+  /** The socket may carry further queries: nobody can forge responses to it, and its server takes all names. */
+  readonly isReusable: boolean
 }

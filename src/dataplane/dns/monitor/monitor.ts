@@ -89,8 +89,13 @@ export class DnsMonitor {
     const { address, from } = upstream
     const namespace = from === 'host' ? hostNamespace : sandbox.path
     const localAddress = sourceFor(address)
+    const isReusable =
+      request.transport === 'udp' &&
+      localAddress === forwarderAddress &&
+      from === 'sandbox' &&
+      !sandbox.isInternal
     return {
-      body: { address, port: dnsPort, isLast: upstream === upstreams.at(-1) },
+      body: { address, port: dnsPort, isLast: upstream === upstreams.at(-1), isReusable },
       socket: await (request.transport === 'udp'
         ? bindUdp(namespace, localAddress)
         : connectTcp(namespace, { localAddress, host: address, port: dnsPort })),

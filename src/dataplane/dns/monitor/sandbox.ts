@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
@@ -81,7 +82,7 @@ export class ServedSandbox {
       this.#appearByMs = undefined
       await this.#open(desired)
       this.#served = present
-    } else if (this.#appearByMs !== undefined && !this.#isExpected) {
+    } else if (this.#appearByMs !== undefined && !this.#isExpected && existsSync(this.#path)) {
       throw new Error(`${this.#path} is no network namespace: run the engine in the mount namespace of skepd`)
     }
   }

@@ -1,12 +1,10 @@
-import { Socket as UdpSocket } from 'node:dgram'
-import { Socket } from 'node:net'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { closeSocket, type ChannelMessage } from '../channel.js'
+import type { ChannelMessage } from '../channel.js'
 import type { DialRequest, DialResponse, DnsTransport } from '../protocol.js'
-import { codeOf, errorResponse, isResponseTo, maxTcpLength, rcode, type DnsQuery } from './messages.js'
-import { readFrames, writeFrame } from './tcp-frames.js'
+import { codeOf, errorResponse, rcode, type DnsQuery } from './messages.js'
+import { UpstreamSocket } from './upstream-socket.js'
 
 /** @throws if there is no such upstream server. */
 export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<DialResponse>>
@@ -16,6 +14,8 @@ const maxPending = 1024
 const nextServerAfterMs = 2000
 /** The engine's resolver tries three servers for 4 s each. */
 const lastServerTimeoutMs = 13_000
+/** A new socket costs more than the query. But an old one would miss a change of the container's networks. */
+const reuseMs = 1000
 
 /** Passes the queries of one container to its upstream servers, unchanged. The client repeats a lost query itself. */
 export class DnsForwarder {
@@ -24,6 +24,8 @@ export class DnsForwarder {
   readonly #dial: DialUpstream
   /** One at a time, so that a flood from this container does not delay others at the monitor. */
   readonly #udpDials = new SerialQueue()
+  /** UDP sockets that wait for another query. */
+  readonly #idle = new Set<UpstreamSocket>()
   #pending = 0
 
   constructor(env: Env, sandbox: string, dial: DialUpstream) {
@@ -49,40 +51,34 @@ export class DnsForwarder {
   ): Promise<Buffer | undefined> {
     const request = { sandbox: this.#sandbox, transport, isSingleLabel: !name.includes('.') }
     for (let index = 0; ; index++) {
-      const dial = () => this.#dial({ ...request, index })
-      const upstream = await (transport === 'udp' ? this.#udpDials.run(dial) : dial())
-      const { isLast } = upstream.body
+      const open = () => this.#open({ ...request, index })
+      const upstream = await (transport === 'udp'
+        ? this.#udpDials.run(() => this.#takeIdle() ?? open())
+        : open())
+      const { isLast } = upstream
       const timeoutMs = isLast ? lastServerTimeoutMs : nextServerAfterMs
-      const response = await inTime(this.#env, timeoutMs, exchange(upstream, message))
-      closeSocket(upstream.socket)
+      const response = await inTime(this.#env, timeoutMs, upstream.exchange(message))
+      if (response !== undefined && upstream.isReusable) this.#idle.add(upstream)
+      else upstream.close()
       if (response !== undefined && isUseful(response)) return response
       if (isLast) return undefined
     }
   }
-}
 
-/** @returns undefined if the server is unreachable. */
-function exchange(
-  { body, socket }: ChannelMessage<DialResponse>,
-  query: Buffer,
-): Promise<Buffer | undefined> {
-  return new Promise((resolve) => {
-    const fail = () => resolve(undefined)
-    const take = (message: Buffer) => {
-      if (isResponseTo(query, message)) resolve(message)
-    }
-    if (socket instanceof UdpSocket) {
-      // Connected, so that the kernel drops datagrams of other senders and reports a closed port at once.
-      socket.on('connect', () => socket.send(query))
-      socket.on('message', take).on('error', fail).connect(body.port, body.address)
-    } else if (socket instanceof Socket) {
-      socket.on('error', fail)
-      void writeFrame(socket, query)
-      readFrames(socket, maxTcpLength)
-        .next()
-        .then(({ value }) => (value ? take(value) : fail()), fail)
-    } else fail()
-  })
+  #takeIdle(): UpstreamSocket | undefined {
+    const [upstream] = this.#idle
+    if (upstream !== undefined) this.#idle.delete(upstream)
+    return upstream
+  }
+
+  async #open(request: DialRequest): Promise<UpstreamSocket> {
+    const upstream = new UpstreamSocket(await this.#dial(request))
+    this.#env.after(reuseMs, () => {
+      upstream.isReusable = false
+      if (this.#idle.delete(upstream)) upstream.close()
+    })
+    return upstream
+  }
 }
 
 /** As in libnetwork's `forwardExtDNS`: another server may do better. NXDOMAIN is final. */

@@ -1,0 +1,54 @@
+import type { SendHandle } from 'node:child_process'
+import { Socket as UdpSocket } from 'node:dgram'
+import { Socket } from 'node:net'
+import { closeSocket, type ChannelMessage } from '../channel.js'
+import type { DialResponse } from '../protocol.js'
+import { isResponseTo, maxTcpLength } from './messages.js'
+import { readFrames, writeFrame } from './tcp-frames.js'
+
+/** A socket that the monitor has opened to an upstream server. It carries one query at a time. */
+export class UpstreamSocket {
+  readonly isLast: boolean
+  isReusable: boolean
+  readonly #socket: SendHandle
+  /** Resolves with a function that sends a query, or with undefined if the server is unreachable. */
+  readonly #connected: Promise<((query: Buffer) => void) | undefined>
+  #receive: (message: Buffer | undefined) => void = () => undefined
+
+  constructor({ body, socket }: ChannelMessage<DialResponse>) {
+    this.isLast = body.isLast
+    this.isReusable = body.isReusable
+    this.#socket = socket
+    this.#connected = new Promise((resolve) => {
+      const fail = () => {
+        resolve(undefined)
+        this.#receive(undefined)
+      }
+      if (socket instanceof UdpSocket) {
+        socket.on('error', fail).on('message', (message) => this.#receive(message))
+        // Connected, so that the kernel drops datagrams of other senders and reports a closed port at once.
+        socket.on('connect', () => resolve((query) => socket.send(query))).connect(body.port, body.address)
+      } else if (socket instanceof Socket) {
+        const first = readFrames(socket.on('error', fail), maxTcpLength).next()
+        first.then(({ value }) => this.#receive(value ?? undefined), fail)
+        resolve((query) => void writeFrame(socket, query))
+      } else fail()
+    })
+  }
+
+  /** Has no timeout. @returns undefined if the server is unreachable. */
+  async exchange(query: Buffer): Promise<Buffer | undefined> {
+    const send = await this.#connected
+    if (send === undefined) return undefined
+    return new Promise((resolve) => {
+      this.#receive = (message) => {
+        if (message === undefined || isResponseTo(query, message)) resolve(message)
+      }
+      send(query)
+    })
+  }
+
+  close(): void {
+    closeSocket(this.#socket)
+  }
+}
