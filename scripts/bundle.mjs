@@ -28,6 +28,8 @@ export async function bundle(out) {
     'copy-worker': 'src/db/copy-worker.ts',
     'dns-monitor': 'src/dataplane/dns/dns-monitor.ts',
     'dns-server': 'src/dataplane/dns/dns-server.ts',
+    // Forwards IPv6 clients of published ports while skepd restarts.
+    'ipv6-proxy-main': 'src/dataplane/ports/ipv6-proxy-main.ts',
   }
   const bundled = Object.entries(programs).map(([name, source]) => bundleProgram(folder, name, source))
   const inputs = await Promise.all([...bundled, bundleDashboard(`${folder}/ui`)])

@@ -7,7 +7,7 @@ import { Doctor } from '../doctor/index.js'
 import { freeSpace, syncTime } from '../doctor/measure/disk.js'
 import { engineState, leftovers } from '../doctor/measure/engine.js'
 import { managerLink } from '../doctor/measure/managers.js'
-import { findClashes, portHolder } from '../doctor/measure/network.js'
+import { findClashes, iptablesState, portHolder } from '../doctor/measure/network.js'
 import { DockerEngine, type HostEngine } from '../engine/index.js'
 import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
@@ -39,6 +39,8 @@ export function createDoctor(env: Env, { config, engine, network, node }: Patien
     engine: () => engineState(engine, url),
     leftovers: () => leftovers(engine, node.status().nodeId),
     network: async () => network && networkState(programs, network),
+    iptables: () =>
+      iptablesState(programs, network?.description.problem === undefined ? network?.tables : undefined),
     async clusterPort() {
       const { listenAddr = '', isManager = false } = node.membership ?? {}
       const address = parseHostPort(listenAddr, defaultClusterPort) ?? {

@@ -15,6 +15,10 @@ export const legGateway6 = `${prefix6}:2::1`
 /** The name server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
+/** The usual subnet of Docker's `docker_gwbridge`, and the host's address in it. Many monitoring stacks name that address. */
+export const dockerGatewaySubnet = '172.18.0.0/16'
+export const dockerGateway = '172.18.0.1'
+
 /** Address number `offset` of `<first>.0.0.0/8`. */
 const addressIn = (first: number, offset: number): string =>
   formatIp({ family: 4, value: BigInt(first * 2 ** 24 + offset) })

@@ -12,12 +12,14 @@ import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import { hostPart, Parts } from './parts.js'
-import { planMesh, portsOf } from './plan/mesh.js'
+import { planMesh, portsOf, publishedContainers, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu } from './plan/underlay.js'
-import type { WantedNamespace } from './plan/wanted.js'
+import type { ProxiedPort, WantedNamespace } from './plan/wanted.js'
 import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
+import { Ipv6Proxy } from './ports/ipv6-proxy.js'
+import { ContainerListeners } from './ports/listeners.js'
 
 export interface DataplaneOptions {
   readonly env: Env
@@ -63,6 +65,8 @@ export class Dataplane implements DataPath {
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
+  readonly #listeners: ContainerListeners
+  readonly #proxy: Ipv6Proxy
   #cancelTimer: () => void = () => undefined
   #closed = false
 
@@ -83,7 +87,11 @@ export class Dataplane implements DataPath {
     this.#release = release
     this.#parts = new Parts(env, programs, (id) => this.#plan(id))
     this.#ports = new PortHolder({ env })
-    this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [] }
+    this.#listeners = new ContainerListeners(env, programs, () => {
+      this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
+    })
+    this.#proxy = new Ipv6Proxy(env, stateDir)
+    this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [], isDockerGatewayFree: false }
   }
 
   /** Containers may have lived on while no skepd ran. */
@@ -202,6 +210,10 @@ export class Dataplane implements DataPath {
     return undefined
   }
 
+  async noteListening(taskId: string): Promise<void> {
+    if (this.#listeners.doubt(taskId)) await this.#parts.apply([hostPart])
+  }
+
   async detach(endpointId: string): Promise<void> {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
@@ -251,7 +263,12 @@ export class Dataplane implements DataPath {
       const part = networkId === hostPart ? "the host's network" : `network ${name}`
       return { networkId, what: `cannot set up ${part}: ${reason}` }
     })
-    return [...ofParts, ...[...this.#failedOpens].map(([networkId, { what }]) => ({ networkId, what }))]
+    const { problem } = this.#proxy
+    return [
+      ...ofParts,
+      ...(problem === undefined ? [] : [{ networkId: hostPart, what: problem }]),
+      ...[...this.#failedOpens].map(([networkId, { what }]) => ({ networkId, what })),
+    ]
   }
 
   async reconcile(networkIds: Iterable<string> = this.#networks.keys()): Promise<readonly Drift[]> {
@@ -278,6 +295,7 @@ export class Dataplane implements DataPath {
     this.#cancelTimer()
     await this.#parts.close()
     await this.#dns?.close()
+    this.#listeners.close()
     this.#ports.close()
     await this.#release()
   }
@@ -317,13 +335,21 @@ export class Dataplane implements DataPath {
     this.#cancelTimer = this.#env.after(delayMs, () => {
       const next = from + networksAtOnce
       this.reconcile([...this.#networks.keys()].slice(from, next))
-        .catch((error: unknown) => {
-          this.#env.log.warn({ error: errorText(error) }, 'dataplane: cannot repair the network; retrying')
-        })
+        .catch((error: unknown) => this.#logRetry(error))
         .finally(() => {
           if (!this.#closed) this.#schedule(reconcileMs, next < this.#networks.size ? next : 0)
         })
     })
+  }
+
+  #logRetry(error: unknown): void {
+    this.#env.log.warn({ error: errorText(error) }, 'dataplane: cannot repair the network; retrying')
+  }
+
+  async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
+    // Until tables arrive, the proxy keeps the ports that an earlier skepd gave it.
+    if (input.tables === undefined && !this.#isUnused) return []
+    return this.#proxy.update(await this.#listeners.ipv4Only(publishedContainers(input)))
   }
 
   #save(): Promise<void> {
@@ -344,11 +370,13 @@ export class Dataplane implements DataPath {
         networks: this.#networks,
         endpoints: this.endpoints(),
         ipv6: hostIpv6,
+        isDockerGatewayFree: this.#addresses.isDockerGatewayFree,
       }
       await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
       const held = await this.#ports.hold(portsOf(input))
+      const proxied = await this.#updateProxy(input)
       if (this.#isUnused) return undefined
-      const mesh = planMesh(input, held)
+      const mesh = planMesh(input, held, proxied)
       return { ...this.#tunnel.plan(mesh), isIncomplete }
     }
     const opened = this.#networks.get(part)

@@ -37,6 +37,8 @@ export interface DataPath {
    * end is in the network's namespace (`namespaceOf`), or in the host's for a leg.
    */
   attach(endpoint: LocalEndpoint): Promise<void>
+  /** A task's container has opened its ports. Resolves when clients of both IP families can reach them. */
+  noteListening(taskId: string): Promise<void>
   detach(endpointId: string): Promise<void>
   /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
   announce(taskId: string): Promise<void>

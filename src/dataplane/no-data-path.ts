@@ -18,6 +18,7 @@ export class NoDataPath implements DataPath {
   async announce(): Promise<void> {}
   withdraw(): void {}
   async setTables(): Promise<void> {}
+  async noteListening(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
 
   mtu({ mtu = 1500 }: DataPathNetwork): number {

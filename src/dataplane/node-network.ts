@@ -64,6 +64,11 @@ export class NodeNetwork {
     }))
   }
 
+  /** Undefined before managers have sent any. */
+  get tables(): NetworkTables | undefined {
+    return this.#tables
+  }
+
   /** UDP port of the data path. Undefined before managers have said it. */
   get port(): number | undefined {
     return this.#tables?.port

@@ -39,6 +39,7 @@ export class Doctor {
       engine: this.#inTime(gauges.engine),
       leftovers: this.#inTime(gauges.leftovers),
       network: this.#inTime(gauges.network),
+      iptables: this.#inTime(gauges.iptables),
       clusterPort: this.#inTime(gauges.clusterPort),
       dataPort: this.#inTime(gauges.dataPort),
       peers: this.#inTime(gauges.peers),

@@ -7,6 +7,7 @@ export interface Facts {
   readonly leftovers: ReadonlyMap<string, number>
   /** Absent: the containers are simulated. */
   readonly network: NetworkState | undefined
+  readonly iptables: IptablesState
   readonly clusterPort: PortState
   /** UDP port of the data path. Absent: the containers are simulated. */
   readonly dataPort: PortState | undefined
@@ -51,6 +52,19 @@ export interface NetworkState {
   readonly firewalls: readonly string[]
   /** Published ports that this host cannot serve, one sentence each. */
   readonly portWarnings: readonly string[]
+}
+
+export interface IptablesState {
+  /** The output of `iptables -S` and `ip6tables -S`, by program. Empty if this node carries no overlay networks. */
+  readonly listings: Readonly<Record<string, string>>
+  /** Ports of the routing mesh. */
+  readonly ports: readonly {
+    readonly protocol: string
+    readonly published: number
+    readonly target: number
+  }[]
+  /** No network of the host has the usual addresses of Docker's `docker_gwbridge`. */
+  readonly isDockerGatewayFree: boolean
 }
 
 export interface PortState {

@@ -65,6 +65,15 @@ test('a service without a serving container refuses at once', { skip }, async ()
   for (const address of virtualIps) assert.equal(await client.call('request', address, port), 'ECONNREFUSED')
 })
 
+test('a UDP sender that began before the first container reaches it', { skip }, async () => {
+  for (const address of virtualIps) {
+    await lab.setTables([caller])
+    assert.equal(await client.call('requestUdp', address, port, 25000), 'ECONNREFUSED')
+    await lab.setTables([caller, endpoint(2, 13)])
+    assert.match(await client.call('requestUdp', address, port, 25000), /^c13 /)
+  }
+})
+
 test('a connection outlives the drain of its container, but not its end', { skip }, async () => {
   for (const address of virtualIps) {
     await lab.setTables([caller, endpoint(2, 13)])

@@ -1,7 +1,7 @@
 import type { LocalEndpoint } from '../../src/dataplane/local-endpoint.js'
 import { Namespace } from '../../src/dataplane/apply/namespace.js'
 import { HostPrograms, type Programs } from '../../src/dataplane/apply/programs.js'
-import { planMesh, portsOf, type MeshInput } from '../../src/dataplane/plan/mesh.js'
+import { planMesh, portsOf, publishedContainers, type MeshInput } from '../../src/dataplane/plan/mesh.js'
 import type { WantedNamespace } from '../../src/dataplane/plan/wanted.js'
 import { silentLog } from '../../src/env/log.js'
 import type {
@@ -94,7 +94,7 @@ export class MeshBed {
     id: string,
     host: number,
     serviceId = 'web',
-    more: Partial<LocalEndpoint> = {},
+    { listensAt = '::', ...more }: Partial<LocalEndpoint> & { readonly listensAt?: string } = {},
   ): Promise<Task> {
     const number = this.tasks.length + 2
     const device = `skg${id}`
@@ -118,7 +118,7 @@ export class MeshBed {
     const endpoint: LocalEndpoint = {
       id,
       networkId: 'gateway',
-      sandbox: id,
+      sandbox: `/run/netns/${id}`,
       taskId: id,
       device,
       mac,
@@ -126,7 +126,7 @@ export class MeshBed {
       ...more,
     }
     const traffic = this.traffic(host, id, id)
-    await traffic.call('listen', 80)
+    await traffic.call('listen', 80, listensAt)
     const task = { id, host, serviceId, endpoint, traffic }
     this.tasks.push(task)
     return task
@@ -178,6 +178,7 @@ export class MeshBed {
       underlay: { address: address4(host), mtu: 1500 },
       ipv6: true,
       idleTimeouts: true,
+      isDockerGatewayFree: true,
     }
   }
 
@@ -197,7 +198,8 @@ export class MeshBed {
 
   async #plan(host: number): Promise<WantedNamespace> {
     const input = this.#input(host)
-    return planMesh(input, await this.holder(host).call('hold', portsOf(input)))
+    const held = await this.holder(host).call('hold', portsOf(input))
+    return planMesh(input, held, await this.holder(host).call('proxy', publishedContainers(input)))
   }
 
   async stop(): Promise<void> {

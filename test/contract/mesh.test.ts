@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
 import { DataplaneLab } from '../lib/dataplane-lab.js'
+import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { address4, address6, MeshBed } from './mesh-bed.js'
 import type { TrafficClient } from '../lib/traffic.js'
@@ -200,6 +201,102 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
     assert.deepEqual(await ask('outside', 'udp', address4(2), 9000, 1), [`game ${address4(bed.outside)}`])
     assert.deepEqual(await ask('outside', 'udp', address4(1), 9000, 1), ['ECONNREFUSED'])
+  })
+
+  test('a UDP sender that began before the port was published reaches its container', async () => {
+    const send = async () =>
+      [
+        await client('outside').call('requestUdp', address4(1), 8089, 25001),
+        await client('outside').call('requestUdp', address6(2), 8089, 25001),
+        await client('node2').call('requestUdp', '127.0.0.1', 8089, 25001),
+      ].map(nameIn)
+    assert.deepEqual(await send(), Array(3).fill('ECONNREFUSED'))
+    await ask('task1', 'udp', address4(bed.outside), 8089, 1)
+    bed.services.set('late', service('late', 8089))
+    await bed.startTask('late', 1, 'late')
+    await bed.apply()
+    assert.deepEqual(await send(), Array(3).fill('late'))
+    assert.match(bed.run(1, `conntrack -L -p udp --orig-dst ${address4(bed.outside)}`), /dport=8089/)
+  })
+
+  describe('a server that listens only for IPv4', () => {
+    const port = 8090
+    const names = async (name: string, protocol: 'tcp' | 'udp', address: string) =>
+      [...new Set((await ask(name, protocol, address, port, 4)).map(nameIn))].sort().join()
+    const proxies = (host: number) =>
+      bed.run(host, 'ps -eo pid,user,comm').match(/\d+(?= nobody +skep-ipv6-proxy$)/gm) ?? []
+
+    before(async () => {
+      bed.services.set('old', service('old', port))
+      for (const host of [1, 2]) await bed.startTask(`old${host}`, host, 'old', { listensAt: '0.0.0.0' })
+      await bed.apply()
+    })
+
+    test('gets IPv6 clients through every node', async () => {
+      for (const name of ['outside', 'node1', 'node3', 'bridge', 'task2']) {
+        for (const address of bed.hosts.map(address6)) {
+          for (const protocol of ['tcp', 'udp'] as const) {
+            assert.equal(
+              await names(name, protocol, address),
+              'old1,old2',
+              `${name} to ${address}, ${protocol}`,
+            )
+          }
+        }
+      }
+      assert.deepEqual(
+        bed.hosts.map((host) => proxies(host).length),
+        [1, 1, 0],
+      )
+    })
+
+    test('gets them on a host without a route to the client', async () => {
+      bed.run(2, `ip route add unreachable ${address6(bed.outside)}`)
+      assert.equal(await names('outside', 'tcp', address6(3)), 'old1,old2')
+      bed.run(2, `ip route del unreachable ${address6(bed.outside)}`)
+    })
+
+    test('is protected by DOCKER-USER, and not blocked by INPUT', async () => {
+      bed.run(1, 'ip6tables -A INPUT -p tcp -j DROP')
+      assert.equal(await names('outside', 'tcp', address6(1)), 'old1,old2')
+      bed.run(1, 'ip6tables -D INPUT -p tcp -j DROP')
+      bed.run(1, 'ip6tables -N DOCKER-USER')
+      bed.run(1, 'ip6tables -I FORWARD -j DOCKER-USER')
+      bed.run(
+        1,
+        `ip6tables -A DOCKER-USER -p tcp -m conntrack --ctorigdstport ${port} -j REJECT --reject-with tcp-reset`,
+      )
+      await bed.repair(1)
+      assert.equal(await names('outside', 'tcp', address6(1)), 'ECONNREFUSED')
+      bed.run(1, 'ip6tables -F DOCKER-USER')
+    })
+
+    test('gets a new proxy if that dies, which ends with the service', async () => {
+      const send = () => client('outside').call('requestUdp', address6(3), port, 25002)
+      const before = await send()
+      const areGone = () => bed.hosts.flatMap(proxies).length === 0
+      for (const host of [1, 2]) bed.run(host, `kill -9 ${proxies(host).join()}`)
+      await eventually('the proxies to die', areGone)
+      await bed.apply()
+      assert.match(before, /^old/)
+      assert.equal(await send(), before)
+      bed.services.delete('old')
+      await bed.apply()
+      await eventually('the proxies to end', areGone)
+    })
+  })
+
+  test('containers reach the host and its published ports at 172.18.0.1, as in Docker', async () => {
+    await client('node2').call('listen', 9323)
+    for (const protocol of ['tcp', 'udp'] as const) {
+      assert.deepEqual((await ask('task2', protocol, '172.18.0.1', 9323, 1)).map(nameIn), ['node2'])
+      assert.deepEqual((await ask('task2', protocol, '172.18.0.1', 8081, 1)).map(nameIn), ['solo'])
+    }
+  })
+
+  test("a user's iptables rules for our interfaces stay", async () => {
+    bed.run(3, 'iptables -A INPUT -i skg+ -p tcp --dport 9323 -j ACCEPT')
+    assert.deepEqual(await bed.repair(3), [])
   })
 
   test('containers reach the outside, and each other only by published ports', async () => {

@@ -114,6 +114,17 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(host)
   })
 
+  test('a rule in DOCKER-USER names a published port', async () => {
+    const host = hosts.host(2)
+    const ask = () => hosts.outside.ask(host.address, 8080)
+    host.run('iptables -I DOCKER-USER -i eth0 -p tcp --dport 8080 -j DROP')
+    await eventually('a response despite the rule', ask)
+    await fix(await finds(host, 'rules for Docker', /sees port 80 instead of the published port 8080/), host)
+    await isHealthy(host)
+    assert.deepEqual(await Promise.all([ask(), ask()]), [undefined, undefined])
+    host.run('iptables -F DOCKER-USER')
+  })
+
   test('a program of the data path is missing', async () => {
     const host = hosts.host(2)
     const path = (await host.exec('sh', '-c', 'command -v conntrack')).trim()

@@ -199,6 +199,25 @@ suite(
       }
     })
 
+    test('IPv6 clients reach a server that listens only for IPv4, also while skepd is suspended', async () => {
+      await bed.manager.ok('service create -q -d --name old --mode global -p 8099:80 -e IPV4_ONLY=1 whoami')
+      const { all } = bed.hosts
+      for (const host of all) await bed.balances(host, 8099)
+      for (const host of all) bed.skepd(host).signal('SIGSTOP')
+      try {
+        for (const { address6 } of all) {
+          const responses = new Set(await bed.outside.call('requests', all.length, address6, 8099))
+          assert.deepEqual(
+            [...responses].map((line) => line.split(' ')[1]),
+            all.map(() => '242.0.0.1'),
+          )
+        }
+      } finally {
+        for (const host of all) bed.skepd(host).signal('SIGCONT')
+      }
+      await bed.manager.ok('service rm old')
+    })
+
     test('a service without tasks refuses at once', async () => {
       await create('--name empty --replicas 0 --network app -p 8081:80')
       const [{ Endpoint }] = (await bed.manager.json('service inspect empty')) as [

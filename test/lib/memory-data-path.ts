@@ -34,6 +34,7 @@ export class MemoryDataPath implements DataPath {
   async announce(): Promise<void> {}
   withdraw(): void {}
   async setTables(): Promise<void> {}
+  async noteListening(): Promise<void> {}
   async setSilentPeers(): Promise<void> {}
   async reconcile(): Promise<readonly never[]> {
     return []

@@ -1,16 +1,25 @@
 import { readdirSync } from 'node:fs'
+import { HostPrograms } from '../../src/dataplane/apply/programs.js'
+import type { PublishedContainer } from '../../src/dataplane/plan/mesh.js'
 import type { HostPortClaim } from '../../src/dataplane/plan/published.js'
 import { PortHolder } from '../../src/dataplane/ports/holder.js'
+import { Ipv6Proxy } from '../../src/dataplane/ports/ipv6-proxy.js'
+import { ContainerListeners } from '../../src/dataplane/ports/listeners.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { serveCalls } from './call-process.js'
 
 /** Holds ports of the host that it runs on, for `CallProcess`. */
 
-const holder = new PortHolder({ env: systemEnv(silentLog) })
+const env = systemEnv(silentLog)
+const holder = new PortHolder({ env })
+const listeners = new ContainerListeners(env, new HostPrograms(), () => undefined)
 
 const calls = {
   hold: (claims: readonly HostPortClaim[]) => holder.hold(claims),
+  /** Each call finds the running proxy again, as a restarted skepd does. */
+  proxy: async (containers: readonly PublishedContainer[]) =>
+    new Ipv6Proxy(env, '/run').update(await listeners.ipv4Only(containers)),
   problem: (claim: HostPortClaim) => holder.problem(claim),
   warnings: () => holder.warnings,
   openFiles: () => readdirSync('/proc/self/fd').length,

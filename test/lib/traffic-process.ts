@@ -22,18 +22,18 @@ let kept: Socket | undefined
 
 const calls = {
   /** Answers each connection, and each line on it, with its name and the client's address; datagrams too. */
-  async listen(port: number): Promise<void> {
+  async listen(port: number, host = '::'): Promise<void> {
     const server = createServer((socket) => {
       const answer = () => socket.write(`${name} ${socket.remoteAddress?.replace('::ffff:', '')}\n`)
       socket.on('data', answer).on('error', () => socket.destroy())
       answer()
     })
-    await new Promise<void>((resolve) => server.listen(port, '::', resolve))
-    const udp = createSocket('udp6')
+    await new Promise<void>((resolve) => server.listen(port, host, resolve))
+    const udp = createSocket(host.includes(':') ? 'udp6' : 'udp4')
     udp.on('message', (_, { address, port }) =>
       udp.send(`${name} ${address.replace('::ffff:', '')}\n`, port, address),
     )
-    await new Promise<void>((resolve) => udp.bind(port, '::', resolve))
+    await new Promise<void>((resolve) => udp.bind(port, host, resolve))
   },
   ask,
   /** @returns the line that came back, or the error's code. */
@@ -46,8 +46,9 @@ const calls = {
   /** Opens connections to all addresses at once, from one port of the client. */
   requestsFromPort: (localPort: number, addresses: readonly string[], port: number) =>
     Promise.all(addresses.map((host) => nextLine(connect({ host, port, localPort })).catch(codeOf))),
-  requestUdp: (address: string, port: number) =>
-    ask({ address, port, protocol: 'udp', timeoutMs: patienceMs }).catch(codeOf),
+  /** @param localPort makes several requests one flow. */
+  requestUdp: (address: string, port: number, localPort?: number) =>
+    askUdp(address, port, patienceMs, localPort).catch(codeOf),
   /** Asks at a steady pace, however long the answers take, until `endLoad`. Reports then. */
   load(id: number, target: Target, everyMs: number): Promise<LoadReport> {
     return load(target, everyMs, new Promise((resolve) => loads.set(id, resolve)))
@@ -82,7 +83,7 @@ async function ask({ address, port, protocol, timeoutMs }: Target): Promise<stri
   return nextLine(socket, timeoutMs).finally(() => socket.destroy())
 }
 
-function askUdp(address: string, port: number, timeoutMs: number): Promise<string> {
+function askUdp(address: string, port: number, timeoutMs: number, localPort = 0): Promise<string> {
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4')
   return new Promise<string>((resolve, reject) => {
     const send = () => socket.send('?')
@@ -90,7 +91,7 @@ function askUdp(address: string, port: number, timeoutMs: number): Promise<strin
     const resend = setInterval(send, resendMs)
     socket.once('close', () => clearTimeout(timer)).once('close', () => clearInterval(resend))
     socket.once('message', (message) => resolve(message.toString().trim())).once('error', reject)
-    socket.connect(port, address, send)
+    socket.bind(localPort, () => socket.connect(port, address, send))
   }).finally(() => socket.close())
 }
 

@@ -19,7 +19,7 @@ $SIG{TERM} = sub { close $end };
 $SIG{PIPE} = 'IGNORE';
 my %is_tcp;
 my %sockets;
-for my $family (AF_INET, AF_INET6) {
+for my $family (AF_INET, $ENV{IPV4_ONLY} ? () : AF_INET6) {
   for my $type (SOCK_STREAM, SOCK_DGRAM) {
     socket(my $socket, $family, $type | SOCK_NONBLOCK, 0) or next; # the kernel may have no IPv6
     setsockopt($socket, SOL_SOCKET, SO_REUSEADDR, 1);

@@ -55,7 +55,8 @@ async function connectedOnes(
   return addresses.filter((address) => sources.has(address))
 }
 
-async function forget(
+/** @param options of conntrack, which select the entries. */
+export async function forget(
   programs: Programs,
   name: string | undefined,
   family: string,

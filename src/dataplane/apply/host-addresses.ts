@@ -1,3 +1,4 @@
+import { dockerGateway } from '../addresses.js'
 import type { Underlay } from '../plan/underlay.js'
 import type { Programs } from './programs.js'
 
@@ -6,6 +7,8 @@ export interface HostAddresses {
   readonly underlay: Underlay
   /** Addresses beside the given one that connections to other hosts may come from. */
   readonly others: readonly string[]
+  /** No route but the default one covers `dockerGateway`. */
+  readonly isDockerGatewayFree: boolean
 }
 
 const usualMtu = 1500
@@ -17,6 +20,7 @@ interface Interface {
 }
 
 interface Route {
+  readonly dst?: string
   readonly dev?: string
   readonly prefsrc?: string
 }
@@ -32,13 +36,14 @@ export async function findHostAddresses(
   address: string,
   peer: string | undefined,
 ): Promise<HostAddresses> {
-  const [interfaces, defaults, defaults6, towardsPeer] = await Promise.all([
+  const [interfaces, covering, defaults6, towardsPeer] = await Promise.all([
     ask<Interface>(programs, 'addr', 'show'),
-    ask<Route>(programs, 'route', 'show', 'default'),
+    ask<Route>(programs, 'route', 'show', 'match', dockerGateway),
     ask<Route>(programs, '-6', 'route', 'show', 'default'),
     // A host without a way to it cannot send it anything.
     peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
   ])
+  const defaults = covering.filter(({ dst }) => dst === 'default')
   const owner = interfaces.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === address))
   const leaving = interfaces.find(({ ifname }) => ifname === towardsPeer[0]?.dev)
   const uplinks = new Set([
@@ -57,6 +62,7 @@ export async function findHostAddresses(
       .filter(({ scope, local }) => scope === 'global' && local !== address)
       .flatMap(({ local }) => (local === undefined ? [] : [local]))
       .sort(),
+    isDockerGatewayFree: covering.length === defaults.length,
   }
 }
 

@@ -1,9 +1,9 @@
+import { legGateway, legGateway6 } from '../addresses.js'
 import type { WantedIptablesRule } from '../plan/wanted.js'
 import { ProgramError, type Programs } from './programs.js'
 
 /**
- * Our rules among those of others in the `filter` table of `iptables` and `ip6tables`. Those that name our interfaces
- * are ours.
+ * Our rules among those of others in the `filter` table of `iptables` and `ip6tables`.
  */
 export class Iptables {
   readonly #programs: Programs
@@ -34,6 +34,14 @@ export class Iptables {
     return (await this.#compare(wanted)).flatMap(describe)
   }
 
+  /** The output of `-S`, by program. */
+  async listings(): Promise<Readonly<Record<string, string>>> {
+    const listed = Object.values(programs).map(
+      async (program) => [program, (await this.#read(program))?.join('\n') ?? ''] as const,
+    )
+    return Object.fromEntries(await Promise.all(listed))
+  }
+
   /** Makes the host forward only what somebody accepts. */
   async closeForwarding(family: 4 | 6): Promise<void> {
     const program = programs[family]
@@ -47,7 +55,7 @@ export class Iptables {
         const program = programs[family]
         const present = await this.#read(program)
         if (present === undefined) return []
-        const ours = wanted.filter((rule) => rule.family === family)
+        const ours = wanted.filter((one) => one.family === family && hasTarget(present, one.rule))
         return [{ program, ...compare(present, ours) }]
       }),
     )
@@ -70,6 +78,16 @@ const programs = { 4: 'iptables', 6: 'ip6tables' } as const
 /** Engines and firewalls change rules, too, and hold iptables' lock meanwhile. */
 const lockSeconds = '10'
 
+/** The forms of the rules that skepd writes. Users may have other rules for our interfaces. */
+const ownRule = new RegExp(
+  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
+)
+
+function hasTarget(present: readonly string[], rule: string): boolean {
+  const target = rule.split(' ').at(-1)
+  return target === 'ACCEPT' || present.includes(`-N ${target}`)
+}
+
 interface Comparison {
   readonly program: string
   readonly missing: readonly WantedIptablesRule[]
@@ -85,7 +103,7 @@ function compare(
   const should = new Set(wanted.map(({ chain, rule }) => canonical(`-A ${chain} ${rule}`)))
   return {
     missing: wanted.filter(({ chain, rule }) => !there.has(canonical(`-A ${chain} ${rule}`))),
-    foreign: present.filter((line) => / (skg\+|skmesh) /.test(line) && !should.has(canonical(line))),
+    foreign: present.filter((line) => ownRule.test(line) && !should.has(canonical(line))),
   }
 }
 

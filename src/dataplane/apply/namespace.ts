@@ -19,6 +19,7 @@ import { enter, inNamespace, isOurHostDevice, readKernel } from './kernel.js'
 import { NamespaceFile } from './namespace-file.js'
 import { ProgramError, type Programs } from './programs.js'
 import { Ruleset } from './ruleset.js'
+import { UdpFlows } from './udp-flows.js'
 import { freeVxlanId } from './vxlan-owner.js'
 
 /**
@@ -33,6 +34,7 @@ export class Namespace {
   /** Undefined for the host's own. */
   readonly #file: NamespaceFile | undefined
   readonly #ruleset: Ruleset
+  readonly #udpFlows: UdpFlows
   readonly #iptables: Iptables
   /** What the kernel has, by our last commands. Undefined: it must be asked. */
   #known: Entries | undefined
@@ -55,6 +57,7 @@ export class Namespace {
     this.#log = log
     this.#file = name === undefined ? undefined : new NamespaceFile(name, programs)
     this.#ruleset = new Ruleset(name, programs, log)
+    this.#udpFlows = new UdpFlows(name, programs)
     this.#iptables = new Iptables(programs)
   }
 
@@ -98,7 +101,10 @@ export class Namespace {
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
-    if (ruleset.length > 0) this.#ruleset.doubt()
+    if (ruleset.length > 0) {
+      this.#ruleset.doubt()
+      this.#udpFlows.doubt()
+    }
     if (wanted.iptables !== undefined && before === undefined) {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }
@@ -130,6 +136,7 @@ export class Namespace {
   async remove(): Promise<void> {
     await this.#ruleset.settle()
     this.#known = undefined
+    this.#udpFlows.doubt()
     if ((await this.#file?.exists()) === false) {
       await this.#file?.remove()
       return
@@ -164,6 +171,7 @@ export class Namespace {
       return
     }
     await this.#execute(changes, wanted.nftables)
+    await this.#udpFlows.update(wanted)
     this.#known = next
   }
 

@@ -29,26 +29,28 @@ export const byId = (a: { readonly id: string }, b: { readonly id: string }): nu
 const hashSeed = '0x5b'
 
 /**
- * A rule that sends each new connection to one of `addresses`, which are of one family; none for no address.
- * @param port of the container. Absent: the port stays as it is.
+ * A rule that sends each new connection to one of `targets`, which are of one family; none for no target. Without a
+ * `port`, the port stays as it is.
  */
 export function balance(
   balancing: ServiceNetworkOptions['balancing'],
-  addresses: readonly string[],
-  port?: number,
+  targets: readonly { readonly address: string; readonly port?: number }[],
 ): readonly string[] {
-  const [first] = addresses
+  const [first] = targets
   if (first === undefined) return []
-  const family = isIpv6(first) ? 'ip6' : 'ip'
-  const suffix = port === undefined ? '' : ` : ${port}`
-  if (addresses.length === 1) {
-    const target = port !== undefined && family === 'ip6' ? `[${first}]` : first
+  const family = isIpv6(first.address) ? 'ip6' : 'ip'
+  const suffix = first.port === undefined ? '' : ` : ${first.port}`
+  if (targets.length === 1) {
+    const target = first.port !== undefined && family === 'ip6' ? `[${first.address}]` : first.address
     return [`dnat ${family} to ${target}${suffix.replaceAll(' ', '')}`]
   }
   const pick =
     balancing === 'sourcehash'
-      ? `jhash ${family} saddr mod ${addresses.length} seed ${hashSeed}`
-      : `numgen inc mod ${addresses.length}`
-  const choices = addresses.map((address, index) => `${index} : ${address}`)
-  return [`dnat ${family} to ${pick} map { ${choices.join(', ')} }${suffix}`]
+      ? `jhash ${family} saddr mod ${targets.length} seed ${hashSeed}`
+      : `numgen inc mod ${targets.length}`
+  const map = (values: readonly string[]) =>
+    `${pick} map { ${values.map((value, index) => `${index} : ${value}`).join(', ')} }`
+  return targets.every(({ port }) => port === first.port)
+    ? [`dnat ${family} to ${map(targets.map(({ address }) => address))}${suffix}`]
+    : [`dnat ${family} addr . port to ${map(targets.map(({ address, port }) => `${address} . ${port}`))}`]
 }

@@ -1,4 +1,5 @@
 import {
+  dockerGateway,
   isIpv6,
   legGateway,
   legGateway6,
@@ -17,8 +18,10 @@ import { entryMark, isEntryMark } from './mesh-answers.js'
 import type { Leg } from './mesh-legs.js'
 import type { Mesh, MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
+import { proxyFilter, proxyRules } from './proxy-rules.js'
 import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
 import type { HeldPorts, PublishedPort } from './published.js'
+import type { ProxiedPort } from './wanted.js'
 
 export interface MeshRulesInput {
   readonly tables: NetworkTables | undefined
@@ -26,13 +29,15 @@ export interface MeshRulesInput {
   readonly mesh: Mesh | undefined
   readonly ports: readonly PublishedPort[]
   readonly held: HeldPorts
+  readonly proxied: readonly ProxiedPort[]
+  readonly isDockerGatewayFree: boolean
 }
 
 const largestHeaders = 60
 
 /** `table inet skep` of the host's namespace. */
 export function meshRules(input: MeshRulesInput): string {
-  const { tables, legs, mesh, ports, held } = input
+  const { tables, legs, mesh, ports, held, proxied } = input
   const isolated = legs.filter((leg) => leg.isolated).flatMap(({ addresses }) => addresses)
   const here = (mesh?.tasks ?? []).flatMap(({ addresses, leg }) =>
     addresses.flatMap((address) => {
@@ -44,7 +49,8 @@ export function meshRules(input: MeshRulesInput): string {
   const returning = (mesh?.tasks ?? []).filter(({ leg }) => leg === undefined).flatMap(meetsItself)
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
-    publishedRules(ports, held),
+    publishedRules(ports, held, proxied),
+    ...proxyRules(proxied, mesh),
     ...families.map(({ name, type, is }) => nftSet(name('sk_isolated'), type, isolated.filter(is))),
     ...families.map(({ name, type, is }) => nftMap(name('sk_here'), `${type} : ${type}`, here.filter(is))),
     ...families.map(({ name, type, is }) =>
@@ -87,6 +93,7 @@ export function meshRules(input: MeshRulesInput): string {
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       'iifname "skmesh" return',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
+      ...(input.isDockerGatewayFree ? dockerGatewayRules : []),
     ]),
     nftChain('sk_out', [
       'type nat hook output priority -105; policy accept;',
@@ -118,6 +125,7 @@ export function meshRules(input: MeshRulesInput): string {
     nftChain('sk_in', [
       'type filter hook input priority -5; policy accept;',
       ...(tables === undefined ? [] : [`udp dport ${tables.port} jump sk_vxlan`]),
+      ...proxyFilter(proxied),
       `iifname != { "skg*", "lo" } ip daddr ${legGateway} drop`,
       `iifname != { "skg*", "lo" } ip6 daddr ${legGateway6} drop`,
       'ct state established,related accept',
@@ -129,6 +137,11 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
   ].join('')
 }
+
+/** Containers reach the host, and its published ports, at the address that it usually has in Docker's swarm. */
+const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${legGateway}`].map(
+  (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
+)
 
 const hex = (value: number) => `0x${value.toString(16)}`
 

@@ -6,6 +6,8 @@ import { groupBy } from '../../env/group-by.js'
 /** The second interface of a container, which ends in the host's namespace. */
 export interface Leg {
   readonly device: string
+  /** The container's network namespace. */
+  readonly sandbox: string
   readonly mac: string
   readonly addresses: readonly string[]
   /** Absent: no task of the swarm, or not yet known. */
@@ -32,6 +34,7 @@ export function legsOf(
       const others = all.filter(({ networkId }) => networkId !== gatewayNetworkId)
       return {
         device,
+        sandbox,
         mac,
         addresses: addresses.filter((address) => ipv6 || !isIpv6(address)),
         taskId: all.find(({ taskId }) => taskId !== undefined)?.taskId,

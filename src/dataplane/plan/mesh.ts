@@ -5,9 +5,11 @@ import { answerRoutes } from './mesh-answers.js'
 import { meshRules } from './mesh-filter.js'
 import { legsOf, type Leg } from './mesh-legs.js'
 import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
-import { publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
+import { proxyIptables } from './proxy-rules.js'
+import { publishedUdp } from './published-rules.js'
+import { protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
 import type { Underlay } from './underlay.js'
-import type { WantedIptablesRule, WantedNamespace } from './wanted.js'
+import type { ProxiedPort, WantedIptablesRule, WantedNamespace } from './wanted.js'
 
 /** Holds the gateway address, also while no container has a leg. */
 const gatewayDevice = 'skhost'
@@ -25,11 +27,36 @@ export interface MeshInput {
   readonly ipv6: boolean
   /** Whether the kernel has timeouts for single connections. */
   readonly idleTimeouts: boolean
+  /** No network of the host has the address `dockerGateway`. */
+  readonly isDockerGatewayFree?: boolean
 }
 
 /** Ports that this node should hold, before it plans with those that it got. */
 export function portsOf(input: MeshInput): readonly PublishedPort[] {
   return portsFor(input, legsOf(input.endpoints, input.networks, input.ipv6))
+}
+
+/** A container of this node that published ports lead to, over both families. */
+export interface PublishedContainer {
+  readonly leg: Leg
+  /** Inside the container. */
+  readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
+}
+
+/** Includes containers that take no connections yet. */
+export function publishedContainers(input: MeshInput): readonly PublishedContainer[] {
+  const ingress = ingressOf(input)
+  return legsOf(input.endpoints, input.networks, input.ipv6).flatMap((leg) => {
+    const service = ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')
+    const ports = [
+      ...leg.hostPorts,
+      ...(service?.ports ?? []).map(({ Protocol, TargetPort = 0 }) => ({
+        protocol: protocolOf(Protocol),
+        containerPort: TargetPort,
+      })),
+    ].flatMap(({ protocol, containerPort: port }) => (protocol === 'sctp' ? [] : { protocol, port }))
+    return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
+  })
 }
 
 function portsFor(input: MeshInput, legs: readonly Leg[]): readonly PublishedPort[] {
@@ -45,13 +72,18 @@ function portsFor(input: MeshInput, legs: readonly Leg[]): readonly PublishedPor
 }
 
 /** What the host's own namespace holds: legs of containers, published ports, and the way between the nodes. */
-export function planMesh(input: MeshInput, held: HeldPorts): WantedNamespace {
-  const { tables, ipv6 } = input
+export function planMesh(
+  input: MeshInput,
+  held: HeldPorts,
+  proxied: readonly ProxiedPort[] = [],
+): WantedNamespace {
+  const { tables, ipv6, isDockerGatewayFree = false } = input
   const usable = (address: string) => ipv6 || !isIpv6(address)
   const legs = legsOf(input.endpoints, input.networks, ipv6)
   const mesh = tables === undefined ? undefined : meshOf(tables, ingressOf(input), legs, input.underlay, ipv6)
   const between = mesh === undefined ? nothing : meshEntries(mesh, usable)
   const answers = mesh === undefined ? nothing : answerRoutes(mesh, ipv6)
+  const ports = portsFor(input, legs)
   const gateways = [legGateway, legGateway6].filter(usable)
   return {
     name: undefined,
@@ -83,8 +115,10 @@ export function planMesh(input: MeshInput, held: HeldPorts): WantedNamespace {
     ],
     forwarding: between.forwarding,
     rules: answers.rules,
-    nftables: meshRules({ tables, legs, mesh, ports: portsFor(input, legs), held }),
-    iptables: iptablesRules(ipv6),
+    nftables: meshRules({ tables, legs, mesh, ports, held, proxied, isDockerGatewayFree }),
+    udpDestinations: publishedUdp(ports, held),
+    proxied,
+    iptables: [...iptablesRules(ipv6), ...(ipv6 ? proxyIptables : [])],
   }
 }
 

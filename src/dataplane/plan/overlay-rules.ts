@@ -5,6 +5,7 @@ import { groupBy } from '../../env/group-by.js'
 import { idleRules } from './idle-timeout.js'
 import { nftChain, nftMap, nftSet, type NftName } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
+import type { WantedNamespace } from './wanted.js'
 
 /**
  * Sends new connections to a service's virtual IPs to its containers. A service without any has an empty chain: its
@@ -15,7 +16,7 @@ export function overlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
-): string {
+): Pick<WantedNamespace, 'nftables' | 'udpDestinations'> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
   // A container that the managers list for this node may not have started, or have ended.
   const reachable = [...input.endpoints.values()].filter(
@@ -27,7 +28,20 @@ export function overlayRules(
     .filter(({ virtualIps }) => virtualIps.length > 0)
     .sort(byId)
   const virtualIps = services.flatMap(({ id, virtualIps }) => virtualIps.map((address) => ({ id, address })))
-  return [
+  const targets = new Map(
+    services.map(({ id }) => [
+      id,
+      targetsOf(byService.get(id) ?? [], input)
+        .flatMap(({ addresses }) => addresses)
+        .filter(usable),
+    ]),
+  )
+  const udpDestinations = families.flatMap(({ nfproto, is }) =>
+    virtualIps
+      .filter(({ id, address }) => is(address) && targets.get(id)?.some(is))
+      .map(({ address }) => ({ family: nfproto, address })),
+  )
+  const nftables = [
     ...idleTimeouts(input.idleTimeouts ? services : []),
     ...families.map(({ name, type, is }) =>
       nftMap(
@@ -46,11 +60,15 @@ export function overlayRules(
       ),
     ),
     ...services.map(({ id, options: { balancing } }) => {
-      const targets = targetsOf(byService.get(id) ?? [], input)
-      const addresses = targets.flatMap(({ addresses }) => addresses).filter(usable)
+      const addresses = targets.get(id) ?? []
       return nftChain(
         chainOf(id),
-        families.flatMap(({ is }) => balance(balancing, addresses.filter(is))),
+        families.flatMap(({ is }) =>
+          balance(
+            balancing,
+            addresses.filter(is).map((address) => ({ address })),
+          ),
+        ),
       )
     }),
     nftChain('sk_pre', [
@@ -70,6 +88,7 @@ export function overlayRules(
       ),
     ]),
   ].join('')
+  return { nftables, udpDestinations }
 }
 
 const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`

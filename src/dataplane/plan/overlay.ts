@@ -40,7 +40,7 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     neighbours: [...local, ...between.neighbours],
     forwarding: between.forwarding,
     rules: [],
-    nftables: overlayRules(input, gateways, usable),
+    ...overlayRules(input, gateways, usable),
   }
 }
 

@@ -1,9 +1,11 @@
+import { legGateway6 } from '../addresses.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
 import { groupBy } from '../../env/group-by.js'
 import { idleTimeout } from './idle-timeout.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
+import type { ProxiedPort, UdpDestination } from './wanted.js'
 
 /** Mark of connections whose client the containers must not see. */
 export const hiddenClientMark = '0x5c000000'
@@ -12,7 +14,11 @@ export const hiddenClientMark = '0x5c000000'
  * Maps `sk_published`, which translates connections to a container, and `sk_refused`, which answers where there is none.
  * @param held ports that are missing here are left alone.
  */
-export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts): string {
+export function publishedRules(
+  ports: readonly PublishedPort[],
+  held: HeldPorts,
+  proxied: readonly ProxiedPort[],
+): string {
   const rules = [...groupBy(ports, ({ protocol, port }) => `${protocol}-${port}`)].map(([name, same]) => {
     const here = same.flatMap((port) => {
       const addresses = held.get(claimKey(port))
@@ -21,7 +27,7 @@ export function publishedRules(ports: readonly PublishedPort[], held: HeldPorts)
     return {
       name,
       key: name.replace('-', ' . '),
-      translate: here.flatMap(({ port, addresses }) => translations(port, addresses)),
+      translate: here.flatMap(({ port, addresses }) => translations(port, addresses, proxied)),
       refuse: here.flatMap(({ port, addresses }) => refusals(port, addresses)),
     }
   })
@@ -47,7 +53,16 @@ function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | und
 function translations(
   { protocol, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort,
   held: HeldAddresses,
+  proxied: readonly ProxiedPort[],
 ): readonly string[] {
+  const destination = (address: string) => {
+    const proxy = proxied.find(
+      (one) => one.address === address && one.protocol === protocol && one.port === targetPort,
+    )
+    return proxy === undefined
+      ? { address, port: targetPort }
+      : { address: legGateway6, port: proxy.proxyPort }
+  }
   return families.flatMap((family) => {
     const condition = reaches(family, held)
     const addresses = targets.filter(family.is)
@@ -56,7 +71,7 @@ function translations(
     return [
       ...(hidesClient ? [`ct mark set ${hiddenClientMark}`] : []),
       ...(timeout === undefined ? [] : [timeout.statement]),
-      ...balance(balancing, addresses, targetPort),
+      ...balance(balancing, addresses.map(destination)),
     ].map((statement) => `${condition} meta l4proto ${protocol} ${statement}`)
   })
 }
@@ -75,4 +90,21 @@ export function publishedTimeouts(ports: readonly PublishedPort[]): readonly str
   return ports
     .flatMap(({ protocol, idleMs }) => families.map(({ ip }) => idleTimeout(idleMs, protocol, ip)?.object))
     .filter((object) => object !== undefined)
+}
+
+/** The UDP ports that `publishedRules` translates. */
+export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): readonly UdpDestination[] {
+  return ports
+    .filter(({ protocol }) => protocol === 'udp')
+    .flatMap((published) => {
+      const { port, targets } = published
+      const addresses = held.get(claimKey(published)) ?? []
+      return families
+        .filter(({ is }) => targets.some(is))
+        .flatMap(({ nfproto: family, is }) =>
+          addresses === 'all'
+            ? [{ family, port }]
+            : addresses.filter(is).map((address) => ({ family, address, port })),
+        )
+    })
 }

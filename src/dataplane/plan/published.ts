@@ -138,6 +138,6 @@ const maxOffset = 2 ** 24
 
 const isPort = (number: number) => number >= 1 && number <= 65535
 
-function protocolOf(text: string | undefined): PortMapping['protocol'] {
+export function protocolOf(text: string | undefined): PortMapping['protocol'] {
   return text === 'udp' || text === 'sctp' ? text : 'tcp'
 }

@@ -20,11 +20,17 @@ export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>):
   const mesh: MeshInput = {
     ...host,
     tables: { ...swarm, networks: new Map([[network.id, table]]) },
+    isDockerGatewayFree: true,
     networks: byId([network]),
     endpoints: [localEndpoint(gatewayNetworkId, [legGateway, legGateway6])],
   }
+  const proxied = { protocol: 'tcp', address: legGateway6, port: 80, proxyPort: 8080 } as const
   return [
-    planMesh(mesh, new Map(portsOf(mesh).map((port) => [claimKey(port), 'all']))),
+    planMesh(
+      mesh,
+      new Map(portsOf(mesh).map((port) => [claimKey(port), 'all'])),
+      features.ipv6 ? [proxied] : [],
+    ),
     planOverlay({ ...host, ...swarm, ...table, local: [localEndpoint(network.id, addresses(11))] }),
   ].map(({ nftables }) => nftables)
 }

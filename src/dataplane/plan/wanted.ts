@@ -18,11 +18,33 @@ export interface WantedNamespace {
   readonly rules: readonly WantedRule[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
+  /** Where `nftables` sends UDP flows on to containers. Flows that began before the rules must start again. */
+  readonly udpDestinations?: readonly UdpDestination[]
+  /** The same for flows that `nftables` sends through the IPv6 proxy. */
+  readonly proxied?: readonly ProxiedPort[]
   /**
    * Only for the host's namespace, which is shared with engines and firewalls. Where they had not turned on forwarding
    * (`net.ipv4.ip_forward`, `net.ipv6.conf.all.forwarding`), the chain FORWARD gets the policy DROP before that happens.
    */
   readonly iptables?: readonly WantedIptablesRule[]
+}
+
+export interface UdpDestination {
+  readonly family: 'ipv4' | 'ipv6'
+  /** Absent: every address of the namespace. */
+  readonly address?: string
+  /** Absent: every port. */
+  readonly port?: number
+}
+
+/** A port on which a container of this node listens only for IPv4. */
+export interface ProxiedPort {
+  readonly protocol: 'tcp' | 'udp'
+  /** IPv6 address of the container's gateway endpoint. */
+  readonly address: string
+  readonly port: number
+  /** Port of `legGateway6` that takes its IPv6 clients. */
+  readonly proxyPort: number
 }
 
 /** A rule of the `filter` table of `iptables` and `ip6tables`. */
@@ -31,7 +53,7 @@ export interface WantedIptablesRule {
   readonly chain: 'INPUT' | 'FORWARD'
   /** `first`: before the rules of others, so that none of them can refuse. `last`: whatever they refuse stays refused. */
   readonly position: 'first' | 'last'
-  /** `-i skg+ -j ACCEPT` */
+  /** `-i skg+ -j ACCEPT`. A jump to a chain that the host lacks is left out. */
   readonly rule: string
 }
 

@@ -5,7 +5,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type HostPortClaim } from '../plan/published.js'
 import { localAddresses, type Interfaces } from './local-addresses.js'
-import { holdTcp, holdUdp, type HoldingSocket } from './sockets.js'
+import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 export interface PortHolderOptions {
   readonly env: Env
@@ -17,7 +17,7 @@ export interface PortHolderOptions {
 interface Holding {
   readonly claim: HostPortClaim
   /** By address; `::` or `0.0.0.0` for all. */
-  readonly sockets: Map<string, HoldingSocket>
+  readonly sockets: Map<string, ForwardingSocket>
   /** Why it is not held at an address. */
   problems: ReadonlyMap<string, string>
 }
@@ -114,13 +114,21 @@ export class PortHolder {
     return sockets.size === 0 ? undefined : [...sockets.keys()]
   }
 
-  /** @returns why it failed. */
+  /**
+   * nftables translates connections before they reach the socket, except those to `::1`. The socket forwards these to
+   * `target`, another address of this host, where nftables sees them. Other clients arrive only while the rules are
+   * missing. They are refused, because a forwarded connection would return to the same socket.
+   * @returns why it failed.
+   */
   async #open({ claim, sockets }: Holding, address: string, target: string): Promise<string | undefined> {
     try {
-      const socket =
-        claim.protocol === 'udp'
-          ? await holdUdp(this.#env, address, claim.port, target)
-          : await holdTcp(this.#env, address, claim.port, target)
+      const socket = await openForwarding(this.#env, {
+        protocol: claim.protocol === 'udp' ? 'udp' : 'tcp',
+        address,
+        port: claim.port,
+        to: { host: target, port: claim.port },
+        onlyFrom: '::1',
+      })
       sockets.set(address, socket)
       return undefined
     } catch (error) {

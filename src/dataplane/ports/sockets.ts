@@ -1,42 +1,52 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { connect, createServer, type Socket } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import type { Env } from '../../env/env.js'
 import { isIpv6 } from '../addresses.js'
 
-/**
- * Sockets that keep a published port from being taken by other programs. nftables translates connections before they
- * reach a socket, except those to `::1`: they are forwarded to `target`, another address of this host with the same
- * port, where nftables sees them. Other clients reach a socket only while the nftables rules are missing. They are
- * refused: a forwarded connection would then return to the same socket, without end.
- */
-export interface HoldingSocket {
-  /** Frees the port at once. Connections that are forwarded go on. */
+/** Where a socket listens, and where it forwards its clients. */
+export interface Forwarding {
+  readonly protocol: 'tcp' | 'udp'
+  readonly address: string
+  /** 0: any free one. */
+  readonly port: number
+  readonly to: { readonly host: string; readonly port: number }
+  /** Clients with another address are refused. Absent: all are forwarded. */
+  readonly onlyFrom?: string
+}
+
+export interface ForwardingSocket {
+  readonly port: number
+  /** Frees the port at once. TCP connections go on. */
   close(): void
 }
 
-const loopback6 = '::1'
+/** Clients of one socket, so that a flood at one port leaves memory and file descriptors for the others. */
+const maxClients = 8192
+/** After this silence, a UDP client is forgotten, and a TCP peer is probed. */
+const idleMs = 60_000
+const tcpOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: idleMs }
 
 /** @throws the system's error, `EADDRINUSE` for instance. */
-export async function holdTcp(
-  env: Env,
-  address: string,
-  port: number,
-  target: string,
-): Promise<HoldingSocket> {
-  const server = createServer({ allowHalfOpen: true }, (client) => {
-    if (client.localAddress !== loopback6) {
+export function openForwarding(env: Env, forwarding: Forwarding): Promise<ForwardingSocket> {
+  return forwarding.protocol === 'udp' ? forwardUdp(env, forwarding) : forwardTcp(env, forwarding)
+}
+
+async function forwardTcp(env: Env, { address, port, to, onlyFrom }: Forwarding): Promise<ForwardingSocket> {
+  const server = createServer(tcpOptions, (client) => {
+    if (onlyFrom !== undefined && client.remoteAddress !== onlyFrom) {
       client.resetAndDestroy()
       return
     }
-    const container = connect({ host: target, port, allowHalfOpen: true })
+    const container = connect({ ...to, ...tcpOptions })
     join(client, container)
     join(container, client)
   })
+  server.maxConnections = maxClients
   server.listen({ host: address, port, ipv6Only: address !== '::' })
   await once(server, 'listening')
   server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot accept a client'))
-  return { close: () => server.close() }
+  return { port: (server.address() as AddressInfo).port, close: () => server.close() }
 }
 
 function join(from: Socket, to: Socket): void {
@@ -46,16 +56,7 @@ function join(from: Socket, to: Socket): void {
   from.on('close', () => to.destroySoon())
 }
 
-/** How long answers find back to a client that is silent. */
-const idleMs = 60_000
-
-/** @throws the system's error, `EADDRINUSE` for instance. */
-export async function holdUdp(
-  env: Env,
-  address: string,
-  port: number,
-  target: string,
-): Promise<HoldingSocket> {
+async function forwardUdp(env: Env, { address, port, to, onlyFrom }: Forwarding): Promise<ForwardingSocket> {
   const server = createSocket({
     type: isIpv6(address) ? 'udp6' : 'udp4',
     ipv6Only: address !== '::' && isIpv6(address),
@@ -65,13 +66,15 @@ export async function holdUdp(
   await once(server, 'listening')
   server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot answer a client'))
   server.on('message', (message, client) => {
-    if (client.address !== loopback6) return
+    // Sending a response to port 0 would throw.
+    if (client.port === 0 || (onlyFrom !== undefined && client.address !== onlyFrom)) return
     const key = `${client.address} ${client.port}`
     let forwarded = clients.get(key)
     if (forwarded === undefined) {
+      if (clients.size >= maxClients) clients.values().next().value?.end()
       forwarded = new Forwarded(
         env,
-        { target, port },
+        to,
         (answer) => server.send(answer, client.port, client.address),
         () => clients.delete(key),
       )
@@ -80,6 +83,7 @@ export async function holdUdp(
     forwarded.send(message)
   })
   return {
+    port: server.address().port,
     close() {
       server.close()
       for (const forwarded of clients.values()) forwarded.end()
@@ -93,17 +97,13 @@ class Forwarded {
   readonly #socket: UdpSocket
   readonly #connected: Promise<unknown>
   readonly #onEnd: () => void
+  #hasEnded = false
   #cancelTimer: () => void = () => undefined
 
-  constructor(
-    env: Env,
-    to: { readonly target: string; readonly port: number },
-    onAnswer: (answer: Buffer) => void,
-    onEnd: () => void,
-  ) {
+  constructor(env: Env, to: Forwarding['to'], onAnswer: (answer: Buffer) => void, onEnd: () => void) {
     this.#env = env
     this.#onEnd = onEnd
-    this.#socket = createSocket(isIpv6(to.target) ? 'udp6' : 'udp4')
+    this.#socket = createSocket(isIpv6(to.host) ? 'udp6' : 'udp4')
     this.#socket.on('message', (answer) => {
       this.#stay()
       onAnswer(answer)
@@ -111,19 +111,18 @@ class Forwarded {
     // No container takes datagrams now.
     this.#socket.on('error', () => this.end())
     this.#connected = once(this.#socket, 'connect')
-    this.#socket.connect(to.port, to.target)
+    this.#socket.connect(to.port, to.host)
     this.#stay()
   }
 
   send(message: Buffer): void {
     this.#stay()
-    void this.#connected.then(
-      () => this.#socket.send(message),
-      () => undefined,
-    )
+    this.#connected.then(() => this.#socket.send(message)).catch(() => this.end())
   }
 
   end(): void {
+    if (this.#hasEnded) return
+    this.#hasEnded = true
     this.#cancelTimer()
     this.#onEnd()
     this.#socket.close()

@@ -1,6 +1,7 @@
 import type { PortState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
+import { iptablesCheck } from './iptables.js'
 
 const restart = 'systemctl restart skepd'
 
@@ -55,6 +56,7 @@ export const networkChecks = [
           ),
         )
   }),
+  iptablesCheck,
   check('published ports', 'network', (network) =>
     (network?.portWarnings ?? []).map((text) =>
       warn(text, 'End that program, or publish another port: `docker service update --publish-add …`'),

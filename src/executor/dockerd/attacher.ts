@@ -20,6 +20,8 @@ export interface Attacher {
   clear(): Promise<void>
   /** The interfaces of the task's container, as far as they are on the data path. */
   endpoints(taskId: string): readonly LocalEndpoint[]
+  /** Tells the data path that the task's container has opened its ports. */
+  noteListening(taskId: string): Promise<void>
   /** Whether the task's running container lacks the networks between the nodes, which this node could give it. */
   isIsolated(task: AssignedTask): boolean
   /** Why containers of this engine cannot reach those of other nodes. Undefined: they can. */

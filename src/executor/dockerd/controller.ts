@@ -169,6 +169,7 @@ export class DockerController implements Controller {
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
     if (sandbox !== '') await untilListening(sandbox, this.#task.endpoint?.ports ?? [], signal)
+    await this.#host.networks.noteListening(this.#task.id)
   }
 
   isIsolated(): boolean {

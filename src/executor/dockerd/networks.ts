@@ -97,6 +97,10 @@ export class EngineNetworks implements Attacher {
     return (this.#dataPath?.endpoints() ?? []).filter((endpoint) => endpoint.taskId === taskId)
   }
 
+  async noteListening(taskId: string): Promise<void> {
+    await this.#dataPath?.noteListening(taskId)
+  }
+
   isIsolated(task: AssignedTask): boolean {
     return this.#dataPath !== undefined && isIsolated(task, this.#dataPath)
   }

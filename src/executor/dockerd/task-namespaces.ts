@@ -118,6 +118,10 @@ export class TaskNamespaces implements Attacher {
     return this.#dataPath.endpoints().filter((endpoint) => endpoint.taskId === taskId)
   }
 
+  async noteListening(taskId: string): Promise<void> {
+    await this.#dataPath.noteListening(taskId)
+  }
+
   isIsolated(task: AssignedTask): boolean {
     return isIsolated(task, this.#dataPath)
   }

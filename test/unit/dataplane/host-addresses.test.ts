@@ -14,7 +14,10 @@ const host: Programs = {
         { ifname: 'eth1', mtu: 1500, addr_info: [global('192.0.2.5'), global('2001:db8::5')] },
         { ifname: 'docker0', mtu: 1500, addr_info: [global('172.17.0.1')] },
       ],
-      'route show default': [{ dev: 'eth1' }],
+      'route show match 172.18.0.1': [
+        { dst: 'default', dev: 'eth1' },
+        { dst: '172.16.0.0/12', dev: 'docker0' },
+      ],
       'route get 10.1.0.6': [{ dev: 'eth0', prefsrc: '10.1.0.5' }],
     }
     return Promise.resolve(JSON.stringify(answers[args.slice(1).join(' ')] ?? []))
@@ -25,6 +28,7 @@ test('the interface with the address of the data path sets the MTU', async () =>
   assert.deepEqual(await findHostAddresses(host, '10.1.0.5', undefined), {
     underlay: { address: '10.1.0.5', mtu: 9000 },
     others: ['192.0.2.5', '2001:db8::5'],
+    isDockerGatewayFree: false,
   })
 })
 

@@ -92,6 +92,10 @@ test('a network connects a container here and one on another node', () => {
     ],
     forwarding: [{ device: 'vx0', mac: '02:53:00:00:00:02', destination: '10.77.0.2' }],
     rules: [],
+    udpDestinations: [
+      { family: 'ipv4', address: '10.0.2.2' },
+      { family: 'ipv6', address: 'fd00:2::2' },
+    ],
   })
   assert.equal(
     nftables,

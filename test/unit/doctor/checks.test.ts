@@ -26,10 +26,22 @@ const engine = { description: 'Docker 28.2.2 at unix:///run/docker.sock', url: '
 const network = { missingPackages: [], failures: [], firewalls: [], portWarnings: [] }
 const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
 
+const withRules = (...rules: readonly string[]) => ({
+  iptables: {
+    listings: { iptables: rules.map((rule) => `-A ${rule}\n`).join('') },
+    ports: [
+      { protocol: 'tcp', published: 8000, target: 80 },
+      { protocol: 'tcp', published: 443, target: 443 },
+    ],
+    isDockerGatewayFree: true,
+  },
+})
+
 const healthy: Facts = {
   engine: { ...engine, answer: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
   leftovers: new Map(),
   network,
+  ...withRules(),
   clusterPort: { port: 2377, isNeeded: true },
   dataPort: { port: 4789, isNeeded: true },
   peers: [{ addr: '10.0.0.2', isSilent: false, port: 4789 }],
@@ -171,6 +183,40 @@ const faults: Readonly<
     [
       { network: { ...network, failures: ['cannot set up network front: nft: syntax error'] } },
       [/^fail kernel and programs: cannot set up network front: nft: syntax error -> /],
+    ],
+  ],
+  'iptables rules that were written for Docker’s swarm': [
+    [
+      withRules(
+        'DOCKER-USER -j mine',
+        'mine -i lo -j RETURN',
+        'mine -p tcp -m multiport --dports 443,7000:9000 -j DROP',
+      ),
+      [
+        /sees port 80 instead of .* 8000\/tcp .*`iptables -I mine 2 -p tcp -m conntrack --ctorigdstport 8000 --ctdir ORIGINAL -j DROP`/,
+      ],
+    ],
+    [
+      withRules('DOCKER-USER -p tcp -m tcp ! --dport 8000 -j DROP'),
+      [
+        /`iptables -R DOCKER-USER 1 -p tcp -m tcp ! --dport 8000 -m conntrack ! --ctorigdstport 8000 -j DROP`/,
+      ],
+    ],
+    [
+      withRules(
+        'INPUT -s 172.18.0.0/16 -d 172.18.0.1/32 -j ACCEPT',
+        'DOCKER-USER -o docker_gwbridge -j DROP',
+      ),
+      [/-R INPUT 1 -s 242.0.0.0\/16 -d 242.0.0.1\/32 -j ACCEPT`/, /-R DOCKER-USER 1 -o skg\+ -j DROP`/],
+    ],
+    [
+      withRules(
+        'INPUT -p tcp -m tcp --dport 8000 -j DROP',
+        'DOCKER-USER -p udp -m udp --dport 8000 -j DROP',
+        'DOCKER-USER -p tcp -m tcp --dport 443 -j DROP',
+        'FORWARD -i docker_gwbridge -j ACCEPT',
+      ),
+      [],
     ],
   ],
   'firewalls and taken ports that keep the mesh from working': [

@@ -1,0 +1,87 @@
+import { legGateway6 } from '../addresses.js'
+import type { UdpDestination, WantedNamespace } from '../plan/wanted.js'
+import { forget } from './connections.js'
+import { enter, inNamespace } from './kernel.js'
+import type { Programs } from './programs.js'
+
+/**
+ * The kernel chooses a flow's translation at its first packet, and a UDP flow lasts as long as its sender keeps sending.
+ * So a sender that began before a rule existed never meets that rule, unless the kernel forgets the flow.
+ *
+ * Behaviour: moby libnetwork/drivers/bridge, clearConntrackEntries.
+ */
+export class UdpFlows {
+  readonly #name: string | undefined
+  readonly #programs: Programs
+  /** The rules that all flows have met. */
+  #known: Pick<WantedNamespace, 'udpDestinations' | 'proxied'> = {}
+
+  /** @param name of the namespace; undefined: the host's own. */
+  constructor(name: string | undefined, programs: Programs) {
+    this.#name = name
+    this.#programs = programs
+  }
+
+  /** The rules were missing or wrong for a while. */
+  doubt(): void {
+    this.#known = { ...this.#known, udpDestinations: [] }
+  }
+
+  /** Forgets the flows that new rules would send elsewhere. Call it after the rules are loaded. */
+  async update({ udpDestinations = [], proxied = [] }: WantedNamespace): Promise<void> {
+    const added = without(udpDestinations, this.#known.udpDestinations)
+    for (const family of new Set(added.map(({ family }) => family))) {
+      await this.#forgetUntranslated(
+        family,
+        added.filter((one) => one.family === family),
+      )
+    }
+    const udp = proxied.filter(({ protocol }) => protocol === 'udp')
+    const closed = without(this.#known.proxied ?? [], udp).map(({ proxyPort }) => ({
+      address: legGateway6,
+      port: proxyPort,
+    }))
+    for (const { address, port } of [...without(udp, this.#known.proxied), ...closed]) {
+      await this.#forget('ipv6', `--reply-src ${address} --reply-port-src ${port}`)
+    }
+    this.#known = { udpDestinations, proxied: udp }
+  }
+
+  async #forgetUntranslated(family: string, destinations: readonly UdpDestination[]): Promise<void> {
+    const listed = await this.#programs.run(
+      ...enter(this.#name, 'conntrack', ['-L', '-f', family, '-p', 'udp']),
+    )
+    const ports = new Set(destinations.map(({ port }) => port))
+    const flows = [...listed.matchAll(untranslated)]
+      .map(([, address = '', port]) => ({ address, port: Number(port) }))
+      .filter(({ port }) => ports.has(undefined) || ports.has(port))
+    if (flows.length === 0) return
+    // Flows to the same port of other machines must keep their masquerading.
+    const own = await this.#ownAddresses()
+    const served = new Set(destinations.map(({ address = '*', port = '*' }) => `${address} ${port}`))
+    const filters = flows.flatMap(({ address, port }) => {
+      const filter = `--orig-dst ${address} --reply-src ${address}`
+      if (served.has(`${address} *`)) return filter
+      const isServed = served.has(`${address} ${port}`) || (own.has(address) && served.has(`* ${port}`))
+      return isServed ? `${filter} --orig-port-dst ${port}` : []
+    })
+    for (const filter of new Set(filters)) await this.#forget(family, filter)
+  }
+
+  async #ownAddresses(): Promise<ReadonlySet<string>> {
+    const listed = await this.#programs.run('ip', [...inNamespace(this.#name), '-o', 'addr', 'show'])
+    return new Set(listed.match(/(?<= inet6? )[^\s/]+/g))
+  }
+
+  #forget(family: string, filter: string): Promise<void> {
+    return forget(this.#programs, this.#name, family, ['-p', 'udp', ...filter.split(' ')])
+  }
+}
+
+/** A line of `conntrack -L` whose replies come from the original destination. Captures its address and port. */
+const untranslated = / dst=(\S+) sport=\d+ dport=(\d+) .*src=\1 /g
+
+function without<T>(all: readonly T[], others: readonly T[] = []): readonly T[] {
+  const known = new Set(others.map((one) => JSON.stringify(one)))
+  return all.filter((one) => !known.has(JSON.stringify(one)))
+}

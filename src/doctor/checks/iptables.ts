@@ -1,0 +1,125 @@
+import { dockerGateway, dockerGatewaySubnet, legGateway, legSubnet } from '../../dataplane/addresses.js'
+import type { IptablesState } from '../facts.js'
+import { warn, type Verdict } from '../finding.js'
+import { check } from './check.js'
+
+/** Finds firewall rules that were written for Docker's swarm and miss Skep's packets. */
+export const iptablesCheck = check('rules for Docker', 'iptables', (state) =>
+  Object.entries(state.listings).flatMap(([program, listing]) => {
+    const rules = parseRules(listing)
+    const userChains = chainsBelow('DOCKER-USER', rules)
+    const inputChains = chainsBelow('INPUT', rules)
+    return rules.flatMap((rule) => {
+      if (!userChains.has(rule.chain) && !inputChains.has(rule.chain)) return []
+      const mistakes = [
+        ...(userChains.has(rule.chain) ? portMistakes(rule, state.ports) : []),
+        ...gatewayMistakes(rule, state.isDockerGatewayFree),
+      ]
+      return mistakes.filter((one) => !isFixed(one, rule, rules)).map((one) => verdict(program, rule, one))
+    })
+  }),
+)
+
+interface FilterRule {
+  readonly chain: string
+  /** In its chain, from 1. */
+  readonly number: number
+  /** `-p tcp -m tcp --dport 8000 -j DROP` */
+  readonly text: string
+}
+
+interface Mistake {
+  readonly effect: string
+  /** A rule that does what the user meant. */
+  readonly corrected: string
+  /** Whether it replaces the user's rule. Otherwise that rule stays, because it may apply to other containers too. */
+  readonly replaces?: true
+}
+
+function parseRules(listing: string): readonly FilterRule[] {
+  const counts = new Map<string, number>()
+  return [...listing.matchAll(/^-A (\S+) ?(.*)$/gm)].map(([, chain = '', text = '']) => {
+    const number = (counts.get(chain) ?? 0) + 1
+    counts.set(chain, number)
+    return { chain, number, text }
+  })
+}
+
+/** The chain, and all chains that its rules lead to. */
+function chainsBelow(first: string, rules: readonly FilterRule[]): ReadonlySet<string> {
+  const chains = new Set([first])
+  for (const name of chains) {
+    for (const { chain, text } of rules)
+      if (chain === name) chains.add(/-[jg] (\S+)$/.exec(text)?.[1] ?? first)
+  }
+  return chains
+}
+
+/** In DOCKER-USER, Docker's routing mesh shows the published port. Skep shows the container's, as `docker run -p` does. */
+function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): readonly Mistake[] {
+  const [match, not, list] = /(?:-m multiport )?(! )?--dports? (\S+) ?/.exec(text) ?? []
+  if (match === undefined || list === undefined || text.includes('--ctorigdstport')) return []
+  const ranges = list.split(',')
+  const covers = (port: number) =>
+    ranges.some((range) => {
+      const [low = 0, high = low] = range.split(':').map(Number)
+      return low <= port && port <= high
+    })
+  const withMatches = (rule: string, matches: readonly string[]) =>
+    rule
+      .replace(/(?=-[jg] \S+)|$/, matches.map((one) => ` -m conntrack ${one} `).join(''))
+      .replace(/ +/g, ' ')
+  const rest = text.replace(match, '')
+  const missed = ports.filter(
+    ({ protocol, published, target }) =>
+      text.includes(`-p ${protocol} `) && covers(published) && !covers(target),
+  )
+  return missed.map(({ protocol, published, target }) => ({
+    effect: `sees port ${target} instead of the published port ${published}/${protocol}`,
+    ...(not === undefined
+      ? { corrected: withMatches(rest, [`--ctorigdstport ${published} --ctdir ORIGINAL`]) }
+      : {
+          corrected: withMatches(
+            text,
+            ranges.map((range) => `! --ctorigdstport ${range}`),
+          ),
+          replaces: true,
+        }),
+  }))
+}
+
+/** @param isFree whether no other network of the host has the addresses of Docker's `docker_gwbridge`. */
+function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistake[] {
+  const hasBridge = text.includes(' docker_gwbridge')
+  if (!isFree && !hasBridge) return []
+  const renumbered = text
+    .replaceAll(dockerGatewaySubnet, legSubnet)
+    .replaceAll(`${dockerGateway}/32`, `${legGateway}/32`)
+  const corrected = renumbered.replace(/(-[io]) docker_gwbridge/g, '$1 skg+')
+  if (corrected === text) return []
+  return [
+    {
+      effect: `expects Docker's docker_gwbridge, but containers use interfaces skg+ and ${legSubnet}`,
+      corrected,
+      replaces: true,
+    },
+  ]
+}
+
+function isFixed({ corrected }: Mistake, { chain }: FilterRule, rules: readonly FilterRule[]): boolean {
+  // iptables may omit a match that has no options.
+  const canonical = (text: string) => text.replace(/-m (tcp|udp|sctp) | --ctdir ORIGINAL/g, '').trim()
+  return rules.some((rule) => rule.chain === chain && canonical(rule.text) === canonical(corrected))
+}
+
+function verdict(
+  program: string,
+  { chain, number, text }: FilterRule,
+  { effect, corrected, replaces }: Mistake,
+): Verdict {
+  const [action, flag] = replaces ? ['Replace it', '-R'] : ['Add a rule for the original port', '-I']
+  return warn(
+    `${program} rule "${chain} ${text}" ${effect}`,
+    `${action}: \`${program} ${flag} ${chain} ${number} ${corrected}\`, and in the firewall’s own configuration`,
+  )
+}

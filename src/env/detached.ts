@@ -1,0 +1,48 @@
+import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import type { Env } from './env.js'
+import { newId } from './id.js'
+
+export interface DetachedProgram {
+  /** Part of the name of its systemd scope. */
+  readonly name: string
+  readonly description: string
+  /** For Node.js: the program's file, and its arguments. */
+  readonly args: readonly string[]
+  readonly cwd: string
+}
+
+/**
+ * Starts a program that outlives this process, and waits for its first output on stdout. It must write nothing later.
+ * @throws {Error} with the program's stderr if it exits before that.
+ */
+export async function startDetached(env: Env, program: DetachedProgram): Promise<void> {
+  const [command = '', ...args] = [
+    ...ownScope(env, program),
+    process.execPath,
+    '--max-semi-space-size=1',
+    ...program.args,
+  ]
+  const child = spawn(command, args, { cwd: program.cwd, detached: true, stdio: ['ignore', 'pipe', 'pipe'] })
+  let output = ''
+  child.stderr.on('data', (chunk: Buffer) => (output += chunk.toString()))
+  await new Promise((resolve, reject) => {
+    child.stdout.once('data', resolve)
+    child.once('error', reject)
+    child.once('close', () => reject(new Error(`the ${program.name} exited: ${output.trim()}`)))
+  })
+  child.stdout.destroy()
+  child.stderr.destroy()
+  child.unref()
+}
+
+/** Takes the program out of skepd's systemd service, so that it survives any `KillMode`, and `systemctl kill`. */
+function ownScope(env: Env, { name, description }: DetachedProgram): readonly string[] {
+  const isService = process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
+  if (!isService) return []
+  const unit = [`--unit=skep-${name}-${newId(env)}`, `--description=${description}`]
+  return ['systemd-run', '--scope', '--quiet', '--collect', ...unit]
+}
+
+/** A short path of a file in an open folder. A socket's address holds 107 bytes, and a data root may need more. */
+export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`

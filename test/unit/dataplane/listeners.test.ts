@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ContainerListeners } from '../../../src/dataplane/ports/listeners.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+
+const leg = {
+  device: 'skg1',
+  sandbox: 'box',
+  mac: '',
+  addresses: ['242.0.0.2', 'fd73::2'],
+  taskId: 'task',
+  isolated: false,
+  hostPorts: [],
+}
+
+function setUp() {
+  const env = new SimulatedEnv()
+  const seen = { listing: '', dueCalls: 0 }
+  const listeners = new ContainerListeners(env, { run: async () => seen.listing }, () => seen.dueCalls++)
+  const needsProxy = async (...sockets: readonly string[]) => {
+    seen.listing = sockets.map((local) => `tcp LISTEN 0  511  ${local}  *:*\n`).join('')
+    const [found] = await listeners.ipv4Only([{ leg, ports: [{ protocol: 'tcp', port: 80 }] }])
+    return found?.ports.length === 1
+  }
+  return { env, seen, listeners, needsProxy }
+}
+
+test('a port needs the proxy if only IPv4 clients can reach its socket', async () => {
+  for (const sockets of [['0.0.0.0:80'], ['242.0.0.2:80'], ['0.0.0.0:80', '[::1]:80', '*:443']]) {
+    assert.equal(await setUp().needsProxy(...sockets), true, sockets.join())
+  }
+  for (const sockets of [[], ['*:80'], ['0.0.0.0:80', '[::]:80'], ['127.0.0.1:80'], ['0.0.0.0:8080']]) {
+    assert.equal(await setUp().needsProxy(...sockets), false, sockets.join())
+  }
+})
+
+test('a container is checked again when it starts to listen, and after a pause', async () => {
+  const { env, seen, listeners, needsProxy } = setUp()
+  await needsProxy()
+  assert.equal(await needsProxy('0.0.0.0:80'), false, 'not due yet')
+  listeners.doubt('task')
+  assert.equal(await needsProxy('0.0.0.0:80'), true)
+  env.advance(30_000)
+  assert.equal(seen.dueCalls, 1)
+  assert.equal(await needsProxy(), true, 'the server restarts')
+  env.advance(30_000)
+  assert.equal(await needsProxy('*:80'), false)
+})
