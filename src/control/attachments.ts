@@ -9,10 +9,18 @@ import { findNetwork } from './lookup.js'
 /** A container that no service made, and the network that it wants to join. */
 export interface AttachmentRequest {
   readonly nodeId: string
+  readonly containerId: string
+  /** Other containers find it by these names. */
+  readonly names: readonly string[]
   /** Name or ID. */
   readonly network: string
   /** Wanted by the user, without a prefix. Empty: any. */
   readonly addresses: readonly string[]
+}
+
+export interface NetworkIdentity {
+  readonly id: string
+  readonly name: string
 }
 
 /** Behaviour: moby daemon/cluster/networks.go, how long a node waits for its attachment. */
@@ -28,12 +36,19 @@ export class Attachments {
     this.#store = store
   }
 
+  /** Resolves a name, an ID or the start of an ID, which workers cannot do by themselves. @throws {SwarmError} NotFound. */
+  find(ref: string): NetworkIdentity {
+    const { id, spec } = findNetwork(this.#store.view, ref)
+    return { id, name: spec.Name ?? '' }
+  }
+
   /**
    * @returns a task with addresses for the container.
-   * @throws {SwarmError} NotFound; PermissionDenied for other networks; Unavailable when there are no addresses.
+   * @throws {SwarmError} NotFound; PermissionDenied for other networks; FailedPrecondition if the address is taken, or
+   *   none is left; Unavailable if the allocator takes too long.
    * Behaviour: moby/swarmkit manager/resourceapi/allocator.go, AttachNetwork.
    */
-  async attach({ nodeId, network: ref, addresses }: AttachmentRequest): Promise<Task> {
+  async attach({ nodeId, containerId, names, network: ref, addresses }: AttachmentRequest): Promise<Task> {
     const id = newId(this.#env)
     await this.#store.update((tx) => {
       const network = findNetwork(tx, ref)
@@ -43,8 +58,8 @@ export class Attachments {
       tx.create('tasks', {
         id,
         spec: {
-          NetworkAttachmentSpec: { ContainerID: '' },
-          Networks: [{ Target: network.id }],
+          NetworkAttachmentSpec: { ContainerID: containerId },
+          Networks: [{ Target: network.id, Aliases: names }],
           Runtime: 'attachment',
         },
         slot: 0,
@@ -52,25 +67,25 @@ export class Attachments {
         serviceAnnotations: { name: '', labels: {} },
         status: { state: TaskState.New, timestampMs: tx.nowMs, message: 'created' },
         desiredState: TaskState.Running,
-        networks: [{ networkId: network.id, addresses, aliases: [] }],
+        networks: [{ networkId: network.id, addresses, aliases: names }],
       })
     })
     const task = await this.#allocated(id)
     if (task?.status.state === TaskState.Running) return task
     await this.detach(nodeId, id)
-    throw clusterError('Unavailable', task?.status.err ?? `network ${ref} gives no address`)
+    if (task?.status.err !== undefined) throw clusterError('FailedPrecondition', task.status.err)
+    throw clusterError('Unavailable', `network ${ref} gives no address`)
   }
 
   /**
-   * The container has been made: from now on others find it by these names.
+   * Replaces the names by which other containers find this one.
    * @throws {SwarmError} NotFound.
    */
-  async name(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
+  async rename(nodeId: string, id: string, names: readonly string[]): Promise<void> {
     await this.#store.update((tx) => {
       const task = attachmentOf(tx, nodeId, id)
       if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
       tx.update('tasks', id, {
-        spec: { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerId } },
         networks: task.networks.map((network) => ({ ...network, aliases: names })),
       })
     })
@@ -83,9 +98,12 @@ export class Attachments {
     })
   }
 
-  /** All attachments of a node. */
-  list(nodeId: string): readonly Task[] {
-    return this.#store.view.tasks.by('node', nodeId).filter(isAttachment)
+  /** The attachments of a node, or of one of its containers. */
+  list(nodeId: string, containerId?: string): readonly Task[] {
+    const all = this.#store.view.tasks.by('node', nodeId).filter(isAttachment)
+    return containerId === undefined
+      ? all
+      : all.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
   }
 
   /** Resolves when the allocator has given the task its addresses, has said why it cannot, or takes too long. */

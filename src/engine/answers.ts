@@ -83,10 +83,33 @@ const ContainerSummarySchema = Type.Object({
 export type ContainerSummary = Spec<typeof ContainerSummarySchema>
 export const containersShape = new Shape(Type.Array(ContainerSummarySchema))
 
+/** The settings of a container in one network. */
+export const EndpointSchema = Type.Object({
+  IPAMConfig: orNull(Type.Object({ IPv4Address: text, IPv6Address: text })),
+  Aliases: texts,
+  Links: texts,
+  DriverOpts: labels,
+  MacAddress: text,
+  GwPriority: number,
+})
+
+/** Body of `POST /networks/{id}/connect` and `disconnect`. */
+export const connectBodyShape = new Shape(
+  Type.Object({ Container: Type.String(), EndpointConfig: orNull(EndpointSchema) }),
+)
+
+/** By port and protocol of the container: `80/tcp`. */
+export const PortBindingsSchema = Type.Record(
+  Type.String(),
+  Type.Union([Type.Array(Type.Object({ HostIp: text, HostPort: text })), Type.Null()]),
+)
+
 /** `GET /containers/{id}/json`. */
 export const containerShape = new Shape(
   Type.Object({
     Id: Type.String(),
+    /** With a leading slash. */
+    Name: text,
     State: Type.Object({
       Status: Type.String(),
       Running: Type.Boolean(),
@@ -101,6 +124,7 @@ export const containerShape = new Shape(
     }),
     Config: Type.Object({
       Image: Type.String(),
+      Hostname: text,
       Tty: Type.Boolean(),
       Labels: labels,
       /** Times in nanoseconds. */
@@ -116,21 +140,19 @@ export const containerShape = new Shape(
       ),
     }),
     HostConfig: orNull(
-      Type.Object({ NetworkMode: text, RestartPolicy: orNull(Type.Object({ Name: text })) }),
+      Type.Object({
+        NetworkMode: text,
+        AutoRemove: flag,
+        Dns: texts,
+        RestartPolicy: orNull(Type.Object({ Name: text })),
+      }),
     ),
     NetworkSettings: Type.Object({
       /** Path of the container's network namespace. */
       SandboxKey: text,
-      Ports: orNull(
-        Type.Record(
-          Type.String(),
-          Type.Union([Type.Array(Type.Object({ HostIp: text, HostPort: text })), Type.Null()]),
-        ),
-      ),
+      Ports: orNull(PortBindingsSchema),
       /** By the name of the network. */
-      Networks: orNull(
-        Type.Record(Type.String(), Type.Object({ IPAMConfig: orNull(Type.Object({ IPv4Address: text })) })),
-      ),
+      Networks: orNull(Type.Record(Type.String(), EndpointSchema)),
     }),
   }),
 )

@@ -30,6 +30,12 @@ export interface ContainerCreateBody {
   readonly NetworkingConfig?: NetworkingConfig | null
 }
 
+/** The same from a client. Only the engine validates it. */
+export type CreateBody = Partial<ContainerCreateBody> & {
+  /** For the network of `NetworkMode`, before API 1.44. */
+  readonly MacAddress?: string
+}
+
 /** Times in nanoseconds; 0 = inherit. `Test: ["NONE"]` switches the image's check off. */
 export interface EngineHealthConfig {
   readonly Test?: readonly string[] | null
@@ -118,6 +124,10 @@ export interface EndpointSettings {
   readonly Aliases?: readonly string[] | null
   readonly DriverOpts?: Readonly<Record<string, string>> | null
   readonly MacAddress?: string
+  /** `container:alias`. */
+  readonly Links?: readonly string[] | null
+  /** The endpoint with the highest priority has the default route. */
+  readonly GwPriority?: number
 }
 
 /** Body of `POST /networks/create`. */
@@ -127,6 +137,8 @@ export interface NetworkCreateBody {
   readonly CheckDuplicate: true
   readonly Driver: string
   readonly Internal: boolean
+  /** Only shown to users. */
+  readonly Attachable?: true
   readonly EnableIPv6: boolean
   readonly IPAM: {
     /** `null`: the engine knows no addresses. */

@@ -41,7 +41,7 @@ export interface Executor {
   dataPathProblem?(signal: AbortSignal): Promise<string | undefined>
   /**
    * Removes the engine's networks that skepd made, after the node has left its swarm and before the data path is
-   * removed. Those that containers still use stay.
+   * removed. Disconnects standalone containers from them first.
    */
   removeNetworks?(): Promise<void>
   /**
@@ -50,7 +50,7 @@ export interface Executor {
    * @throws {TaskError}
    */
   planNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
-  /** The container of `planNetworks` is there, or never will be. */
+  /** The container of `planNetworks` has stopped, or has left the network. */
   releaseNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<void>
   close(): Promise<void>
 }

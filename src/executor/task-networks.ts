@@ -90,6 +90,7 @@ export function engineNetwork(
               IPRange: hostPrefix(gateway),
             })),
           },
+    ...(spec.Attachable === true && { Attachable: true }),
     ...driver.network(network),
     Labels: { ...spec.Labels, [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: spec.Name ?? '' },
   }

@@ -27,4 +27,17 @@ export function dataPathNetwork({
   }
 }
 
+/** The driver options that `dataPathNetwork` reads. */
+export function overlayOptions({
+  vxlanId,
+  encrypted,
+  mtu,
+}: DataPathNetwork): Readonly<Record<string, string>> {
+  return {
+    [vxlanIdsOption]: String(vxlanId),
+    ...(encrypted && { [encryptedOption]: '' }),
+    ...(mtu !== undefined && { [mtuOption]: String(mtu) }),
+  }
+}
+
 const isIpv6 = (subnet: string): boolean => subnet.includes(':')

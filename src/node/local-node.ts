@@ -9,7 +9,7 @@ import { defaultClusterPort, parseHostPort, resolveAddresses, type HostNames } f
 import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
 import { unpackBackup } from './backup/restore.js'
-import type { ContainerAttachments } from './container-attachments.js'
+import type { ContainerAttachments } from './attachments/container-attachments.js'
 import { planInit } from './init-request.js'
 import { lookUpNames } from './interfaces.js'
 import { planJoin } from './join-request.js'

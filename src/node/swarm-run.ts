@@ -28,7 +28,8 @@ import { certificateCall, certificateTimeoutMs, readIssued } from './certificate
 import { addressedDataPath } from './data-path.js'
 import { missingFile, taskDatabaseFailure } from './damage.js'
 import type { Founding } from './founding.js'
-import { ContainerAttachments } from './container-attachments.js'
+import { attachmentClient } from './attachments/calls.js'
+import { ContainerAttachments } from './attachments/container-attachments.js'
 import { ManagerRun } from './manager-run.js'
 import { ManagerAccess } from './manager-access.js'
 import { joinRaft, leaveRaft } from './raft-membership.js'
@@ -147,7 +148,9 @@ export class SwarmRun {
     this.attachments = new ContainerAttachments(env, {
       executor: host.executor,
       engine: host.engine,
-      callManagers: (name, args) => this.#managers.call(name, args, { timeoutMs: attachTimeoutMs }),
+      managers: attachmentClient((name, args) =>
+        this.#managers.call(name, args, { timeoutMs: attachTimeoutMs }),
+      ),
     })
     void this.registered.then(() => this.attachments.sweep())
     this.#gate = new EngineGate(
@@ -305,8 +308,8 @@ export class SwarmRun {
 
   /** Ends the run for good: the containers of the swarm's tasks go with it. A manager leaves raft first. */
   async leave(): Promise<void> {
+    await this.attachments.leave()
     this.#stopping.abort(new Error('this node leaves'))
-    this.attachments.stop()
     await this.#renewer.stop()
     await this.#resign()
     await this.#agent.leave()

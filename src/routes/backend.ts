@@ -9,7 +9,7 @@ import type { SocketMounts } from '../executor/socket-mounts/index.js'
 import type { LogBatch, LogOptions, LogSelector } from '../model/logs.js'
 import type { Node } from '../model/objects.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
-import type { ContainerAttachments } from '../node/container-attachments.js'
+import type { ContainerAttachments } from '../node/attachments/container-attachments.js'
 import type { Backup } from '../node/backup/backup.js'
 import type { BackupManifest } from '../node/backup/format.js'
 import type { LocalNodeState } from '../node/node-runner.js'
@@ -85,7 +85,9 @@ export interface SwarmBackend {
    */
   connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
   /** Containers of this node that no task made, in networks of the cluster. Undefined outside of a cluster. */
-  readonly attachments: Pick<ContainerAttachments, 'join' | 'joined' | 'leave' | 'sweep'> | undefined
+  readonly attachments:
+    | Pick<ContainerAttachments, 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'networksOf'>
+    | undefined
 }
 
 export interface SwarmStatus {

@@ -56,7 +56,7 @@ test('containers of users are connected to the data path', { skip }, async (t) =
   await t.test('containers reach services and each other by name', async () => {
     // Busybox's static wget cannot look names up.
     const ask = (name: string) =>
-      `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 3 $(nslookup ${name} 242.0.0.1 | awk '/^Address: / {print $2; exit}') 80`
+      `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 3 $(nslookup ${name} | awk '/^Address: / {print $2; exit}') 80`
     for (const name of ['site', 'box', 'db']) {
       await eventually(`an answer of ${name}`, async () => {
         const command = ['run', '--rm', '--network', 'web', 'busybox', 'sh', '-c', ask(name)]

@@ -102,15 +102,15 @@ test('containers of users join attachable networks', { skip: needs('cli', 'engin
     )
   })
 
-  await t.test('a stopped container keeps its address, and a removed one gives it back', async () => {
+  await t.test('a stopped container starts with a new address after skepd has restarted', async () => {
     const before = await addressIn(worker, 'box')
     await worker.docker.ok('stop -t 0 box')
     await worker.skepd.restart()
     await worker.docker.ok('start box')
-    assert.equal(await addressIn(worker, 'box'), before)
+    assert.notEqual(await addressIn(worker, 'box'), before)
     await worker.docker.ok('rm -f box late')
     await manager.docker.ok('rm -f box fixed')
-    await eventually('all addresses to be free', async () => (await attachments()).length === 0)
+    assert.deepEqual(await attachments(), [])
     await manager.docker.ok('network rm web')
   })
 })

@@ -148,7 +148,7 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
     const address = tasks[0]?.NetworksAttachments[0]?.Addresses[0]
     assert.ok(members.some(({ IPv4Address }) => IPv4Address === address))
     assert.match(
-      await docker.fails('run --network guestbook_back busybox true'),
+      await docker.fails('run -d --rm --network guestbook_back busybox true'),
       /network guestbook_back not manually attachable/,
     )
   })

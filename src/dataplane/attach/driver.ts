@@ -25,6 +25,8 @@ import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Address with its prefix, where the engine knows none. */
 export const addressOption = 'skep.address'
+/** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
+export const macOption = 'skep.mac'
 /** Addresses, joined by commas. */
 export const dnsServersOption = 'skep.dns'
 
@@ -111,7 +113,9 @@ export class NetworkDriver {
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface ?? {}
     const own = Address === '' ? textOption(Options, addressOption) : undefined
     const addresses = [own ?? Address, AddressIPv6].flatMap((cidr) => cidr.split('/')[0] || [])
-    const mac = MacAddress === '' ? macOf(addresses[0] ?? '') : MacAddress
+    const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
+    if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac))
+      throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)
     const taskId = textOption(Options, taskOption)
     const dnsServers = textOption(Options, dnsServersOption)
     this.#planned.set(EndpointID, {

@@ -1,6 +1,6 @@
-export { addressOption, dnsServersOption, taskOption } from './driver.js'
+export { addressOption, dnsServersOption, macOption, taskOption } from './driver.js'
 export type { WantedHostPort } from './host-ports.js'
 export { hostHasIpv6 } from './leg-addresses.js'
 export { NamedNamespaces, namespacePath, type NamespaceSpec } from './named-namespaces.js'
-export { driverOptions } from './network-records.js'
+export { driverOptions, purposeOf } from './network-records.js'
 export { driverName, NetworkPlugin, pluginSocketPath, type PluginOptions } from './plugin.js'

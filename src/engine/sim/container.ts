@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { asError } from '../../env/as-error.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { SimBehaviour } from '../../model/sim-labels.js'
-import type { ContainerCreateBody, HealthStatus } from '../types.js'
+import type { ContainerCreateBody, EndpointSettings, HealthStatus } from '../types.js'
 import type { SimEvents } from './events.js'
 import type { SimPorts } from './ports.js'
 
@@ -68,7 +68,7 @@ const savedRuns = 10
 
 /** One simulated container: Docker's states, driven by the timers of its `Env`. */
 export class SimContainer {
-  readonly make: ContainerMake
+  make: ContainerMake
   readonly createdAtMs: number
   /** The runs of its process, oldest first; the last has no end while it runs. */
   readonly runs: { startMs: number; endMs?: number }[] = []
@@ -95,6 +95,13 @@ export class SimContainer {
   /** Tells the world that it exists. */
   announce(): void {
     this.#emit('create')
+  }
+
+  /** Replaces its networks, by name. */
+  setEndpoints(EndpointsConfig: Readonly<Record<string, EndpointSettings>>): void {
+    const body = { ...this.make.body(), NetworkingConfig: { EndpointsConfig } }
+    this.make = { ...this.make, networks: Object.keys(EndpointsConfig), body: () => body }
+    this.#emit('update')
   }
 
   save(): SavedContainer {

@@ -113,8 +113,8 @@ export class SimJournal {
         if (action === 'destroy') return { gone: 'container', id }
         const container = world.find(id)
         if (container === undefined) return undefined
-        const isNew = action === 'create'
-        return { container: container.save(), ...(isNew && { body: container.make.body() }) }
+        const hasNewBody = action === 'create' || action === 'update'
+        return { container: container.save(), ...(hasNewBody && { body: container.make.body() }) }
       }
       case 'image': {
         const image = world.images.find(id)

@@ -242,7 +242,8 @@ export function signalName(text: string): string {
 const defaultNetwork = 'bridge'
 
 function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
-  const wanted = [...Object.keys(networking?.EndpointsConfig ?? {}), host?.NetworkMode ?? '']
+  const endpoints = Object.keys(networking?.EndpointsConfig ?? {})
+  const wanted = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
   const names = wanted
     .filter((name) => name !== '')
     .map((name) => (name === 'default' ? defaultNetwork : name))

@@ -179,6 +179,14 @@ export class EngineApi {
     )
   }
 
+  async disconnectNetwork(id: string, container: string): Promise<void> {
+    await this.#done({
+      method: 'POST',
+      path: `/networks/${id}/disconnect`,
+      body: { Container: container, Force: true },
+    })
+  }
+
   /** The body of a container's log, as a stream. */
   async logs(id: string, query: URLSearchParams, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
     const { body } = await this.#open(
@@ -218,7 +226,8 @@ export class EngineApi {
   }
 }
 
-const refusal = (status: number, body: Buffer): SwarmError =>
+/** The error for an engine's response with a status from 400 on. */
+export const refusal = (status: number, body: Buffer): SwarmError =>
   new SwarmError(codes[status] ?? 'Unknown', messageOf(body.toString()))
 
 const labelFilter = (label: string | undefined): string =>

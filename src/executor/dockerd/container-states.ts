@@ -3,6 +3,9 @@ import type { ContainerInspect } from '../../engine/answers.js'
 /** Of containers that no task starts again. */
 export const finishedStates: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])
 
+/** States in which a standalone container needs its addresses. */
+export const activeStates: ReadonlySet<string> = new Set(['running', 'paused', 'restarting', 'stopping'])
+
 export const isCreated = ({ State }: ContainerInspect): boolean =>
   State.Status === 'created' || State.Status === 'configured' || State.Status === 'initialized'
 

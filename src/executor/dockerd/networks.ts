@@ -23,7 +23,7 @@ import {
 } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
-import { finishedStates, hasHealthCheck } from './container-states.js'
+import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
 
@@ -136,12 +136,31 @@ export class EngineNetworks implements Attacher {
     this.#planned.clear()
     return this.#changes.run(async () => {
       const networks = await this.#api.listNetworks()
+      await this.#disconnectAll(networks.filter(isCarrier))
       for (const network of networks.filter(
         (other) => isCarrier(other) || other.Driver === dataPathDriver.name,
       )) {
         await this.#remove(network)
       }
     })
+  }
+
+  /** Standalone containers keep running without these networks. Behaviour: moby daemon/network.go, clearAttachableNetworks. */
+  async #disconnectAll(networks: readonly NetworkSummary[]): Promise<void> {
+    if (networks.length === 0) return
+    for (const { Id, State = '', NetworkSettings } of await this.#api.listContainers()) {
+      if (!activeStates.has(State)) continue
+      for (const network of networks.filter(({ Name }) =>
+        Object.hasOwn(NetworkSettings?.Networks ?? {}, Name),
+      )) {
+        await this.#api.disconnectNetwork(network.Id, Id).catch((error: unknown) => {
+          this.#env.log.warn(
+            { container: Id, network: network.Name, err: errorText(error) },
+            'could not disconnect a container',
+          )
+        })
+      }
+    }
   }
 
   /** The engine's networks that the task's container joins, by name. */
@@ -275,11 +294,9 @@ export class EngineNetworks implements Attacher {
     const planned = new Set([...this.#planned.values()].flat())
     const used = new Set(
       (await this.#api.listContainers())
-        .filter(({ State = '', Labels }) => {
-          // Users start theirs again.
-          const isOfTask = Labels?.[taskIdLabel] !== undefined
-          return !isOfTask || !finishedStates.has(State)
-        })
+        .filter(({ State = '', Labels }) =>
+          Labels?.[taskIdLabel] === undefined ? activeStates.has(State) : !finishedStates.has(State),
+        )
         .flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings?.Networks ?? {})),
     )
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''

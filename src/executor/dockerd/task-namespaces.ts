@@ -15,7 +15,7 @@ import { TaskError, type AssignedTask } from '../interface.js'
 import { isPublished, overlayNetworks } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
-import { finishedStates, hasHealthCheck } from './container-states.js'
+import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { EngineNetworks } from './networks.js'
 
 const rootlessProblem =
@@ -75,9 +75,7 @@ export class TaskNamespaces implements Attacher {
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     this.#planned.delete(task.id)
     this.#dataPath.withdraw(task.id)
-    // A container that a user made in an attachable network goes on without a task.
-    const isOfUser = task.spec.ContainerSpec === undefined
-    await abortable(signal, isOfUser ? this.tidy() : this.#namespaces.remove(task.id))
+    await abortable(signal, this.#namespaces.remove(task.id))
     await this.#onNode.release(task, signal)
   }
 
@@ -89,7 +87,9 @@ export class TaskNamespaces implements Attacher {
       const ofTasks = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
       const unused = (await this.#namespaces.taskIds()).filter((id) => !ofTasks.has(id))
       if (unused.length === 0) return
-      const ofUsers = await this.#namespacesOf(containers.filter(({ Labels }) => !Labels?.[taskIdLabel]))
+      const ofUsers = await this.#namespacesOf(
+        containers.filter(({ Labels, State = '' }) => !Labels?.[taskIdLabel] && activeStates.has(State)),
+      )
       for (const id of unused) {
         if (!ofUsers.has(namespacePath(id)) && !this.#planned.has(id)) await this.#namespaces.remove(id)
       }
@@ -98,7 +98,7 @@ export class TaskNamespaces implements Attacher {
     }
   }
 
-  /** Paths of the namespaces that containers begin in. Their users may start them again. */
+  /** Paths of the namespaces that containers begin in. */
   async #namespacesOf(containers: readonly ContainerSummary[]): Promise<ReadonlySet<string>> {
     const paths = new Set<string>()
     for (const { Id } of containers) {

@@ -26,7 +26,7 @@ function create(world: SimWorld, network: AssignedTask['networks'][number]['netw
     name: body.Name,
     driver: body.Driver,
     internal: body.Internal,
-    attachable: false,
+    attachable: body.Attachable ?? false,
     labels: body.Labels,
     options: body.Options,
     ipam: body.IPAM,

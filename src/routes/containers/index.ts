@@ -3,11 +3,15 @@ import type { RouteContext } from '../context.js'
 import { createRoute } from './create.js'
 import { hostPortRewriter } from './host-ports.js'
 import { inspectRoutes } from './inspect.js'
+import { lifeCycleRoutes } from './life-cycle.js'
+import { networkRewriter } from './networks.js'
 import { socketMountRewriter } from './socket-mounts.js'
 
 /** The engine's container routes in which Skep has a part. */
 export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
-  const rewriters = [hostPortRewriter(context), socketMountRewriter(context)]
+  // Host ports are found by the addresses that the network rewriter adds.
+  const rewriters = [networkRewriter(context), hostPortRewriter(context), socketMountRewriter(context)]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)
+  lifeCycleRoutes(app, context)
 }

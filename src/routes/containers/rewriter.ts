@@ -1,12 +1,15 @@
-import type { ContainerCreateBody, EndpointSettings, HostConfig } from '../../engine/types.js'
+import type { ContainerCreateBody, CreateBody, EndpointSettings, HostConfig } from '../../engine/types.js'
 import type { WithMounts } from '../../executor/socket-mounts/sources.js'
 
-/** Body of `POST /containers/create`. Only the engine validates it. */
-export type CreateBody = Partial<ContainerCreateBody>
+export interface ShownEndpoint extends EndpointSettings {
+  readonly NetworkID?: string
+  readonly IPAddress?: string
+  readonly DNSNames?: readonly string[] | null
+}
 
 export interface NetworkSettings {
   /** By the name of the network. */
-  readonly Networks?: Readonly<Record<string, EndpointSettings & { readonly IPAddress?: string }>> | null
+  readonly Networks?: Readonly<Record<string, ShownEndpoint>> | null
   readonly Ports?: Readonly<Record<string, unknown>> | null
 }
 

@@ -14,6 +14,7 @@ export interface NetworkInspect {
   readonly Scope: string
   readonly Driver: string
   readonly Labels: Readonly<Record<string, string>> | null
+  readonly Options?: StringMap | null
   readonly Containers?: unknown
   readonly [member: string]: unknown
 }

@@ -80,6 +80,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
       return relay(reply, await engine.call({ method: 'DELETE', path }))
     }
     const { control } = await swarm.manager()
+    await swarm.attachments?.releaseStopped()
     await control.removeNetwork({ id: network.Id })
     return sendNothing(reply, 204)
   })

@@ -1,6 +1,8 @@
+import { purposeOf } from '../../dataplane/attach/index.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../../engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
+import { overlayOptions } from '../../model/data-path-network.js'
 import { errorText } from '../../model/errors.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { contentOf, latestAnswer } from '../http/engine.js'
@@ -40,8 +42,29 @@ export async function localNetwork(
 function asSeen(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
   if (id === undefined || name === undefined) return { network, engineId: network.Id }
-  const carried = { ...network, Id: id, Name: name, Scope: 'swarm', Driver: 'overlay', Labels: labels }
+  const carried = {
+    ...network,
+    ...overlaySettings(network),
+    Id: id,
+    Name: name,
+    Scope: 'swarm',
+    Driver: 'overlay',
+    Labels: labels,
+  }
   return { network: carried, engineId: network.Id }
+}
+
+/** The engine's network has other settings than the swarm's. The options for Skep's driver hold the real ones. */
+function overlaySettings({ Options }: NetworkInspect): object {
+  const purpose = purposeOf(Options ?? {})
+  if (purpose?.kind !== 'overlay') return {}
+  const { internal, subnets } = purpose.network
+  const Config = subnets.map(({ subnet, gateway }) => ({ Subnet: subnet, Gateway: gateway }))
+  return {
+    Internal: internal,
+    IPAM: { Driver: 'default', Options: null, Config },
+    Options: overlayOptions(purpose.network),
+  }
 }
 
 /** Older engines say nothing of IPv4: they always have it. */

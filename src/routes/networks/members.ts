@@ -20,13 +20,11 @@ export interface NetworkMembers {
 export function membersOf(view: View, network: Network, nodeId: string, verbose: boolean): NetworkMembers {
   const tasks = view.tasks
     .by('network', network.id)
-    .filter(({ status }) => status.state === TaskState.Running && status.container !== undefined)
+    .filter((task) => task.status.state === TaskState.Running && containerIdOf(task) !== '')
   const own = tasks.filter((task) => task.nodeId === nodeId)
   const peers = peersOf(view, network, tasks)
   return {
-    Containers: Object.fromEntries(
-      own.map((task) => [task.status.container?.containerId ?? '', endpointOf(task, network)]),
-    ),
+    Containers: Object.fromEntries(own.map((task) => [containerIdOf(task), endpointOf(task, network)])),
     ...(peers.length > 0 && {
       Peers: peers.map((node) => ({ Name: node.id.slice(0, 12), IP: dataPathAddress(node) ?? '' })),
     }),
@@ -50,10 +48,16 @@ function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonl
   return [...ids].sort().flatMap((id) => view.nodes.get(id) ?? [])
 }
 
+const containerIdOf = ({ status, spec }: Task): string =>
+  status.container?.containerId ?? spec.NetworkAttachmentSpec?.ContainerID ?? ''
+
+const containerNameOf = (task: Task): string =>
+  task.spec.NetworkAttachmentSpec === undefined ? taskName(task) : (task.networks[0]?.aliases[0] ?? '')
+
 function endpointOf(task: Task, network: Network) {
   const [address4, address6] = addressesOf(task, network)
   return {
-    Name: taskName(task),
+    Name: containerNameOf(task),
     EndpointID: '',
     MacAddress: macOf(address4),
     IPv4Address: address4,
@@ -77,13 +81,20 @@ function servicesOf(view: View, network: Network, tasks: readonly Task[]): Reado
       }
       return [spec.Name ?? '', info] as const
     })
-  return Object.fromEntries(services)
+  // Docker lists standalone containers as the tasks of a service without a name.
+  const standalone = tasks
+    .filter(({ spec }) => spec.NetworkAttachmentSpec !== undefined)
+    .map((task) => taskInfo(view, task, network))
+  return {
+    ...(standalone.length > 0 && { '': { VIP: '', Ports: [], LocalLBIndex: 0, Tasks: standalone } }),
+    ...Object.fromEntries(services),
+  }
 }
 
 function taskInfo(view: View, task: Task, network: Network) {
   const node = view.nodes.get(task.nodeId ?? '')
   return {
-    Name: taskName(task),
+    Name: containerNameOf(task),
     EndpointID: '',
     EndpointIP: withoutPrefix(addressesOf(task, network)[0]),
     Info: { 'Host IP': (node && dataPathAddress(node)) ?? '' },

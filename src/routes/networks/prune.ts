@@ -24,6 +24,7 @@ export async function pruneNetworks(
 ): Promise<object> {
   const filters = Filters.parse(query, filterKeys)
   const untilMs = parseUntil(env, filters)
+  await swarm.attachments?.releaseStopped()
   const manager = swarm.localManager()
   const deleted = manager === undefined ? [] : await pruneSwarm(env, manager, filters, untilMs)
   // What carries a network of the cluster here stays until no task needs it.

@@ -35,29 +35,30 @@ async function cluster() {
   }
   const attachments = new Attachments(env, store)
   const attach = (network: string, ...addresses: string[]) =>
-    run(attachments.attach({ nodeId: 'n1', network, addresses }))
+    run(attachments.attach({ nodeId: 'n1', containerId: 'c1', names: ['old'], network, addresses }))
   return { store, attachments, attach, run }
 }
 
 test('a container gets an address of the network, any or a chosen one, until it leaves', async () => {
   const { store, attachments, attach, run } = await cluster()
   const first = await attach('web')
-  assert.deepEqual(first.networks, [{ networkId: 'web', addresses: ['10.5.0.2/29'], aliases: [] }])
+  assert.deepEqual(first.networks, [{ networkId: 'web', addresses: ['10.5.0.2/29'], aliases: ['old'] }])
   const chosen = await attach('web', '10.5.0.5')
   assert.deepEqual(chosen.networks[0]?.addresses, ['10.5.0.5/29'])
   await assertRpcFails(
     attach('web', '10.5.0.5'),
-    'Unavailable',
+    'FailedPrecondition',
     'address 10.5.0.5 is in use, or not in a subnet of network web',
   )
   assert.deepEqual(
     attachments.list('n1').map(({ id }) => id),
     [first.id, chosen.id].sort(),
   )
-  await run(attachments.name('n1', first.id, 'c1', ['box', 'db']))
+  assert.deepEqual(attachments.list('n1', 'c2'), [])
+  await run(attachments.rename('n1', first.id, ['box', 'db']))
   assert.deepEqual(store.view.tasks.get(first.id)?.networks[0]?.aliases, ['box', 'db'])
   await assertRpcFails(
-    run(attachments.name('another node', first.id, 'c2', [])),
+    run(attachments.rename('another node', first.id, [])),
     'NotFound',
     `attachment ${first.id} not found`,
   )
@@ -74,7 +75,7 @@ test('containers cannot join closed, unknown and full networks', async () => {
   for (let left = 5; left > 0; left--) await attach('web')
   await assertRpcFails(
     attach('web'),
-    'Unavailable',
+    'FailedPrecondition',
     "no available IPv4 addresses on this network's address pools: web (web)",
   )
   assert.equal(store.view.tasks.size, 5)

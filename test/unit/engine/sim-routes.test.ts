@@ -58,8 +58,6 @@ const refused = [
   'POST /images/load',
   'GET /images/i/history',
   'POST /images/i/push',
-  'POST /networks/bridge/connect',
-  'POST /networks/bridge/disconnect',
   'PUT /volumes/v',
   'GET /plugins/privileges',
   'POST /plugins/pull',

@@ -190,10 +190,11 @@ describe('networks of the swarm on an engine', () => {
     assert.deepEqual(custom(), ['web', 'back'], 'a task whose container is still to be made needs them')
     const body = { Image: 'busybox', HostConfig: { NetworkMode: 'web' } }
     const id = await api.createContainer('c', body, never)
+    await api.startContainer(id, never)
     const later = new EngineNetworks(env, api)
     await later.tidy()
     assert.deepEqual(custom(), ['web'])
-    await api.removeContainer(id)
+    await api.stopContainer(id, 0, never)
     await later.tidy()
     assert.deepEqual(custom(), [])
   })

@@ -1,123 +1,185 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import type { EngineRequest, HostEngine } from '../../../src/engine/interface.js'
+import { test, type TestContext } from 'node:test'
+import { SimulatedEngine } from '../../../src/engine/sim/engine.js'
+import { SimWorld } from '../../../src/engine/sim/world.js'
+import type { EndpointSettings, HostConfig } from '../../../src/engine/types.js'
 import type { AssignedTask } from '../../../src/executor/interface.js'
+import { SimExecutor } from '../../../src/executor/sim/executor.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import { ContainerAttachments } from '../../../src/node/container-attachments.js'
+import type { AttachmentClient } from '../../../src/node/attachments/calls.js'
+import { ContainerAttachments } from '../../../src/node/attachments/container-attachments.js'
+import { addressesOf } from '../../../src/node/attachments/memberships.js'
+import { podmanBody } from '../../../src/node/attachments/podman.js'
 import { aNetwork, aTask } from '../../lib/builders.js'
-import { FakeExecutor } from '../../lib/fake-executor.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
-const attachment = (id: string, address: string): AssignedTask => ({
-  ...aTask({ id }),
-  networks: [{ network: aNetwork({ id: 'net1' }), addresses: [`${address}/24`], aliases: [] }],
-})
-
-const container = {
-  Id: 'c',
-  State: { Status: 'created', Running: false, Pid: 0, ExitCode: 0, Error: '', StartedAt: '' },
-  Config: { Image: 'busybox', Tty: false },
-}
-
-/** Managers with some attachments, and an engine with some containers: address or namespace by container ID. */
-function aNode() {
-  const env = new SimulatedEnv()
-  const held = new Map<string, AssignedTask>()
-  const containers = new Map<string, string | { readonly mode: string }>()
-  const calls: string[] = []
-  const executor = new FakeExecutor(env)
-  executor.planNetworks = () =>
-    Promise.resolve({ NetworkMode: 'web', NetworkingConfig: { EndpointsConfig: { web: {} } } })
-  const answer = (path: string): unknown => {
-    if (path === '/networks') return [{ Id: 'n', Name: 'web', Labels: { 'skep.network.id': 'net1' } }]
-    if (path.startsWith('/containers/json'))
-      return Array.from(containers, ([Id, place]) => ({
-        Id,
-        NetworkSettings: { Networks: typeof place === 'string' ? { web: {} } : {} },
-      }))
-    const address = containers.get(path.split('/')[2] ?? '')
-    if (typeof address === 'object')
-      return { ...container, HostConfig: { NetworkMode: address.mode }, NetworkSettings: {} }
-    return { ...container, NetworkSettings: { Networks: { web: { IPAMConfig: { IPv4Address: address } } } } }
-  }
-  const engine: Pick<HostEngine, 'call'> = {
-    call: ({ path }: EngineRequest) =>
-      Promise.resolve({ status: 200, headers: {}, body: Buffer.from(JSON.stringify(answer(path))) }),
-  }
-  const attachments = new ContainerAttachments(env, {
-    executor,
-    engine,
-    callManagers: (name, args) => {
-      calls.push(name)
-      const { id = '' } = args as { id?: string }
-      if (name === 'network-attachments') return Promise.resolve([...held.values()])
-      if (name === 'detach-network') held.delete(id)
-      if (name !== 'attach-network') return Promise.resolve(undefined)
-      const task = attachment(`a${held.size}`, `10.0.1.${held.size + 2}`)
-      held.set(task.id, task)
-      return Promise.resolve(task)
+const attachment = (
+  id: string,
+  ContainerID: string,
+  address: string,
+  aliases: readonly string[] = [],
+): AssignedTask => ({
+  ...aTask({ id, spec: { NetworkAttachmentSpec: { ContainerID } } }),
+  networks: [
+    {
+      network: aNetwork({ id: 'net1', spec: { Name: 'web', Driver: 'overlay' } }),
+      addresses: [`${address}/24`],
+      aliases,
     },
-  })
-  return { env, held, containers, calls, executor, attachments }
+  ],
+})
+
+/** Managers with one network. They assign 10.0.1.2, 10.0.1.3 and so on. */
+class FakeManagers implements AttachmentClient {
+  readonly tasks = new Map<string, AssignedTask>()
+  /** Addresses of containers on other nodes. */
+  readonly taken: string[] = []
+  isAway = false
+  #count = 1
+
+  get addresses(): readonly string[] {
+    return [...this.tasks.values()].flatMap(addressesOf)
+  }
+
+  async attach({ containerId, addresses, names }: Parameters<AttachmentClient['attach']>[0]) {
+    await this.#reach()
+    const id = `a${++this.#count}`
+    const [address = `10.0.1.${this.#count}`] = addresses
+    if ([...this.taken, ...this.addresses].includes(address))
+      throw new SwarmError('FailedPrecondition', 'in use')
+    const task = attachment(id, containerId, address, names)
+    this.tasks.set(id, task)
+    return task
+  }
+
+  find() {
+    return Promise.resolve({ id: 'net1', name: 'web' })
+  }
+
+  rename() {
+    return Promise.reject(new Error('simulated containers keep their names'))
+  }
+
+  async detach(id: string) {
+    await this.#reach()
+    this.tasks.delete(id)
+  }
+
+  async list(containerId?: string) {
+    await this.#reach()
+    return [...this.tasks.values()].filter(({ spec }) =>
+      [undefined, spec.NetworkAttachmentSpec?.ContainerID].includes(containerId),
+    )
+  }
+
+  #reach(): Promise<void> {
+    return this.isAway ? Promise.reject(new SwarmError('Unavailable', 'no manager')) : Promise.resolve()
+  }
 }
 
-const request = { network: 'web', addresses: [], dns: [], ports: [] }
-const never = new AbortController().signal
+/** A node with a simulated engine, and the created container `box` in the network `web`. */
+async function aNode(t: TestContext, settings: EndpointSettings = {}, host: HostConfig = {}) {
+  const env = new SimulatedEnv()
+  const world = new SimWorld(env, { hostname: 'node', cpus: 1, memoryBytes: 1e9 })
+  const engine = new SimulatedEngine(env, world)
+  const managers = new FakeManagers()
+  const attachments = new ContainerAttachments(env, { engine, managers, executor: new SimExecutor(world) })
+  t.after(() => attachments.stop())
+  /** Lets `ms` of simulated time pass while `work` runs. */
+  const run = async (work?: Promise<unknown>, ms = 500) => {
+    const outcome = Promise.allSettled([work])
+    for (let step = 0; step < 20; step++) {
+      await settle()
+      await env.advanceAsync(ms / 20)
+    }
+    await outcome
+    return work
+  }
+  await run(engine.call({ method: 'POST', path: '/images/create?fromImage=busybox&tag=latest' }))
+  const box = world.create('box', () => ({
+    Image: 'busybox',
+    HostConfig: host,
+    NetworkingConfig: { EndpointsConfig: { web: settings } },
+  }))
+  const act = (action: string) => engine.call({ method: 'POST', path: `/containers/box/${action}` })
+  const start = (action = 'start') => run(attachments.start('box', () => act(action)))
+  const address = () => box.make.body().NetworkingConfig?.EndpointsConfig?.['web']?.IPAMConfig?.IPv4Address
+  return { world, managers, attachments, box, run, act, start, address }
+}
 
-test('removed containers give back their addresses, and those being created keep them', async () => {
-  const { env, held, containers, attachments } = aNode()
-  held.set('old', attachment('old', '10.0.1.50'))
-  held.set('kept', attachment('kept', '10.0.1.51'))
-  containers.set('c1', '10.0.1.51')
-  await attachments.sweep()
-  assert.deepEqual([...held.keys()], ['kept'])
-  const { id } = await attachments.join(request, never)
-  await attachments.sweep()
-  assert.deepEqual([...held.keys()], ['kept', id])
-  containers.set('c2', '10.0.1.3')
-  await attachments.joined({ id, containerId: 'c2', names: [] })
-  containers.delete('c1')
-  await env.advanceAsync(10_000)
-  await settle()
-  assert.deepEqual([...held.keys()], [id])
-  attachments.stop()
+test('a container that exits frees its address at once, and its network soon after', async (t) => {
+  const { world, managers, run, act, start, address } = await aNode(t)
+  await start()
+  assert.deepEqual([address(), managers.addresses], ['10.0.1.2', ['10.0.1.2']])
+  await run(act('kill'))
+  assert.deepEqual(managers.addresses, [])
+  assert.notEqual(world.networks.find('web'), undefined)
+  await run(undefined, 10_000)
+  assert.equal(world.networks.find('web'), undefined)
+  await start()
+  assert.deepEqual([address(), managers.addresses], ['10.0.1.3', ['10.0.1.3']])
 })
 
-test('a container that appears while the engine is asked keeps its address', async () => {
-  const { held, containers, attachments } = aNode()
-  held.set('old', attachment('old', '10.0.1.50'))
-  const sweep = attachments.sweep()
-  const { id } = await attachments.join(request, never)
-  containers.set('c2', '10.0.1.3')
-  await attachments.joined({ id, containerId: 'c2', names: [] })
-  await sweep
-  assert.ok(held.has(id))
-  attachments.stop()
+test('two simultaneous starts take one address', async (t) => {
+  const { managers, start } = await aNode(t)
+  await Promise.all([start(), start()])
+  assert.deepEqual(managers.addresses, ['10.0.1.2'])
 })
 
-test('a container that starts in a namespace keeps its address', async () => {
-  const { held, containers, executor, attachments } = aNode()
-  const mode = 'ns:/run/netns/sk-t-a0'
-  executor.planNetworks = () => Promise.resolve({ NetworkMode: mode })
-  const { id, namespace } = await attachments.join(request, never)
-  assert.equal(namespace, mode)
-  containers.set('c1', { mode })
-  await attachments.joined({ id, containerId: 'c1', names: [] })
-  await attachments.sweep()
-  assert.deepEqual([...held.keys()], [id])
-  containers.delete('c1')
-  await attachments.sweep()
-  assert.equal(held.size, 0)
-  attachments.stop()
+test('without managers, a container restarts and stops, and its address is freed later', async (t) => {
+  const { managers, attachments, box, run, act, start } = await aNode(t)
+  await start()
+  managers.isAway = true
+  await start('restart')
+  assert.deepEqual([box.state, box.runs.length], ['running', 2])
+  await run(attachments.update('box', () => act('stop')))
+  await assert.rejects(start(), /no manager/)
+  managers.isAway = false
+  await run(undefined, 5000)
+  assert.deepEqual([box.state, managers.addresses], ['exited', []])
 })
 
-test('the engine is asked once on a node without such containers, and a refused network frees the address', async () => {
-  const { env, held, calls, executor, attachments } = aNode()
-  await attachments.sweep()
-  await env.advanceAsync(60_000)
-  assert.deepEqual(calls, ['network-attachments'])
-  executor.planNetworks = () => Promise.reject(new SwarmError('Unknown', 'the subnet is taken'))
-  await assert.rejects(attachments.join(request, never), /the subnet is taken/)
-  assert.equal(held.size, 0)
-  attachments.stop()
+test('a container that the engine starts gets its address back, or a new one if it is taken', async (t) => {
+  const { managers, box, run, act, start, address } = await aNode(t)
+  await start()
+  await run(act('stop'))
+  await run(act('start'))
+  assert.deepEqual([managers.addresses, box.runs.length], [['10.0.1.2'], 2])
+  await run(act('stop'))
+  managers.taken.push('10.0.1.2')
+  await run(act('start'))
+  assert.notEqual(address(), '10.0.1.2')
+  assert.deepEqual([box.state, managers.addresses], ['running', [address()]])
+})
+
+test('a refused start removes a container with --rm', async (t) => {
+  const { managers, box, start } = await aNode(
+    t,
+    { IPAMConfig: { IPv4Address: '10.0.1.9' } },
+    { AutoRemove: true },
+  )
+  managers.taken.push('10.0.1.9')
+  await assert.rejects(start(), /Could not attach to network web: in use/)
+  assert.equal(box.state, 'removed')
+})
+
+test('sweeps free the addresses of removed containers, and restore those that managers deleted', async (t) => {
+  const { managers, run, start } = await aNode(t)
+  await start()
+  managers.tasks.clear()
+  managers.tasks.set('old', attachment('old', 'gone', '10.0.1.77'))
+  await run(undefined, 90_000)
+  assert.deepEqual(managers.addresses, ['10.0.1.2'])
+})
+
+test('on Podman, a container in a prepared namespace cannot publish a port on one address', () => {
+  const prepared = [{ attachment: attachment('a1', '', '10.0.1.2'), plan: { NetworkMode: 'ns:/a1' } }]
+  const body = (HostIp: string) =>
+    podmanBody(
+      { HostConfig: { NetworkMode: 'web', PortBindings: { '80/tcp': [{ HostIp, HostPort: '8088' }] } } },
+      { requests: [{ network: 'web', networkId: 'net1', settings: {}, mode: 'web' }], others: {} },
+      prepared,
+    )
+  assert.deepEqual(body('').HostConfig, { NetworkMode: 'ns:/a1', PortBindings: {}, Dns: [] })
+  assert.throws(() => body('127.0.0.1'), /can only publish single ports on all addresses/)
 })

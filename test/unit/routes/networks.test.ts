@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test, type TestContext } from 'node:test'
-import { clusterError, SwarmError } from '../../../src/model/errors.js'
+import { SwarmError } from '../../../src/model/errors.js'
 import { predefinedNetworkLabel } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { aNetwork, aNode, aService, aTask, newObject } from '../../lib/builders.js'
@@ -323,71 +323,39 @@ describe('networks of the cluster and of the host', () => {
     assert.equal(await outcome(app, 'DELETE', '/networks/web'), '503 This node is not a swarm manager.')
   })
 
-  /** Gives out one address, and notes what it is told. */
+  /** Notes which containers the routes connect and update. */
   function attachTo(app: TestApp): string[] {
     const told: string[] = []
-    const note = (...words: unknown[]) => {
-      told.push(words.join(' '))
-      return Promise.resolve()
-    }
     app.swarm.attachments = {
-      async join({ network, addresses, dns }) {
-        if (network !== 'web')
-          throw clusterError('PermissionDenied', `network ${network} not manually attachable`)
-        await note('join', network, ...addresses, ...dns)
-        const endpoint = { IPAMConfig: { IPv4Address: '10.0.1.9' }, DriverOpts: { 'skep.task': 'a1' } }
-        return { id: 'a1', name: 'web.net1', endpoint, dns: ['242.0.0.1'] }
+      connect(container, network, { Aliases }) {
+        told.push(['connect', container, network, ...(Aliases ?? [])].join(' '))
+        return Promise.resolve(network === 'web')
       },
-      joined: ({ id, containerId, names }) => note('joined', id, containerId, ...names),
-      leave: (id) => note('leave', id),
-      sweep: () => note('sweep'),
+      update(container, act) {
+        told.push(`update ${container}`)
+        return act()
+      },
+      create: () => Promise.resolve(undefined),
+      start: () => Promise.resolve(undefined),
+      releaseStopped: () => Promise.resolve(0),
+      networksOf: () => [],
     }
     return told
   }
-  const container = { Id: 'c'.repeat(64), Name: '/box', Config: { Hostname: 'host1' } }
-  const short = 'c'.repeat(12)
 
-  test('containers join networks of the host, and attachable ones of the cluster', async (t) => {
+  test('the engine connects containers to its own networks, and refuses bad requests', async (t) => {
     const app = await networkApp(t)
     const told = attachTo(app)
-    const post = async (url: string, body: object) => {
-      const answer = await app.app.inject({
-        method: 'POST',
-        url,
-        headers: json,
-        payload: JSON.stringify(body),
-      })
-      return `${answer.statusCode} ${answer.body.trim()}`.trimEnd()
-    }
-    assert.equal(await post('/v1.30/networks/mine/connect', { Container: 'c' }), '200 from the engine')
+    const connect = async (network: string, payload: object) =>
+      (await app.app.inject({ method: 'POST', url: `/v1.30/networks/${network}/connect`, payload })).body
+    assert.equal(await connect('mine', { Container: 'c' }), 'from the engine')
     assert.deepEqual(app.engine.passed, [
       { method: 'POST', path: '/networks/mine/connect', apiVersion: '1.30', body: '{"Container":"c"}' },
     ])
-    assert.equal(
-      await post('/networks/ingress/connect', { Container: 'c' }),
-      '500 {"message":"Could not attach to network ingress: rpc error: code = PermissionDenied desc = network ingress not manually attachable"}',
-    )
-    assert.equal(await post('/networks/nosuch/connect', {}), '200 from the engine')
-    const { answer } = app.engine
-    let status = 200
-    app.engine.answer = (request) => {
-      if (request.path === '/containers/box/json') return { status: 200, json: container }
-      return request.path === '/networks/web.net1/connect' ? { status } : answer(request)
-    }
-    const EndpointConfig = { Aliases: ['db'], IPAMConfig: { IPv4Address: '10.0.1.9' } }
-    assert.equal(await post('/networks/web/connect', { Container: 'box', EndpointConfig }), '200')
-    assert.deepEqual(app.engine.calls.find(({ path }) => path === '/networks/web.net1/connect')?.body, {
-      Container: 'box',
-      EndpointConfig: { ...EndpointConfig, Aliases: [], DriverOpts: { 'skep.task': 'a1' } },
-    })
-    status = 404
-    assert.equal(await post('/networks/web/connect', { Container: 'box' }), '404')
-    assert.deepEqual(told, [
-      'join web 10.0.1.9',
-      `joined a1 ${container.Id} box ${short} host1 db`,
-      'join web',
-      'leave a1',
-    ])
+    assert.equal(await connect('nosuch', { Container: 'c' }), 'from the engine')
+    assert.equal(await connect('web', { Container: 'c', EndpointConfig: { Aliases: 5 } }), 'from the engine')
+    assert.equal(await connect('web', { Container: 'c', EndpointConfig: { Aliases: ['db'] } }), '')
+    assert.deepEqual(told, ['connect c mine', 'connect c nosuch', 'connect c web db'])
   })
 
   test('containers leave a network of the cluster by its name, its ID and the ID that lists show', async (t) => {
@@ -410,91 +378,7 @@ describe('networks of the cluster and of the host', () => {
       const { path, body } = app.engine.calls.at(-1) ?? {}
       assert.deepEqual([path, body], [`/networks/${carrier.Id}/disconnect`, { Container: 'box' }], ref)
     }
-    assert.deepEqual(told, ['sweep', 'sweep', 'sweep'])
-  })
-
-  test('containers are created into both kinds of networks', async (t) => {
-    const app = await networkApp(t)
-    Object.assign(app.engine, { apiVersion: '1.44' })
-    const told = attachTo(app)
-    const create = async (body: object) => {
-      const payload = JSON.stringify(body)
-      const url = '/containers/create?name=box'
-      const answer = await app.app.inject({ method: 'POST', url, headers: json, payload })
-      return `${answer.statusCode} ${answer.body.trim()}`
-    }
-    const inMine = { Image: 'a', HostConfig: { NetworkMode: 'mine' } }
-    assert.equal(await create(inMine), '200 from the engine')
-    assert.equal(app.engine.passed.at(-1)?.body, JSON.stringify(inMine))
-    const { answer } = app.engine
-    app.engine.answer = (request) => {
-      if (request.path === `/containers/${container.Id}/json`) return { status: 200, json: container }
-      return request.path.startsWith('/containers/create')
-        ? { status: 201, json: { Id: container.Id } }
-        : answer(request)
-    }
-    const HostConfig = { NetworkMode: 'web', Dns: ['9.9.9.9'], Init: true }
-    const EndpointsConfig = { web: { Aliases: ['db'] }, mine: {} }
-    const body = { Image: 'a', HostConfig, NetworkingConfig: { EndpointsConfig } }
-    assert.match(await create(body), /^201 /)
-    assert.deepEqual(app.engine.calls.find(({ path }) => path === '/containers/create?name=box')?.body, {
-      Image: 'a',
-      HostConfig: { NetworkMode: 'web.net1', Dns: ['242.0.0.1'], Init: true },
-      NetworkingConfig: {
-        EndpointsConfig: {
-          mine: {},
-          'web.net1': {
-            Aliases: [],
-            IPAMConfig: { IPv4Address: '10.0.1.9' },
-            DriverOpts: { 'skep.task': 'a1' },
-          },
-        },
-      },
-    })
-    const refused = { NetworkingConfig: { EndpointsConfig: { web: {}, ingress: {} } } }
-    assert.match(await create(refused), /network ingress not manually attachable/)
-    assert.deepEqual(told, [
-      'join web 9.9.9.9',
-      `joined a1 ${container.Id} box ${short} host1 db`,
-      'join web',
-      'leave a1',
-    ])
-  })
-
-  test('containers of engines that cannot join a network start in a namespace that is in it', async (t) => {
-    const app = await networkApp(t)
-    const told = attachTo(app)
-    const asked: object[] = []
-    const namespace = 'ns:/run/netns/sk-t-a1'
-    Object.assign(app.swarm.attachments ?? {}, {
-      join(request: object) {
-        asked.push(request)
-        return Promise.resolve({ id: 'a1', name: 'web', endpoint: {}, dns: ['242.0.0.1'], namespace })
-      },
-    })
-    const { answer } = app.engine
-    app.engine.answer = (request) => {
-      if (request.path === `/containers/${container.Id}/json`) return { status: 200, json: container }
-      return request.path === '/containers/create'
-        ? { status: 201, json: { Id: container.Id } }
-        : answer(request)
-    }
-    const post = async (url: string, body: object) =>
-      (await app.app.inject({ method: 'POST', url, headers: json, payload: JSON.stringify(body) })).body
-    const create = (HostPort: string, HostIp = '') => {
-      const HostConfig = { NetworkMode: 'web', PortBindings: { '80/tcp': [{ HostIp, HostPort }] } }
-      return post('/containers/create', { HostConfig })
-    }
-    assert.match(await create('8088'), new RegExp(container.Id))
-    const ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8088, PublishMode: 'host' }]
-    assert.deepEqual(asked, [{ network: 'web', addresses: [], dns: [], ports }])
-    assert.deepEqual(app.engine.calls.find(({ path }) => path === '/containers/create')?.body, {
-      HostConfig: { NetworkMode: namespace, PortBindings: {}, Dns: ['242.0.0.1'] },
-      NetworkingConfig: { EndpointsConfig: {} },
-    })
-    assert.match(await create('8088', '127.0.0.1'), /can only publish single ports on all addresses/)
-    assert.match(await post('/networks/web/connect', { Container: 'box' }), /only when they are made/)
-    assert.deepEqual(told, [`joined a1 ${container.Id} box ${short} host1`, 'leave a1', 'leave a1'])
+    assert.deepEqual(told, ['update box', 'update box', 'update box'])
   })
 
   test('a manager shows who is in a network of the cluster, wherever they run', async (t) => {

@@ -54,7 +54,7 @@ export function endpointsOf(
         IPv6Gateway: '',
         GlobalIPv6Address: '',
         GlobalIPv6PrefixLen: 0,
-        DriverOpts: null,
+        DriverOpts: settings.DriverOpts ?? null,
       }
       return [name, endpoint]
     }),

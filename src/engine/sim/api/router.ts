@@ -2,6 +2,7 @@ import { SwarmError } from '../../../model/errors.js'
 import type { SimWorld } from '../world.js'
 import { failure, json, type SimAnswer, type SimRequest } from './answer.js'
 import * as containers from './containers.js'
+import * as endpoints from './endpoints.js'
 import * as images from './images.js'
 import * as networks from './networks.js'
 import * as system from './system.js'
@@ -71,7 +72,8 @@ const routes: readonly Route[] = [
   route('GET', '/networks/', networks.list),
   route('POST', '/networks/create', networks.create),
   route('POST', '/networks/prune', networks.prune),
-  route('POST', '/networks/{id}/(?:connect|disconnect)', notSimulated('network endpoints')),
+  route('POST', '/networks/{id}/connect', endpoints.connect),
+  route('POST', '/networks/{id}/disconnect', endpoints.disconnect),
   route('GET', '/networks/{id}', networks.inspect),
   route('DELETE', '/networks/{id}', networks.remove),
 

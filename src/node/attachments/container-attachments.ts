@@ -1,0 +1,316 @@
+import type { NetworkIdentity } from '../../control/attachments.js'
+import type { HostEngine } from '../../engine/interface.js'
+import type { CreateBody, EndpointSettings } from '../../engine/types.js'
+import { inTime } from '../../env/deadline.js'
+import { sleep, type Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { activeStates } from '../../executor/dockerd/container-states.js'
+import type { AssignedTask } from '../../model/assigned-task.js'
+import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
+import { EngineClient } from './engine-client.js'
+import { isStranded, mayBeMember, membershipsOf, namespaceRequestOf, swarmNetworkOf } from './memberships.js'
+import { podmanBody, type PreparedNetwork } from './podman.js'
+import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
+import { chosenSettings, engineEndpoint } from './requests.js'
+
+/** Interval of full comparisons. They find attachments that managers deleted while this node was down. */
+const sweepMs = 60_000
+const retryMs = 2000
+/** How long a stopped container keeps its networks on this node, in case the engine is restarting it. */
+const lingerMs = 5000
+/** How long a request waits for managers to free addresses. Users must be able to stop containers without managers. */
+const settleMs = 5000
+/** Owns the attachments of containers that Podman is about to create. */
+const noContainer = ''
+
+export interface AttachmentsOptions extends Pick<ReconcilerHost, 'executor' | 'managers'> {
+  readonly engine: HostEngine
+}
+
+interface Entry {
+  readonly reconciler: Reconciler
+  readonly queue: SerialQueue
+  cancelTimer?: () => void
+}
+
+/**
+ * Standalone containers of this node in networks of the swarm. A container has its addresses and names while it runs.
+ * This class decides when to reconcile a container: around requests of users, after events of the engine, and in sweeps.
+ * Behaviour: moby daemon/container_operations.go, findAndAttachNetwork; daemon/cluster/networks.go.
+ */
+export class ContainerAttachments {
+  readonly #env: Env
+  readonly #engine: EngineClient
+  readonly #host: ReconcilerHost
+  readonly #stopping = new AbortController()
+  /** Containers that hold a network or have work queued, by ID. */
+  readonly #entries = new Map<string, Entry>()
+  #cancelSweep: () => void = () => undefined
+  #watching: Promise<void> | undefined
+
+  constructor(env: Env, { engine, executor, managers }: AttachmentsOptions) {
+    this.#env = env
+    this.#engine = new EngineClient(engine)
+    this.#host = { env, engine: this.#engine, executor, managers, signal: this.#stopping.signal }
+  }
+
+  /** The networks and addresses that a container holds on this node. */
+  networksOf(containerId: string): AssignedTask['networks'] {
+    return this.#entries.get(containerId)?.reconciler.held.flatMap(({ networks }) => networks) ?? []
+  }
+
+  /**
+   * Lets the engine create a container that stores the user's request. It holds no address until it starts.
+   * @returns undefined, without calling `create`, if the body names no network of the swarm.
+   * @throws {SwarmError} Unavailable without managers; on Podman, as `start` and `podmanBody`.
+   */
+  async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
+    const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
+    if (endpoints.requests.length === 0) return undefined
+    if (!this.#engine.isPodman) return create(dockerBody(body, endpoints))
+    // Podman refuses a container whose networks or namespace do not exist.
+    try {
+      return await this.#run(noContainer, async (reconciler) => {
+        const prepared: PreparedNetwork[] = []
+        for (const { network } of endpoints.requests) {
+          const one = await reconciler.prepare(network, [], [])
+          if (one === undefined) return undefined
+          prepared.push(one)
+        }
+        return create(podmanBody(body, endpoints, prepared))
+      })
+    } finally {
+      // The start builds a namespace of the same name, so this one must be gone first.
+      await this.#reconcile(noContainer, 'release')
+    }
+  }
+
+  /**
+   * Gives a stopped container its addresses, and lets the engine start or restart it.
+   * @returns undefined, without calling `start`, if the container is in no network of the swarm.
+   * @throws {SwarmError} Unknown `Could not attach to network …`.
+   */
+  async start<T>(ref: string, start: () => Promise<T>): Promise<T | undefined> {
+    const container = await this.#engine.inspect(ref)
+    if (container === undefined || membershipsOf(container, await this.#engine.networks()).length === 0)
+      return undefined
+    return this.#change(container.Id, async (reconciler) => {
+      try {
+        await reconciler.prepareStart().catch(async (error: unknown) => {
+          // A container that has just exited may still hold the address, a port or the subnet.
+          if ((await this.releaseStopped(container.Id)) === 0) throw error
+          await reconciler.prepareStart()
+        })
+      } catch (error) {
+        // After a failed start, `docker run --rm` waits for the removal.
+        if (container.HostConfig?.AutoRemove === true && !container.State.Running)
+          await this.#engine.remove(container.Id)
+        throw error
+      }
+      return start()
+    })
+  }
+
+  /**
+   * Connects a container to a network of the swarm. A stopped one gets its address when it starts.
+   * @returns false if the container does not exist, or the network is not the swarm's.
+   * @throws {SwarmError} AlreadyExists; Unimplemented on Podman; as `start`.
+   */
+  async connect(ref: string, networkRef: string, settings: EndpointSettings): Promise<boolean> {
+    const found = await this.#engine.inspect(ref)
+    if (found === undefined) return false
+    if (namespaceRequestOf(found) !== undefined) throw cannotConnect()
+    const identity = (await this.#find([networkRef])).get(networkRef)
+    if (identity === undefined) return false
+    const { name: network, id: networkId } = identity
+    const request = { network, networkId, settings: chosenSettings(settings) }
+    if (!activeStates.has(found.State.Status) && !this.#engine.isPodman) {
+      await this.#engine.connect(network, found.Id, engineEndpoint(request))
+      return true
+    }
+    return this.#change(found.Id, async (reconciler) => {
+      const container = (await this.#engine.inspect(found.Id)) ?? found
+      const memberships = membershipsOf(container, await this.#engine.networks())
+      if (memberships.some((membership) => membership.network === network))
+        throw new SwarmError(
+          'AlreadyExists',
+          `${container.Name?.slice(1) ?? ref} is already attached to network ${network}`,
+        )
+      return reconciler.join(container, request)
+    })
+  }
+
+  /**
+   * Lets the engine stop, remove, rename or disconnect a container, and then tells the managers.
+   * @returns undefined, without calling `act`, if the container has no attachments.
+   */
+  async update<T>(ref: string, act: () => Promise<T>): Promise<T | undefined> {
+    const container = this.#entries.size === 0 ? undefined : await this.#engine.inspect(ref)
+    if (container === undefined || !this.#entries.has(container.Id)) return undefined
+    const result = await act()
+    await this.#settle([container.Id])
+    return result
+  }
+
+  /** Frees everything that stopped containers hold, without waiting for their events. Returns their number. */
+  async releaseStopped(exceptId?: string): Promise<number> {
+    const ids = [...this.#entries.keys()].filter((id) => id !== exceptId)
+    if (ids.length === 0) return 0
+    const containers = await inTime(this.#env, settleMs, this.#engine.containers()).catch(
+      (error: unknown) => {
+        this.#logFailure(error)
+      },
+    )
+    if (containers === undefined) return 0
+    const active = new Set(containers.filter(({ State = '' }) => activeStates.has(State)).map(({ Id }) => Id))
+    const stopped = ids.filter((id) => !active.has(id))
+    await this.#settle(stopped)
+    return stopped.length
+  }
+
+  /** Compares all containers with the managers' attachments, regularly once it has found one. Never rejects. */
+  async sweep(): Promise<void> {
+    try {
+      const attached = (await this.#host.managers.list()).map(
+        ({ spec }) => spec.NetworkAttachmentSpec?.ContainerID ?? noContainer,
+      )
+      const networks = await this.#engine.networks()
+      const members = (await this.#engine.containers()).filter((container) =>
+        mayBeMember(container, networks),
+      )
+      const ids = new Set([...attached, ...members.map(({ Id }) => Id), ...this.#entries.keys()])
+      if (this.#watching !== undefined || ids.size > 0) this.#sweepAfter(sweepMs)
+      for (const id of ids) await this.#reconcile(id, 'keep')
+      for (const { Id, State } of members) if (State === 'exited') await this.#revive(Id)
+    } catch (error) {
+      this.#logFailure(error)
+      this.#sweepAfter(retryMs)
+    }
+  }
+
+  stop(): void {
+    this.#stopping.abort(new Error('this node stops'))
+    this.#cancelSweep()
+    for (const { cancelTimer } of this.#entries.values()) cancelTimer?.()
+  }
+
+  /** Stops, and frees all addresses if a manager responds. Otherwise, `docker node rm` frees them. */
+  async leave(): Promise<void> {
+    this.stop()
+    if (this.#entries.size === 0) return
+    const { managers } = this.#host
+    const freed = managers.list().then((all) => Promise.all(all.map(({ id }) => managers.detach(id))))
+    await inTime(this.#env, settleMs, freed).catch((error: unknown) => {
+      this.#env.log.warn(
+        { err: errorText(error) },
+        'could not free the addresses of standalone containers; leaving anyway',
+      )
+    })
+  }
+
+  /** Those of `refs` that name networks of the swarm. The engine's own networks need no manager. */
+  async #find(refs: readonly string[]): Promise<ReadonlyMap<string, NetworkIdentity>> {
+    const networks = await this.#engine.networks()
+    const found = new Map<string, NetworkIdentity>()
+    for (const ref of refs) {
+      const network = swarmNetworkOf(ref, networks)
+      if (network === undefined) continue
+      try {
+        found.set(ref, await this.#host.managers.find(network))
+      } catch (error) {
+        if (!hasCode(error, 'NotFound')) throw error
+      }
+    }
+    return found
+  }
+
+  /** Behaviour: moby daemon/daemon.go, RestartSwarmContainers. */
+  async #revive(id: string): Promise<void> {
+    const container = await this.#engine.inspect(id)
+    if (container === undefined || !isStranded(container)) return
+    await this.start(id, () => this.#engine.act(id, 'start')).catch((error: unknown) => {
+      this.#env.log.warn(
+        { container: id, err: errorText(error) },
+        'could not restart a container; retrying later',
+      )
+    })
+  }
+
+  /** Runs `work`, and then frees the addresses that it took in vain. */
+  async #change<T>(id: string, work: (reconciler: Reconciler) => Promise<T>): Promise<T> {
+    try {
+      return await this.#run(id, work)
+    } finally {
+      await inTime(this.#env, settleMs, this.#reconcile(id, 'keep'))
+    }
+  }
+
+  async #settle(ids: readonly string[]): Promise<void> {
+    await inTime(this.#env, settleMs, Promise.all(ids.map((id) => this.#reconcile(id, 'release'))))
+  }
+
+  /** Never rejects: a sweep retries after a failure. */
+  async #reconcile(id: string, stopped: 'keep' | 'release'): Promise<void> {
+    try {
+      const isActive = await this.#run(id, (reconciler) => reconciler.reconcile(stopped))
+      const entry = this.#entries.get(id)
+      if (entry === undefined || this.#host.signal.aborted) return
+      entry.cancelTimer?.()
+      if (!isActive) entry.cancelTimer = this.#env.after(lingerMs, () => void this.#reconcile(id, 'release'))
+    } catch (error) {
+      this.#logFailure(error)
+      this.#sweepAfter(retryMs)
+    }
+  }
+
+  /** Runs `work` after all earlier work for the same container. */
+  async #run<T>(id: string, work: (reconciler: Reconciler) => Promise<T>): Promise<T> {
+    this.#watching ??= this.#watch()
+    const entry = this.#entries.get(id) ?? {
+      reconciler: new Reconciler(this.#host, id),
+      queue: new SerialQueue(),
+    }
+    this.#entries.set(id, entry)
+    try {
+      return await entry.queue.run(() => {
+        this.#host.signal.throwIfAborted()
+        return work(entry.reconciler)
+      })
+    } finally {
+      if (entry.queue.isEmpty && entry.reconciler.held.length === 0) {
+        entry.cancelTimer?.()
+        this.#entries.delete(id)
+      }
+    }
+  }
+
+  /** Follows the engine's events, from the first standalone container until the node stops. */
+  async #watch(): Promise<void> {
+    const { signal } = this.#host
+    while (!signal.aborted) {
+      try {
+        for await (const change of this.#engine.changes(signal, () => this.#sweepAfter(0))) {
+          const { containerId, isStandaloneStart } = change
+          if (isStandaloneStart || this.#entries.has(containerId)) void this.#reconcile(containerId, 'keep')
+        }
+      } catch (error) {
+        this.#logFailure(error)
+      }
+      // Only `stop` interrupts the sleep.
+      await sleep(this.#env, retryMs, signal).catch(() => undefined)
+    }
+  }
+
+  #sweepAfter(delayMs: number): void {
+    this.#cancelSweep()
+    if (!this.#host.signal.aborted) this.#cancelSweep = this.#env.after(delayMs, () => void this.sweep())
+  }
+
+  #logFailure(error: unknown): void {
+    this.#env.log.debug(
+      { err: errorText(error) },
+      'could not update the networks of standalone containers; retrying',
+    )
+  }
+}

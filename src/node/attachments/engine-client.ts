@@ -1,0 +1,102 @@
+import {
+  containerShape,
+  containersShape,
+  eventShape,
+  networksShape,
+  readAnswer,
+  type ContainerInspect,
+  type ContainerSummary,
+  type NetworkSummary,
+} from '../../engine/answers.js'
+import { readLines } from '../../engine/docker/multiplexed.js'
+import type { EngineRequest, HostEngine } from '../../engine/interface.js'
+import type { EndpointSettings } from '../../engine/types.js'
+import { taskIdLabel } from '../../executor/container-config.js'
+import { refusal } from '../../executor/dockerd/api.js'
+import { hasCode, SwarmError } from '../../model/errors.js'
+
+/** Podman's filters call the end of a container `died`, and its removal `remove`. */
+const eventFilters = {
+  type: ['container', 'network'],
+  event: ['start', 'die', 'died', 'destroy', 'remove', 'rename', 'disconnect'],
+}
+
+export interface ContainerChange {
+  readonly containerId: string
+  /** A container that belongs to no task has started. */
+  readonly isStandaloneStart: boolean
+}
+
+/** The engine calls that attachments need, on real and simulated engines. All throw `SwarmError` with the engine's text. */
+export class EngineClient {
+  readonly #engine: HostEngine
+
+  constructor(engine: HostEngine) {
+    this.#engine = engine
+  }
+
+  get isPodman(): boolean {
+    return this.#engine.kind === 'podman'
+  }
+
+  /** Undefined if there is no such container. */
+  async inspect(ref: string): Promise<ContainerInspect | undefined> {
+    if (ref === '') return undefined
+    const path = `/containers/${encodeURIComponent(ref)}/json`
+    try {
+      return readAnswer(containerShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
+    } catch (error) {
+      if (hasCode(error, 'NotFound')) return undefined
+      throw error
+    }
+  }
+
+  async containers(): Promise<readonly ContainerSummary[]> {
+    const path = '/containers/json?all=1'
+    return readAnswer(containersShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
+  }
+
+  async networks(): Promise<readonly NetworkSummary[]> {
+    return readAnswer(networksShape, 'GET /networks', await this.#call({ method: 'GET', path: '/networks' }))
+  }
+
+  async act(containerId: string, action: 'start' | 'stop'): Promise<void> {
+    await this.#call({ method: 'POST', path: `/containers/${containerId}/${action}` })
+  }
+
+  /** Takes the container's anonymous volumes along. */
+  async remove(containerId: string): Promise<void> {
+    await this.#call({ method: 'DELETE', path: `/containers/${containerId}?v=1` })
+  }
+
+  async connect(network: string, Container: string, EndpointConfig: EndpointSettings): Promise<void> {
+    const path = `/networks/${encodeURIComponent(network)}/connect`
+    await this.#call({ method: 'POST', path, body: { Container, EndpointConfig } })
+  }
+
+  async disconnect(network: string, Container: string): Promise<void> {
+    const path = `/networks/${encodeURIComponent(network)}/disconnect`
+    await this.#call({ method: 'POST', path, body: { Container, Force: true } })
+  }
+
+  /** Yields changes until the engine ends the stream. @param onOpen from this call on, no change is missed. */
+  async *changes(signal: AbortSignal, onOpen: () => void): AsyncIterable<ContainerChange> {
+    const path = `/events?filters=${encodeURIComponent(JSON.stringify(eventFilters))}`
+    const { status, body } = await this.#engine.stream({ method: 'GET', path }, signal)
+    if (status !== 200)
+      throw new SwarmError('Unknown', `the engine refused to send its events: status ${status}`)
+    onOpen()
+    for await (const line of readLines(body)) {
+      const { Action, Actor } = readAnswer(eventShape, 'GET /events', line)
+      const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
+      const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
+      if (containerId !== undefined) yield { containerId, isStandaloneStart }
+    }
+  }
+
+  async #call(request: EngineRequest): Promise<Buffer> {
+    const { status, body } = await this.#engine.call(request)
+    if (status >= 400) throw refusal(status, body)
+    return body
+  }
+}

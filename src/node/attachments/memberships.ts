@@ -1,0 +1,111 @@
+import { namespacePath } from '../../dataplane/attach/index.js'
+import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../engine/answers.js'
+import { swarmNetworkNameLabel } from '../../engine/swarm-networks.js'
+import type { EndpointSettings } from '../../engine/types.js'
+import { taskIdLabel } from '../../executor/container-config.js'
+import type { AssignedTask } from '../../model/assigned-task.js'
+import {
+  chosenSettings,
+  containerRequestOf,
+  endpointRequestOf,
+  requestLabel,
+  type ContainerRequest,
+  type EndpointRequest,
+} from './requests.js'
+
+const shortIdLength = 12
+/** Network modes that name no network of the user's. */
+const builtInModes = /^(|default|bridge|host|none|private|pasta|slirp4netns|.*:.*)$/
+
+/** A container's wish to be in a network of the swarm. */
+export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
+  /** Absent until managers have confirmed the network. */
+  readonly networkId?: string
+  /** The container's endpoint in the engine. Absent if it has none yet, or starts in a prepared namespace. */
+  readonly endpoint?: { readonly name: string; readonly addresses: readonly string[] }
+}
+
+/** The swarm's name for a network, or `ref` if the engine does not know it. Undefined for the engine's own networks. */
+export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[]): string | undefined {
+  if (builtInModes.test(ref)) return undefined
+  const found =
+    networks.find(({ Name }) => Name === ref) ??
+    // A short name such as `db` can also be the start of an ID.
+    networks.find(({ Id }) => ref.length >= shortIdLength && Id.startsWith(ref))
+  return found === undefined ? ref : found.Labels?.[swarmNetworkNameLabel]
+}
+
+/** Whether a listed container is worth inspecting for memberships. */
+export function mayBeMember(
+  { Labels, NetworkSettings }: ContainerSummary,
+  networks: readonly NetworkSummary[],
+): boolean {
+  if (Labels?.[taskIdLabel] !== undefined) return false
+  const names = Object.keys(NetworkSettings?.Networks ?? {})
+  return (
+    Labels?.[requestLabel] !== undefined || names.some((name) => swarmNetworkOf(name, networks) !== undefined)
+  )
+}
+
+/** The request of a container that starts in a prepared namespace. A label alone may come from a committed image. */
+export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
+  const request = containerRequestOf(Config.Labels)
+  return HostConfig?.NetworkMode === `ns:${namespacePath(request?.namespaceId ?? '')}` ? request : undefined
+}
+
+/** Leaves out the networks that a task has from its service. */
+export function membershipsOf(
+  container: ContainerInspect,
+  networks: readonly NetworkSummary[],
+): readonly NetworkMembership[] {
+  const { Labels } = container.Config
+  const labelled = new Map(Object.entries(containerRequestOf(Labels)?.endpoints ?? {}))
+  if (namespaceRequestOf(container) !== undefined)
+    return Array.from(labelled, ([network, settings]) => ({ network, settings }))
+  return Object.entries(container.NetworkSettings.Networks ?? {}).flatMap(([name, settings]) => {
+    const endpoint = { name, addresses: addressesIn(settings) }
+    const request = endpointRequestOf(settings)
+    if (request !== undefined) return [{ ...request, endpoint }]
+    const network = swarmNetworkOf(name, networks)
+    if (network === undefined || Labels?.[taskIdLabel] !== undefined) return []
+    return [{ network, settings: labelled.get(network) ?? chosenSettings(settings), endpoint }]
+  })
+}
+
+export const addressesIn = ({ IPAMConfig }: EndpointSettings): string[] =>
+  [IPAMConfig?.IPv4Address ?? '', IPAMConfig?.IPv6Address ?? ''].filter((address) => address !== '')
+
+export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
+
+export const addressesOf = ({ networks }: AssignedTask): string[] =>
+  networks.flatMap(({ addresses }) => addresses.map((cidr) => cidr.split('/')[0] ?? ''))
+
+/** Whether the attachment reserves the addresses that the container uses. Managers assign none in node-local networks. */
+export function covers(attachment: AssignedTask, { network, endpoint }: NetworkMembership): boolean {
+  const reserved = addressesOf(attachment)
+  const isReserved = (address: string) => reserved.length === 0 || reserved.includes(address)
+  return networkNameOf(attachment) === network && (endpoint?.addresses ?? []).every(isReserved)
+}
+
+/** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
+export function dnsNames(
+  { Id, Name = '', Config }: ContainerInspect,
+  { settings }: NetworkMembership,
+): string[] {
+  const names = [
+    Name.replace(/^\//, ''),
+    ...(settings.Aliases ?? []),
+    Id.slice(0, shortIdLength),
+    Config.Hostname ?? '',
+  ]
+  return [...new Set(names)].filter((name) => name !== '')
+}
+
+/** Whether the engine tried to restart the container by itself, and lacked its network or its address. */
+export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
+  return (
+    State.Status === 'exited' &&
+    ['always', 'unless-stopped'].includes(HostConfig?.RestartPolicy?.Name ?? '') &&
+    /network \S+ not found|Address already in use/.test(State.Error)
+  )
+}

@@ -1,0 +1,86 @@
+import type { CreateBody, PortBinding } from '../../engine/types.js'
+import type { AssignedTask, NetworkPlan } from '../../executor/interface.js'
+import { SwarmError } from '../../model/errors.js'
+import type { PortConfig } from '../../model/spec/index.js'
+import type { SplitEndpoints } from './create-body.js'
+import { requestLabel, type ContainerRequest } from './requests.js'
+
+// Podman has no network plugins. Its containers start in a namespace that is already in the network.
+
+/** A network of the swarm that exists on this node while Podman creates a container. */
+export interface PreparedNetwork {
+  readonly attachment: AssignedTask
+  readonly plan: NetworkPlan
+}
+
+/**
+ * The body with the engine's names of the networks, or with the namespace, and with the user's request in a label.
+ * @param prepared one for each request.
+ * @throws {SwarmError} InvalidArgument for settings that a container in a prepared namespace cannot have.
+ */
+export function podmanBody(
+  body: CreateBody,
+  { requests, others }: SplitEndpoints,
+  prepared: readonly PreparedNetwork[],
+): CreateBody {
+  const { NetworkMode = '', Dns, PortBindings } = body.HostConfig ?? {}
+  const namespace = prepared.find(({ plan }) => plan.NetworkingConfig === undefined)
+  const request: ContainerRequest = {
+    endpoints: Object.fromEntries(requests.map(({ network, settings }) => [network, settings])),
+    ...(namespace !== undefined && { namespaceId: namespace.attachment.id }),
+    host: { NetworkMode, Dns: Dns ?? [], PortBindings: PortBindings ?? {} },
+  }
+  if (namespace !== undefined) checkNamespace(request)
+  const main = namespace ?? prepared[requests.findIndex(({ mode }) => mode !== undefined)]
+  const own = prepared.flatMap(({ plan }) => Object.entries(plan.NetworkingConfig?.EndpointsConfig ?? {}))
+  return {
+    ...body,
+    Labels: { ...body.Labels, [requestLabel]: JSON.stringify(request) },
+    HostConfig: {
+      ...body.HostConfig,
+      NetworkMode: main?.plan.NetworkMode ?? NetworkMode,
+      ...(namespace !== undefined && { PortBindings: {}, Dns: namespace.plan.Dns ?? [] }),
+    },
+    NetworkingConfig: { EndpointsConfig: { ...Object.fromEntries(own), ...others } },
+  }
+}
+
+/** The task from which the executor builds the container's namespace. The namespace has the same name at each start. */
+export function namespaceTask(
+  attachment: AssignedTask,
+  { namespaceId, host }: ContainerRequest,
+): AssignedTask {
+  return {
+    ...attachment,
+    id: namespaceId ?? attachment.id,
+    endpoint: { spec: {}, ports: publishedPorts(host), virtualIPs: [] },
+  }
+}
+
+/** From `{ '80/tcp': [{ HostPort: '8080' }] }`. Port 0 stands for any free one. */
+function publishedPorts({ PortBindings }: ContainerRequest['host']): readonly PortConfig[] {
+  return Object.entries(PortBindings).flatMap(([key, bindings]) => {
+    const [target, protocol = 'tcp'] = key.split('/')
+    return (bindings ?? []).map(({ HostPort = '' }) => ({
+      Protocol: protocol,
+      TargetPort: Number(target),
+      PublishedPort: Number(HostPort),
+      PublishMode: 'host',
+    }))
+  })
+}
+
+/** A port binding as services have it: without an address of the host or a range of ports. */
+const isPlain = ({ HostIp = '', HostPort = '' }: PortBinding): boolean =>
+  ['', '0.0.0.0', '::'].includes(HostIp) && /^\d*$/.test(HostPort)
+
+function checkNamespace({ endpoints, host }: ContainerRequest): void {
+  const limit = 'with Podman, a container in a network of the swarm'
+  if (Object.keys(endpoints).length > 1)
+    throw new SwarmError('InvalidArgument', `${limit} cannot join a second network`)
+  if (!Object.values(host.PortBindings).every((bindings) => (bindings ?? []).every(isPlain)))
+    throw new SwarmError(
+      'InvalidArgument',
+      `${limit} can only publish single ports on all addresses: use --publish PORT:PORT`,
+    )
+}

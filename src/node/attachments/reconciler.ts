@@ -1,0 +1,211 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { ContainerInspect } from '../../engine/answers.js'
+import type { Env } from '../../env/env.js'
+import { activeStates } from '../../executor/dockerd/container-states.js'
+import type { AssignedTask, Executor, NetworkPlan } from '../../executor/interface.js'
+import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import type { AttachmentClient } from './calls.js'
+import type { EngineClient } from './engine-client.js'
+import {
+  addressesIn,
+  addressesOf,
+  covers,
+  dnsNames,
+  membershipsOf,
+  namespaceRequestOf,
+  networkNameOf,
+  type NetworkMembership,
+} from './memberships.js'
+import { namespaceTask, type PreparedNetwork } from './podman.js'
+import { engineEndpoint } from './requests.js'
+
+export interface ReconcilerHost {
+  readonly env: Env
+  readonly engine: EngineClient
+  readonly executor: Pick<Executor, 'planNetworks' | 'releaseNetworks'>
+  readonly managers: AttachmentClient
+  readonly signal: AbortSignal
+}
+
+/** Makes the managers' attachments and this node's networks match one container. Calls must not overlap. */
+export class Reconciler {
+  readonly #host: ReconcilerHost
+  readonly #containerId: string
+  /** The tasks for which the executor keeps a network or a namespace on this node, by the name of the network. */
+  readonly #held = new Map<string, AssignedTask>()
+
+  constructor(host: ReconcilerHost, containerId: string) {
+    this.#host = host
+    this.#containerId = containerId
+  }
+
+  get held(): readonly AssignedTask[] {
+    return [...this.#held.values()]
+  }
+
+  /**
+   * Reserves the addresses of a running container, updates its names, and frees all other addresses.
+   * @param stopped whether a stopped container keeps its networks on this node, so that the engine can restart it.
+   * @returns whether the container is active.
+   */
+  async reconcile(stopped: 'keep' | 'release'): Promise<boolean> {
+    const { engine, managers } = this.#host
+    const container = await engine.inspect(this.#containerId)
+    const isActive = container !== undefined && activeStates.has(container.State.Status)
+    const desired = isActive ? membershipsOf(container, await engine.networks()) : []
+    const attachments = await managers.list(this.#containerId)
+    const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
+    for (const task of attachments) if (!kept.includes(task)) await managers.detach(task.id)
+    if (isActive || container === undefined || stopped === 'release') await this.#releaseExcept(desired)
+    if (!isActive) return false
+    for (const [index, membership] of desired.entries()) {
+      const names = dnsNames(container, membership)
+      const attachment = kept[index] ?? (await this.#reclaim(membership, names))
+      if (attachment === undefined) return this.#restart(membership)
+      if (!isDeepStrictEqual(attachment.networks[0]?.aliases, names))
+        await managers.rename(attachment.id, names)
+      if (!this.#held.has(membership.network)) await this.#hold(attachment, container)
+    }
+    return true
+  }
+
+  /** Gives a stopped container new addresses in all its networks of the swarm. @throws as `join`. */
+  async prepareStart(): Promise<void> {
+    const { engine } = this.#host
+    const container = await engine.inspect(this.#containerId)
+    if (container === undefined || activeStates.has(container.State.Status)) return
+    await this.reconcile('release')
+    for (const membership of membershipsOf(container, await engine.networks())) {
+      const isFound = await this.join(container, membership)
+      // The engine may know an unconfirmed network by the start of its ID.
+      const isConfirmed = membership.networkId !== undefined || membership.endpoint === undefined
+      if (!isFound && isConfirmed) throw new SwarmError('NotFound', `network ${membership.network} not found`)
+    }
+  }
+
+  /**
+   * Gets addresses from the managers, and gives the container an endpoint with them.
+   * @returns false if the swarm has no such network.
+   * @throws {SwarmError} Unknown if managers or executor refuse; the engine's error if it does.
+   */
+  async join(container: ContainerInspect, membership: NetworkMembership): Promise<boolean> {
+    const { engine } = this.#host
+    const { endpoint, ...asked } = membership
+    const { network, settings } = asked
+    const prepared = await this.prepare(
+      network,
+      addressesIn(settings),
+      dnsNames(container, membership),
+      container,
+    )
+    if (prepared === undefined) return false
+    const [planned] = Object.entries(prepared.plan.NetworkingConfig?.EndpointsConfig ?? {})
+    if (planned === undefined) {
+      if (namespaceRequestOf(container) !== undefined) return true
+      throw cannotConnect()
+    }
+    const { attachment } = prepared
+    const request = {
+      ...asked,
+      network: networkNameOf(attachment),
+      networkId: attachment.networks[0]?.network.id ?? '',
+    }
+    // Engines cannot change an endpoint, only replace it.
+    if (endpoint !== undefined) await engine.disconnect(endpoint.name, container.Id)
+    try {
+      await engine.connect(planned[0], container.Id, engineEndpoint(request, planned[1]))
+    } catch (error) {
+      if (endpoint !== undefined) await engine.connect(endpoint.name, container.Id, engineEndpoint(request))
+      throw error
+    }
+    return true
+  }
+
+  /**
+   * Gets addresses from the managers, and creates the network on this node.
+   * @returns undefined if the swarm has no such network.
+   * @throws {SwarmError} Unknown, because Docker responds with 500 whatever the reason.
+   */
+  async prepare(
+    ref: string,
+    addresses: string[],
+    names: string[],
+    container?: ContainerInspect,
+  ): Promise<PreparedNetwork | undefined> {
+    try {
+      const attachment = await this.#host.managers.attach({
+        containerId: this.#containerId,
+        network: ref,
+        addresses,
+        names,
+      })
+      return { attachment, plan: await this.#hold(attachment, container) }
+    } catch (error) {
+      if (hasCode(error, 'NotFound')) return undefined
+      throw new SwarmError('Unknown', `Could not attach to network ${ref}: ${errorText(error)}`, {
+        cause: error,
+      })
+    }
+  }
+
+  /** The engine started the container by itself, with its previous addresses. Undefined if they are taken or unknown. */
+  async #reclaim(
+    { network, endpoint }: NetworkMembership,
+    names: string[],
+  ): Promise<AssignedTask | undefined> {
+    const held = this.#held.get(network)
+    const addresses = endpoint?.addresses ?? (held && addressesOf(held))
+    if (addresses === undefined) return undefined
+    try {
+      return await this.#host.managers.attach({
+        containerId: this.#containerId,
+        network,
+        addresses: [...addresses],
+        names,
+      })
+    } catch (error) {
+      if (hasCode(error, 'FailedPrecondition')) return undefined
+      throw error
+    }
+  }
+
+  async #restart({ network }: NetworkMembership): Promise<true> {
+    const { env, engine } = this.#host
+    env.log.warn(
+      { container: this.#containerId, network },
+      'a container runs with an address that it no longer owns; restarting it',
+    )
+    await engine.act(this.#containerId, 'stop')
+    await this.prepareStart()
+    await engine.act(this.#containerId, 'start')
+    return true
+  }
+
+  async #hold(attachment: AssignedTask, container: ContainerInspect | undefined): Promise<NetworkPlan> {
+    const { executor, signal } = this.#host
+    const request = container && namespaceRequestOf(container)
+    const Nameservers = (request?.host ?? container?.HostConfig)?.Dns ?? []
+    const task = {
+      ...(request === undefined ? attachment : namespaceTask(attachment, request)),
+      spec: { ...attachment.spec, ContainerSpec: { DNSConfig: { Nameservers } } },
+    }
+    const previous = this.#held.get(networkNameOf(task))
+    if (previous !== undefined) await executor.releaseNetworks(previous, signal)
+    this.#held.set(networkNameOf(task), task)
+    return executor.planNetworks(task, signal)
+  }
+
+  async #releaseExcept(desired: readonly NetworkMembership[]): Promise<void> {
+    for (const [name, task] of this.#held) {
+      if (desired.some(({ network }) => network === name)) continue
+      await this.#host.executor.releaseNetworks(task, this.#host.signal)
+      this.#held.delete(name)
+    }
+  }
+}
+
+export const cannotConnect = (): SwarmError =>
+  new SwarmError(
+    'Unimplemented',
+    'with Podman, containers join networks of the swarm only when they are made: use docker run',
+  )

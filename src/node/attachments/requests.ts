@@ -1,0 +1,90 @@
+import Type, { type TSchema } from 'typebox'
+import { macOption } from '../../dataplane/attach/index.js'
+import { EndpointSchema, PortBindingsSchema } from '../../engine/answers.js'
+import type { EndpointSettings } from '../../engine/types.js'
+import { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/schema.js'
+
+// The engine gets other network settings than the user asked for. The container itself stores the user's request, so
+// the request lives exactly as long as the container.
+
+/** Driver option of an endpoint: an `EndpointRequest` as JSON. */
+const requestOption = 'skep.request'
+/** Label of a container on Podman, which stores no driver options: a `ContainerRequest` as JSON. */
+export const requestLabel = 'skep.network.request'
+
+const endpointRequest = new Shape(
+  Type.Object({
+    network: Type.String(),
+    networkId: Type.String(),
+    settings: EndpointSchema,
+    /** The user's `NetworkMode`, if it names this network. */
+    mode: Type.Optional(Type.String()),
+  }),
+)
+const containerRequest = new Shape(
+  Type.Object({
+    /** By the name of the swarm's network. */
+    endpoints: Type.Record(Type.String(), EndpointSchema),
+    /** Names the network namespace in which the container starts. Absent: it uses networks of the engine. */
+    namespaceId: Type.Optional(Type.String({ pattern: '^[0-9a-z]+$' })),
+    host: Type.Object({
+      NetworkMode: Type.String(),
+      Dns: Type.Array(Type.String()),
+      PortBindings: PortBindingsSchema,
+    }),
+  }),
+)
+export type EndpointRequest = Spec<typeof endpointRequest.schema>
+export type ContainerRequest = Spec<typeof containerRequest.schema>
+
+export const endpointRequestOf = ({ DriverOpts }: EndpointSettings): EndpointRequest | undefined =>
+  parse(endpointRequest, DriverOpts?.[requestOption])
+
+export const containerRequestOf = (
+  labels: Readonly<Record<string, string>> | null | undefined,
+): ContainerRequest | undefined => parse(containerRequest, labels?.[requestLabel])
+
+/** The fields of an endpoint that users choose. A copy of inspect output also has IDs and addresses of the original. */
+export function chosenSettings(endpoint: EndpointSettings): EndpointSettings {
+  const { IPAMConfig = null, Aliases = null, Links = null, MacAddress = '', GwPriority = 0 } = endpoint
+  return { IPAMConfig, Aliases, Links, MacAddress, GwPriority, DriverOpts: chosenOptions(endpoint) }
+}
+
+/** The driver options without Skep's own. */
+export function chosenOptions({ DriverOpts }: EndpointSettings): Readonly<Record<string, string>> | null {
+  const options = Object.entries(DriverOpts ?? {}).filter(([name]) => !name.startsWith('skep.'))
+  return options.length === 0 ? null : Object.fromEntries(options)
+}
+
+/**
+ * The endpoint for the engine: the user's settings with the managers' addresses.
+ * @param planned from the executor. It has no `Aliases` where the managers' tables hold them, because the engine's DNS
+ *   would resolve an alias only to the containers of this node.
+ */
+export function engineEndpoint(request: EndpointRequest, planned: EndpointSettings = {}): EndpointSettings {
+  const { settings } = request
+  const mac = (settings.MacAddress ?? '').toLowerCase().replaceAll('-', ':')
+  return {
+    ...settings,
+    IPAMConfig: { ...settings.IPAMConfig, ...planned.IPAMConfig },
+    ...(planned.Aliases === undefined && { Aliases: null }),
+    DriverOpts: {
+      ...settings.DriverOpts,
+      ...planned.DriverOpts,
+      ...(mac !== '' && { [macOption]: mac }),
+      [requestOption]: JSON.stringify(request),
+    },
+  }
+}
+
+/** Users can write any text to labels and options, so a malformed one counts as absent. */
+function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Spec<S> | undefined {
+  if (json === undefined) return undefined
+  try {
+    const value: unknown = JSON.parse(json)
+    return shape.fits(value) ? (value as Spec<S>) : undefined
+  } catch {
+    return undefined
+  }
+}

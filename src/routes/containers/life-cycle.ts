@@ -1,0 +1,33 @@
+import type { FastifyInstance } from 'fastify'
+import type { RouteContext, WithId } from '../context.js'
+import { handOver } from '../engine.js'
+import { relay } from '../http/engine.js'
+
+/** Each request, and the method of `ContainerAttachments` that surrounds it. */
+const routes = [
+  ['POST', '/containers/:id/start', 'start'],
+  ['POST', '/containers/:id/restart', 'start'],
+  ['POST', '/containers/:id/stop', 'update'],
+  ['POST', '/containers/:id/kill', 'update'],
+  ['POST', '/containers/:id/rename', 'update'],
+  ['DELETE', '/containers/:id', 'update'],
+] as const
+
+/** Requests that change a container's addresses or names in networks of the swarm. For other containers, they pass. */
+export function lifeCycleRoutes(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
+  for (const [method, url, around] of routes) {
+    app.route<WithId>({
+      method,
+      url,
+      schema: { hide: true },
+      onRequest: async (request, reply) => {
+        const { params, url: path, apiVersion } = request
+        const response = await swarm.attachments?.[around](params.id, () =>
+          engine.call({ method, path, apiVersion }),
+        )
+        return response === undefined ? handOver(engine, request, reply) : relay(reply, response)
+      },
+      handler: (_request, reply) => reply,
+    })
+  }
+}

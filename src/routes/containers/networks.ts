@@ -1,0 +1,122 @@
+import { isIpv6 } from '../../dataplane/addresses.js'
+import type { AssignedTask } from '../../model/assigned-task.js'
+import {
+  chosenOptions,
+  containerRequestOf,
+  endpointRequestOf,
+  requestLabel,
+  type ContainerRequest,
+} from '../../node/attachments/requests.js'
+import type { RouteContext } from '../context.js'
+import type { LocalNetwork } from '../networks/find.js'
+import { localNetworks } from '../networks/local.js'
+import type { ContainerRewriter, ShownEndpoint, InspectedContainer, ListedContainer } from './rewriter.js'
+
+type Labels = ListedContainer['Labels']
+
+/**
+ * Shows a container's networks with the swarm's names and IDs, and with the settings that the user chose. Compose
+ * compares the IDs, and updaters such as Watchtower create new containers from the settings.
+ */
+export function networkRewriter({ env, backend: { engine, swarm } }: RouteContext): ContainerRewriter {
+  const carriers = async () =>
+    (await localNetworks(env, engine)).filter(({ network, engineId }) => network.Id !== engineId)
+
+  const withNetworks = <C extends ListedContainer | InspectedContainer>(
+    container: C,
+    request: ContainerRequest | undefined,
+    known: readonly LocalNetwork[],
+  ): C => {
+    const own = Object.entries(container.NetworkSettings?.Networks ?? {})
+    const shown =
+      request?.namespaceId === undefined
+        ? own.map(([name, endpoint]) => shownEndpoint(name, endpoint, known))
+        : namespaceEndpoints(request, swarm.attachments?.networksOf(container.Id) ?? [])
+    if (shown.every(([, endpoint], index) => endpoint === own[index]?.[1])) return container
+    const NetworkMode = own
+      .map(([, endpoint]) => endpointRequestOf(endpoint)?.mode)
+      .find((mode) => mode !== undefined)
+    return {
+      ...container,
+      ...(NetworkMode !== undefined && { HostConfig: { ...container.HostConfig, NetworkMode } }),
+      NetworkSettings: { ...container.NetworkSettings, Networks: Object.fromEntries(shown) },
+    }
+  }
+
+  return {
+    isActive: () => swarm.attachments !== undefined,
+    async inspect(container) {
+      const { Config, HostConfig } = container
+      const request = containerRequestOf(Config?.Labels)
+      const shown = withNetworks(container, request, await carriers())
+      if (request === undefined) return shown
+      return {
+        ...shown,
+        Config: { ...Config, Labels: withoutRequest(Config?.Labels) },
+        HostConfig: { ...HostConfig, ...request.host },
+      }
+    },
+    async list(containers) {
+      const known = await carriers()
+      return containers.map((container) => {
+        const request = containerRequestOf(container.Labels)
+        const shown = withNetworks(container, request, known)
+        if (request === undefined) return shown
+        const HostConfig = { ...container.HostConfig, NetworkMode: request.host.NetworkMode }
+        return { ...shown, Labels: withoutRequest(container.Labels), HostConfig }
+      })
+    },
+  }
+}
+
+function shownEndpoint(
+  name: string,
+  endpoint: ShownEndpoint,
+  carriers: readonly LocalNetwork[],
+): readonly [string, ShownEndpoint] {
+  const carried = carriers.find(({ engineId }) => engineId === endpoint.NetworkID)?.network
+  const request = endpointRequestOf(endpoint)
+  if (request === undefined) {
+    if (carried === undefined) return [name, endpoint]
+    return [carried.Name, { ...endpoint, NetworkID: carried.Id, DriverOpts: chosenOptions(endpoint) }]
+  }
+  const { IPAMConfig = null, Aliases = null } = request.settings
+  const [ownName, ...otherNames] = endpoint.DNSNames ?? []
+  // Before API 1.45, engines add the container's short ID to the aliases.
+  const aliases = [...new Set([...(Aliases ?? []), ...(endpoint.Aliases ?? [])])]
+  const shown = {
+    ...endpoint,
+    NetworkID: request.networkId,
+    IPAMConfig,
+    Aliases: aliases.length === 0 ? Aliases : aliases,
+    DriverOpts: chosenOptions(endpoint),
+    ...(ownName !== undefined && { DNSNames: [...new Set([ownName, ...(Aliases ?? []), ...otherNames])] }),
+  }
+  return [request.network, shown]
+}
+
+/** Podman knows no networks of a container that starts in a prepared namespace. */
+function namespaceEndpoints(
+  { endpoints }: ContainerRequest,
+  held: AssignedTask['networks'],
+): readonly (readonly [string, ShownEndpoint])[] {
+  return Object.entries(endpoints).map(([name, settings]) => {
+    const { network, addresses = [] } = held.find((one) => one.network.spec.Name === name) ?? {}
+    const [IPAddress = '', prefix = 0] = addresses.find((cidr) => !isIpv6(cidr))?.split('/') ?? []
+    const [GlobalIPv6Address = '', prefix6 = 0] = addresses.find(isIpv6)?.split('/') ?? []
+    const endpoint = {
+      ...settings,
+      NetworkID: network?.id ?? '',
+      IPAddress,
+      IPPrefixLen: Number(prefix),
+      GlobalIPv6Address,
+      GlobalIPv6PrefixLen: Number(prefix6),
+    }
+    return [name, endpoint]
+  })
+}
+
+function withoutRequest(labels: Labels): NonNullable<Labels> {
+  const { [requestLabel]: _request, ...others } = labels ?? {}
+  return others
+}

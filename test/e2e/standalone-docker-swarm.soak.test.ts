@@ -1,0 +1,3 @@
+import { describeStandalone } from './standalone.js'
+
+describeStandalone({ orchestrator: 'docker', engine: 'docker-current', role: 'worker' })

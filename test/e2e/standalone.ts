@@ -1,0 +1,215 @@
+import assert from 'node:assert/strict'
+import { after, afterEach, before, suite, test } from 'node:test'
+import { TestCluster } from '../lib/cluster.js'
+import type { DockerCli } from '../lib/docker-cli.js'
+import type { EngineKind } from '../lib/engine-command.js'
+import { eventually } from '../lib/eventually.js'
+import type { Host } from '../lib/host.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+
+export interface StandaloneOptions {
+  /** `docker`: the engines' own swarm mode, which shows that the expectations are Docker's. */
+  readonly orchestrator: 'skep' | 'docker'
+  /** Engine and role of the node that runs the containers. A task on another node looks them up. */
+  readonly engine: EngineKind
+  readonly role: 'manager' | 'worker'
+}
+
+interface Container {
+  readonly Config: object
+  readonly HostConfig: { readonly NetworkMode: string }
+  readonly NetworkSettings: {
+    readonly Networks: Record<
+      string,
+      { NetworkID: string; IPAddress: string; Aliases: string[] | null; DriverOpts: object | null }
+    >
+  }
+}
+
+/** The life cycle of containers that users run in attachable networks. */
+export function describeStandalone({ orchestrator, engine, role }: StandaloneOptions): void {
+  const skip = needs('cli', 'engine', 'current-docker', 'nftables', engine === 'podman' ? 'podman' : 'engine')
+  suite(`standalone containers on a ${role} of ${orchestrator}, with ${engine}`, { skip }, () => {
+    let hosts: Hosts
+    let host: Host
+    let cluster: TestCluster | undefined
+    let manager: DockerCli
+    let docker: DockerCli
+    let observer: string
+    let networkId: string
+
+    before(async () => {
+      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine }])
+      await hosts.startEngines()
+      const engines = hosts.all.map(({ socketPath }) => `unix://${socketPath}`)
+      if (orchestrator === 'skep') cluster = await TestCluster.start(2, [], { sites: hosts.all, engines })
+      const first = hosts.host(1)
+      host = hosts.host(2)
+      manager = cluster?.node(1).docker ?? first.docker
+      docker = cluster?.node(2).docker ?? host.docker
+      await manager.ok(`swarm init --advertise-addr ${first.address}`)
+      networkId = await createNetwork('--subnet 10.44.0.0/24 web')
+      await manager.ok(
+        'service create -d --no-resolve-image --name observer --endpoint-mode dnsrr --network web whoami',
+      )
+      observer = await eventually('the observer', async () => (await manager.ok('ps -q')).trim() || undefined)
+      const token = (await manager.ok(`swarm join-token -q ${role}`)).trim()
+      await docker.ok(`swarm join --token ${token} ${first.address}:2377`)
+    })
+    afterEach(async () => {
+      const ids = (await docker.ok('ps -aq')).trim().replaceAll('\n', ' ')
+      if (ids !== '') await docker.ok(`rm -f ${ids}`)
+    })
+    after(async () => {
+      await cluster?.stop()
+      await hosts?.stop()
+    })
+
+    const createNetwork = async (rest: string) =>
+      (await manager.ok(`network create -d overlay --attachable ${rest}`)).trim()
+    const run = (flags: string) => docker.ok(`run -d --name box --stop-signal KILL ${flags} whoami`)
+    const api = () => cluster?.node(2).skepd ?? host
+    const get = async <T>(path: string) => JSON.parse((await api().request('GET', path)).text) as T
+    const inspect = (name = 'box') => get<Container>(`/containers/${name}/json`)
+    const endpoint = async (name = 'box') => (await inspect(name)).NetworkSettings.Networks['web']
+    const observe = async (script: string) =>
+      (await manager.run(['exec', observer, 'sh', '-c', script])).stdout
+    const lookUp = async (name: string) =>
+      (await observe(`nslookup -type=a ${name}`)).match(/10\.44\.\S+/g) ?? []
+    const vanishes = (name: string) =>
+      eventually(`${name} to vanish`, async () => (await lookUp(name)).length === 0)
+    /** Waits until the other node resolves `name` to the container, and reaches it. */
+    const resolves = (name: string, container = 'box') =>
+      eventually(`${name} to lead to ${container}`, async () => {
+        const address = (await endpoint(container))?.IPAddress
+        assert.deepEqual(await lookUp(name), [address])
+        return (await observe(`ping -c 1 -W 1 ${address}`)).includes(' 0% packet loss')
+      })
+
+    test('a container has its names while it runs', async () => {
+      await run('--network web --network-alias db')
+      await resolves('db')
+      await docker.ok('stop box')
+      await vanishes('db')
+      assert.equal((await endpoint())?.IPAddress, '')
+      await docker.ok('start box')
+      await docker.ok('restart box')
+      await resolves('db')
+      // Docker 28.5 fails to rename a running container in an overlay network.
+      const name = orchestrator === 'skep' ? 'crate' : 'box'
+      if (name !== 'box') {
+        await docker.ok(`rename box ${name}`)
+        await resolves(name, name)
+        await vanishes('box')
+      }
+      assert.match(await manager.ok('network inspect --verbose web'), new RegExp(`"Name": "${name}"`))
+      await host.docker.ok(`kill ${name}`)
+      await vanishes('db')
+    })
+
+    test('only a running container holds its fixed address and its port', async () => {
+      const flags = '--network web --ip 10.44.0.77 -p 8088:80'
+      await run(flags)
+      await docker.ok(`create --name next --stop-signal KILL ${flags} whoami`)
+      await docker.ok('stop box')
+      await docker.ok('start next')
+      await docker.ok('rm -f next')
+      await docker.ok('start box')
+      assert.equal((await endpoint())?.IPAddress, '10.44.0.77')
+      assert.match(await docker.ok('port box'), /80\/tcp -> 0\.0\.0\.0:8088/)
+      await resolves('box')
+    })
+
+    test('only a running container keeps its network from being removed', async () => {
+      await createNetwork('brief')
+      await run('--network brief')
+      assert.match(await manager.fails('network rm brief'), /is in use by task/)
+      assert.doesNotMatch(await manager.ok('network prune -f'), /brief/)
+      await docker.ok('stop box')
+      await manager.ok('network rm brief')
+      await eventually('the network to go', async () => !(await docker.ok('network ls')).includes('brief'))
+      assert.match(await docker.fails('start box'), /network \S+ not found/)
+    })
+
+    test('inspect and list show what the user asked for, and a copy works', async () => {
+      await run(`--network ${networkId} --network-alias db`)
+      const { Config, HostConfig, NetworkSettings } = await inspect()
+      const shown = await endpoint()
+      assert.deepEqual(Object.keys(NetworkSettings.Networks), ['web'])
+      assert.deepEqual(
+        [HostConfig.NetworkMode, shown?.NetworkID, shown?.Aliases?.[0], shown?.DriverOpts],
+        [networkId, networkId, 'db', null],
+      )
+      const [listed] = await get<Container[]>('/containers/json')
+      assert.equal(listed?.NetworkSettings.Networks['web']?.NetworkID, networkId)
+      await docker.ok('rm -f box')
+      const body = { ...Config, HostConfig, NetworkingConfig: { EndpointsConfig: NetworkSettings.Networks } }
+      const created = await api().request('POST', '/containers/create?name=copy', { body })
+      assert.equal(created.status, 201, created.text)
+      await docker.ok('start copy')
+      await resolves('db', 'copy')
+    })
+
+    test('a refused `run --rm` leaves no container', async () => {
+      await manager.ok('network create -d overlay closed')
+      assert.match(await docker.fails('run --rm --network closed whoami'), /not manually attachable/)
+      assert.equal(await docker.ok('ps -aq'), '')
+    })
+
+    test('a restart policy brings a container back into its network', async () => {
+      await run('--network web --restart always')
+      await host.exec('kill', '-9', (await docker.ok('inspect -f {{.State.Pid}} box')).trim())
+      await eventually(
+        'the restart',
+        async () => (await docker.ok('inspect -f {{.RestartCount}} box')) === '1\n',
+      )
+      await resolves('box')
+    })
+
+    // docs/podman.md lists the limits of Podman.
+    if (engine === 'podman') return
+
+    test('running and stopped containers connect and disconnect', async () => {
+      await run('--network bridge')
+      await docker.ok('network connect --alias db web box')
+      await resolves('db')
+      assert.match(await docker.fails('network connect web box'), /box is already attached to network web/)
+      const format = '{{.Id}},{{.Attachable}},{{.IPAM.Config|json}}'
+      assert.equal(
+        await docker.ok(`network inspect -f ${format} web`),
+        `${networkId},true,[{"Gateway":"10.44.0.1","Subnet":"10.44.0.0/24"}]\n`,
+      )
+      await docker.ok('network disconnect web box')
+      await vanishes('db')
+      await docker.ok('stop box')
+      await docker.ok('network connect --alias later web box')
+      await docker.ok('start box')
+      await resolves('later')
+      await docker.ok('stop box')
+      await docker.ok('network disconnect web box')
+      assert.equal(await endpoint(), undefined)
+    })
+
+    test('after a restart of the engine, containers with `--restart always` run, even stopped ones', async () => {
+      await run('--network web --restart always --mac-address 02:11:22:33:44:55')
+      await createNetwork('idle')
+      await docker.ok('run -d --name stopped --stop-signal KILL --network idle --restart always whoami')
+      await docker.ok('stop stopped')
+      await host.restartEngine()
+      await resolves('box')
+      assert.match(await docker.ok('exec box ip link'), /02:11:22:33:44:55/)
+      await eventually('the stopped container', async () => (await docker.ok('ps')).includes('stopped'))
+    })
+
+    test('a node that leaves the swarm disconnects its containers', async () => {
+      await run('--network web')
+      await resolves('box')
+      await docker.ok('swarm leave --force')
+      assert.equal(await endpoint(), undefined)
+      assert.doesNotMatch(await docker.ok('exec box ip address'), /10\.44\./)
+      assert.doesNotMatch(await docker.ok('network ls'), /web/)
+      await vanishes('box')
+    })
+  })
+}
