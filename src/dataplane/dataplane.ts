@@ -385,6 +385,7 @@ export class Dataplane implements DataPath {
     const wanted = planOverlay({
       ...shared,
       ipv6,
+      broadcast: this.#facts.broadcast,
       network: table?.network ?? opened,
       endpoints: table?.endpoints ?? new Map(),
       services: table?.services ?? new Map(),

@@ -12,6 +12,7 @@ const namespace = 'sk-abcdefghijkl'
 let lab: DataplaneLab
 /** Containers 11 and 12 are on the first host, 13 on the second. */
 let client: TrafficClient
+let neighbour: TrafficClient
 const all = [endpoint(1, 11), endpoint(1, 12), endpoint(2, 13)]
 /** The client itself, which the service has no connections for. */
 const caller = endpoint(1, 11, false)
@@ -22,7 +23,8 @@ before(async () => {
   for (const host of lab.hosts) await host.call('openNetwork', network)
   client = await lab.container(1, 11)
   await client.call('listen', port)
-  await (await lab.container(1, 12)).call('listen', port)
+  neighbour = await lab.container(1, 12)
+  await neighbour.call('listen', port)
   await (await lab.container(2, 13)).call('listen', port)
 })
 
@@ -42,6 +44,22 @@ test('containers of different hosts reach each other over IPv4 and IPv6', { skip
     assert.equal(await client.call('request', `fd00:2::${last}`, port), `c${last} fd00:2::11`)
   }
 })
+
+test(
+  'broadcast and multicast reach the containers of the same host, also in fragments',
+  { skip },
+  async () => {
+    await lab.setTables(all)
+    await neighbour.call('joinGroup', '10.0.2.12', '239.1.1.1', 5000)
+    for (const address of ['255.255.255.255', '239.1.1.1'])
+      for (const bytes of [10, 4000])
+        assert.equal(
+          await client.call('discover', '10.0.2.11', address, 5000, bytes),
+          `c12 ${bytes}`,
+          address,
+        )
+  },
+)
 
 test('a virtual IP leads to each container in turn, which sees the client', { skip }, async () => {
   await lab.setTables(all)

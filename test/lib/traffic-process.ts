@@ -1,4 +1,5 @@
 import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
 import { serveCalls } from './call-process.js'
@@ -49,6 +50,23 @@ const calls = {
   /** @param localPort makes several requests one flow. */
   requestUdp: (address: string, port: number, localPort?: number) =>
     askUdp(address, port, patienceMs, localPort).catch(codeOf),
+  /** Joins a multicast group at the address `own`, and answers each datagram with its name and the length. */
+  async joinGroup(own: string, group: string, port: number): Promise<void> {
+    const socket = createSocket('udp4').bind(port)
+    socket.on('message', ({ length }, from) => socket.send(`${name} ${length}`, from.port, from.address))
+    await once(socket, 'listening')
+    socket.addMembership(group, own)
+  },
+  /** Sends one datagram from the address `own` to a broadcast or multicast address. Resolves with the first response. */
+  async discover(own: string, address: string, port: number, bytes: number): Promise<string> {
+    const socket = createSocket('udp4').bind(0, own)
+    await once(socket, 'listening')
+    socket.setBroadcast(true)
+    socket.send(Buffer.alloc(bytes), port, address)
+    return once(socket, 'message', { signal: AbortSignal.timeout(5 * patienceMs) })
+      .then(([message]) => String(message), codeOf)
+      .finally(() => socket.close())
+  },
   /** Asks at a steady pace, however long the answers take, until `endLoad`. Reports then. */
   load(id: number, target: Target, everyMs: number): Promise<LoadReport> {
     return load(target, everyMs, new Promise((resolve) => loads.set(id, resolve)))

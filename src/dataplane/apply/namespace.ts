@@ -35,6 +35,7 @@ export class Namespace {
   readonly #file: NamespaceFile | undefined
   readonly #ruleset: Ruleset
   readonly #udpFlows: UdpFlows
+  readonly #broadcast: Ruleset
   readonly #iptables: Iptables
   /** What the kernel has, by our last commands. Undefined: it must be asked. */
   #known: Entries | undefined
@@ -58,6 +59,7 @@ export class Namespace {
     this.#file = name === undefined ? undefined : new NamespaceFile(name, programs)
     this.#ruleset = new Ruleset(name, programs, log)
     this.#udpFlows = new UdpFlows(name, programs)
+    this.#broadcast = new Ruleset(name, programs, log, 'ip skep')
     this.#iptables = new Iptables(programs)
   }
 
@@ -96,13 +98,14 @@ export class Namespace {
     const sysctls = new Set([...planned.sysctls.keys(), ...(before?.sysctls.keys() ?? [])])
     const [{ entries: actual, devices }, ruleset] = await Promise.all([
       readKernel(this.#programs, this.#name, [...sysctls]),
-      this.#ruleset.differences(),
+      this.#ruleDifferences(),
     ])
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
     if (ruleset.length > 0) {
       this.#ruleset.doubt()
+      this.#broadcast.doubt()
       this.#udpFlows.doubt()
     }
     if (wanted.iptables !== undefined && before === undefined) {
@@ -126,7 +129,7 @@ export class Namespace {
     const entries = wantedEntries(wanted)
     const [{ entries: actual }, ruleset, iptables] = await Promise.all([
       readKernel(this.#programs, this.#name, [...entries.sysctls.keys()]),
-      this.#ruleset.differences(),
+      this.#ruleDifferences(),
       wanted.iptables === undefined ? [] : this.#iptables.differences(wanted.iptables),
     ])
     return [...differences(actual, entries), ...ruleset, ...iptables]
@@ -134,7 +137,7 @@ export class Namespace {
 
   /** Removes what is ours. */
   async remove(): Promise<void> {
-    await this.#ruleset.settle()
+    await Promise.all([this.#ruleset.settle(), this.#broadcast.settle()])
     this.#known = undefined
     this.#udpFlows.doubt()
     if ((await this.#file?.exists()) === false) {
@@ -157,8 +160,12 @@ export class Namespace {
 
   /** Leaves the kernel as it is. */
   async close(): Promise<void> {
-    await this.#ruleset.settle()
+    await Promise.all([this.#ruleset.settle(), this.#broadcast.settle()])
     await this.#file?.close()
+  }
+
+  async #ruleDifferences(): Promise<readonly string[]> {
+    return [...(await this.#ruleset.differences()), ...(await this.#broadcast.differences())]
   }
 
   async #change(known: Entries, wanted: WantedNamespace): Promise<void> {
@@ -172,6 +179,7 @@ export class Namespace {
     }
     await this.#execute(changes, wanted.nftables)
     await this.#udpFlows.update(wanted)
+    if (wanted.broadcast !== undefined) await this.#broadcast.load(wanted.broadcast)
     this.#known = next
   }
 

@@ -4,6 +4,10 @@
  */
 export type Objects = ReadonlyMap<string, string>
 
+/** Family and name. */
+export type NftTable = 'inet skep' | 'ip skep'
+export const mainTable: NftTable = 'inet skep'
+
 /** @param body sets, maps and chains; or a whole table as `nft list table` prints it. */
 export function nftObjects(body: string): Objects {
   const objects = new Map<string, string>()
@@ -28,18 +32,17 @@ export function nftObjects(body: string): Objects {
 }
 
 /** Replaces the whole table in one transaction. Connections go on. */
-export function replacingScript(wanted: Objects): string {
-  const table = 'table inet skep'
-  return `${table}\ndelete ${table}\n${table} {\n${[...wanted.values()].join('')}}\n`
+export function replacingScript(wanted: Objects, table = mainTable): string {
+  return `${removingScript(table)}table ${table} {\n${[...wanted.values()].join('')}}\n`
 }
 
-export const removingScript = 'table inet skep\ndelete table inet skep\n'
+export const removingScript = (table: NftTable): string => `table ${table}\ndelete table ${table}\n`
 
 /**
  * Replaces only objects that differ, in one transaction: a table of a thousand services takes 0.2 s to load as a whole.
  * @returns undefined when that is impossible, because a set has another type, say; '' when nothing differs.
  */
-export function updatingScript(before: Objects, wanted: Objects): string | undefined {
+export function updatingScript(before: Objects, wanted: Objects, table = mainTable): string | undefined {
   const gone = [...before.keys()].filter((header) => !wanted.has(header))
   const changed = [...wanted].filter(([header, text]) => before.has(header) && before.get(header) !== text)
   const added = [...wanted].filter(([header]) => !before.has(header))
@@ -52,11 +55,11 @@ export function updatingScript(before: Objects, wanted: Objects): string | undef
   ) {
     return undefined
   }
-  const address = (header: string) => header.replace(/\S+$/, 'inet skep $&')
+  const address = (header: string) => header.replace(/\S+$/, `${table} $&`)
   const emptied = [...gone.filter(isEmptied), ...changed.map(([header]) => header)]
   return [
     ...emptied.map((header) => `flush ${address(header)}\n`),
-    'table inet skep {\n',
+    `table ${table} {\n`,
     ...[...added, ...changed].map(([, text]) => text),
     '}\n',
     ...deletionOrder(gone).map((header) => `delete ${address(header)}\n`),
@@ -75,8 +78,8 @@ const declaration = (text: string) =>
     .join('\n')
 
 /** Lines that differ: `missing rule … in chain sk_svc-web`. */
-export function objectDifferences(actual: Objects, wanted: Objects): readonly string[] {
-  if (actual.size === 0 && wanted.size > 0) return ['missing nftables table inet skep']
+export function objectDifferences(actual: Objects, wanted: Objects, table = mainTable): readonly string[] {
+  if (actual.size === 0 && wanted.size > 0) return [`missing nftables table ${table}`]
   return [...new Set([...wanted.keys(), ...actual.keys()])].flatMap((header) => {
     const is = actual.get(header)
     const should = wanted.get(header)

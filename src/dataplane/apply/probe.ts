@@ -1,6 +1,7 @@
 import { access, readFile } from 'node:fs/promises'
 import { errorText } from '../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
+import { broadcastRules } from '../plan/broadcast.js'
 import { meshDevice } from '../plan/mesh-nodes.js'
 import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
@@ -13,6 +14,8 @@ export interface HostFacts {
   readonly hostIpv6: boolean
   /** Timeouts of single services' connections. */
   readonly idleTimeouts: boolean
+  /** Copies of broadcast and multicast packets. */
+  readonly broadcast: boolean
   readonly wireguard: 'kernel' | 'userspace' | undefined
 }
 
@@ -48,6 +51,7 @@ const trials = {
   ipv6: 'ip link set lo up && ip -6 addr add fd00::1/128 dev lo',
   nftables6: loadRules({ ipv6: true, idleTimeouts: false }),
   timeouts: loadRules({ ipv6: false, idleTimeouts: true }),
+  broadcast: `printf %s 'table ip skep {\n${broadcastRules([{ device: 've0', addresses: ['10.0.0.2'] }])}}\n' | nft -f -`,
   rules: 'ip rule add pref 500 fwmark 1/1 table 5001 protocol 83',
   wireguard: 'ip link add wg0 type wireguard',
 }
@@ -113,6 +117,7 @@ export async function probeHost(
       ipv6: works('ipv6'),
       hostIpv6: works('ipv6') && disabled.trim() === '0',
       idleTimeouts: works('timeouts'),
+      broadcast: works('broadcast'),
       wireguard: works('wireguard') ? 'kernel' : (await hasUserspaceWireguard(run)) ? 'userspace' : undefined,
     },
   }

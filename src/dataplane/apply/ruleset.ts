@@ -2,20 +2,23 @@ import type { Logger } from '../../env/log.js'
 import { errorText } from '../../model/errors.js'
 import { enter } from './kernel.js'
 import {
+  mainTable,
   nftObjects,
   objectDifferences,
   removingScript,
   replacingScript,
   updatingScript,
   type Objects,
+  type NftTable,
 } from './nftables.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** `table inet skep` of one network namespace. */
+/** One of our nftables tables in one network namespace. */
 export class Ruleset {
   readonly #name: string | undefined
   readonly #programs: Programs
   readonly #log: Logger
+  readonly #table: NftTable
   /** As we wrote it. Undefined: nothing is known of what the kernel has. */
   #loaded: Objects | undefined
   /** The same as `nft` lists it. */
@@ -23,7 +26,8 @@ export class Ruleset {
   #listing: Promise<void> = Promise.resolve()
 
   /** @param name of the namespace; undefined: the host's own. */
-  constructor(name: string | undefined, programs: Programs, log: Logger) {
+  constructor(name: string | undefined, programs: Programs, log: Logger, table = mainTable) {
+    this.#table = table
     this.#name = name
     this.#programs = programs
     this.#log = log
@@ -34,10 +38,10 @@ export class Ruleset {
     await this.#listing
     const wanted = nftObjects(body)
     const loaded = this.#loaded
-    const update = loaded === undefined ? undefined : updatingScript(loaded, wanted)
+    const update = loaded === undefined ? undefined : updatingScript(loaded, wanted, this.#table)
     if (update === '') return
     this.#loaded = undefined
-    await this.#nft(update ?? replacingScript(wanted))
+    await this.#nft(update ?? replacingScript(wanted, this.#table))
     this.#loaded = wanted
     const isTouched = (header: string) => update === undefined || loaded?.get(header) !== wanted.get(header)
     this.#listing = this.#remember(wanted, isTouched)
@@ -51,7 +55,7 @@ export class Ruleset {
   /** What somebody else changed since the last `load`. */
   async differences(): Promise<readonly string[]> {
     await this.#listing
-    return this.#listed === undefined ? [] : objectDifferences(await this.#list(), this.#listed)
+    return this.#listed === undefined ? [] : objectDifferences(await this.#list(), this.#listed, this.#table)
   }
 
   /** Makes the next `load` replace everything. */
@@ -63,7 +67,7 @@ export class Ruleset {
     await this.#listing
     this.#loaded = undefined
     this.#listed = undefined
-    await this.#nft(removingScript)
+    await this.#nft(removingScript(this.#table))
   }
 
   /** Waits for what `load` left to do. */
@@ -98,7 +102,7 @@ export class Ruleset {
 
   async #list(): Promise<Objects> {
     try {
-      const [program, args] = enter(this.#name, 'nft', ['list', 'table', 'inet', 'skep'])
+      const [program, args] = enter(this.#name, 'nft', ['list', 'table', ...this.#table.split(' ')])
       return nftObjects(await this.#programs.run(program, args))
     } catch (error) {
       if (error instanceof ProgramError && error.stderr.includes('No such file')) return new Map()

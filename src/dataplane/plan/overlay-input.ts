@@ -25,4 +25,6 @@ export interface OverlayInput {
   readonly ipv6: boolean
   /** Whether the kernel can forget silent connections of single services earlier. */
   readonly idleTimeouts: boolean
+  /** Whether the kernel can copy packets. */
+  readonly broadcast?: boolean
 }

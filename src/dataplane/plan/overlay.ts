@@ -1,6 +1,7 @@
 import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
 import { namespaceOf } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../model/data-path.js'
+import { broadcastRules } from './broadcast.js'
 import { routeTo } from './mesh-nodes.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
@@ -41,6 +42,7 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     forwarding: between.forwarding,
     rules: [],
     ...overlayRules(input, gateways, usable),
+    ...(input.broadcast === true && { broadcast: broadcastRules(input.local) }),
   }
 }
 

@@ -22,6 +22,8 @@ export interface WantedNamespace {
   readonly udpDestinations?: readonly UdpDestination[]
   /** The same for flows that `nftables` sends through the IPv6 proxy. */
   readonly proxied?: readonly ProxiedPort[]
+  /** Body of `table ip skep`. Only for overlay networks. */
+  readonly broadcast?: string
   /**
    * Only for the host's namespace, which is shared with engines and firewalls. Where they had not turned on forwarding
    * (`net.ipv4.ip_forward`, `net.ipv6.conf.all.forwarding`), the chain FORWARD gets the policy DROP before that happens.

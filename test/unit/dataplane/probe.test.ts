@@ -9,7 +9,10 @@ const host = (answer: (program: string, input: string) => string): Programs => (
   run: async (program, _args, input = '') => answer(program, input),
 })
 
-const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts rules wireguard'.replaceAll(' ', '\n')
+const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts broadcast rules wireguard'.replaceAll(
+  ' ',
+  '\n',
+)
 const skip = needs('netns')
 
 /** A host that has just booted. */

@@ -1,0 +1,22 @@
+import { isIpv6 } from '../addresses.js'
+import type { LocalEndpoint } from '../local-endpoint.js'
+import { nftChain } from './nft.js'
+
+/**
+ * Copies IPv4 broadcast and multicast packets to the network's other containers on this node, as the bridge of Docker's
+ * overlay driver does. Programs use them to discover their peers. Docker does not send them to other nodes either.
+ * @returns the body of a table of the family `ip`, because `inet` has no `dup`.
+ */
+export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'addresses'>[]): string {
+  const copies = local.flatMap(({ device, addresses }) =>
+    addresses
+      .filter((address) => !isIpv6(address))
+      .map((address) => `iifname != "${device}" dup to ${address}`),
+  )
+  return nftChain('sk_broadcast', [
+    // Before the kernel reassembles fragments, because it does not fragment a copy again.
+    'type filter hook prerouting priority -450; policy accept;',
+    'meta pkttype != { broadcast, multicast } accept',
+    ...copies,
+  ])
+}
