@@ -92,6 +92,18 @@ test('a UDP sender that began before the first container reaches it', { skip }, 
   }
 })
 
+test(
+  'a container that does not listen on all ports gets connections only if no other serves',
+  { skip },
+  async () => {
+    const started = { ...endpoint(1, 12, false), phase: 'started' } as const
+    await lab.setTables([caller, started, endpoint(2, 13)])
+    assert.deepEqual(await answers('10.0.2.2'), ['c13 10.0.2.11'])
+    await lab.setTables([caller, started, { ...endpoint(2, 13, false), phase: 'starting' }])
+    assert.deepEqual(await answers('10.0.2.2'), ['c12 10.0.2.11'])
+  },
+)
+
 test('a connection outlives the drain of its container, but not its end', { skip }, async () => {
   for (const address of virtualIps) {
     await lab.setTables([caller, endpoint(2, 13)])

@@ -15,12 +15,15 @@ export function targetsOf(
   endpoints: readonly DataPathEndpoint[],
   { nodes, silent }: Peers,
 ): readonly DataPathEndpoint[] {
-  const real = endpoints.filter(({ serving, nodeId }) => {
+  const real = endpoints.filter(({ nodeId }) => {
     const node = nodes.get(nodeId)
-    return serving && node !== undefined && node.simulated !== true
+    return node !== undefined && node.simulated !== true
   })
-  const answering = real.filter(({ nodeId }) => !silent.has(nodeId))
-  return (answering.length > 0 ? answering : real).toSorted(byId)
+  const serving = real.filter((endpoint) => endpoint.serving)
+  // A container may already listen on some of its ports. Without another container, waiting for the rest helps nobody.
+  const ready = serving.length > 0 ? serving : real.filter(({ phase }) => phase === 'started')
+  const answering = ready.filter(({ nodeId }) => !silent.has(nodeId))
+  return (answering.length > 0 ? answering : ready).toSorted(byId)
 }
 
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1)
