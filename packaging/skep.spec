@@ -56,7 +56,12 @@ fi
 
 %preun
 if [ $1 -eq 0 ]; then
+  # Otherwise nothing would serve /var/run/docker.sock.
+  skep socket off >/dev/null || :
   systemctl --no-reload disable --now skepd.service >/dev/null 2>&1 || :
+  # End the processes that outlive skepd.
+  systemctl kill skepd.service >/dev/null 2>&1 || :
+  systemctl stop 'skep-*.scope' >/dev/null 2>&1 || :
 fi
 
 %postun

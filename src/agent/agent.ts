@@ -132,7 +132,8 @@ export class Agent {
       if (mustBeThere) throw new SwarmError('Unavailable', error.message, { cause: error })
       this.#awaits = errorText(error)
     }
-    this.#env.log.error({ err: this.#awaits }, 'this node is waiting for its container engine')
+    // Not an error: at boot, systemd starts the engine only after skepd.
+    this.#env.log.warn({ err: this.#awaits }, 'this node is waiting for its container engine')
     this.#startLater()
   }
 

@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import type { RequestOptions } from 'node:http'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { dockerSocket, movedDockerSocket } from '../engine/docker-socket.js'
 import { Duplex } from 'node:stream'
 
 /** How to reach a daemon. */
@@ -114,9 +115,21 @@ export function usualSocket(
   environment: Environment,
   isRoot = process.getuid?.() === 0,
   exists: (path: string) => boolean = existsSync,
+  mayUse: (path: string) => boolean = isWritable,
 ): string {
   const dataHome = environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share')
   const socketOfRoot = '/var/lib/skep/skepd.sock'
   const own = isRoot ? socketOfRoot : join(dataHome, 'skep/skepd.sock')
-  return [own, socketOfRoot, '/var/run/docker.sock'].find(exists) ?? own
+  // After `skep socket on`, members of the group `docker` need not be in the group `skep`.
+  const takenOver = exists(movedDockerSocket) && mayUse(dockerSocket) ? [dockerSocket] : []
+  return [own, ...takenOver, socketOfRoot, dockerSocket].find(exists) ?? own
+}
+
+function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
 }

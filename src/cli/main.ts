@@ -22,6 +22,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
   ['restore', async () => (await import('./recovery/restore.js')).restoreCommand],
   ['sim', async () => (await import('./sim/command.js')).simCommand],
+  ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],

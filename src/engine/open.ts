@@ -3,7 +3,7 @@ import { cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../env/env.js'
 import { errorText, SwarmError, hasCode } from '../model/errors.js'
-import { dockerSocket } from './docker-socket.js'
+import { dockerSocket, isDockerSocket, movedDockerSocket } from './docker-socket.js'
 import { DockerEngine } from './docker/engine.js'
 import { unknownEngine, type KnownEngine } from './docker/facts.js'
 import type { HostEngine } from './interface.js'
@@ -51,6 +51,9 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
 
 /** The engine may start later than skepd, especially when the host boots. */
 async function openNamed(env: Env, known: KnownEngine): Promise<HostEngine> {
+  // systemd accepts connections for dockerd, but starts it only once skepd is ready.
+  const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
+  if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
   try {
     return await DockerEngine.open(env, known.socketPath, known)
   } catch (error) {

@@ -107,7 +107,14 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   ],
   'changes /usr/local/bin': ['dockerd'],
   'needs systemd or a firewall': ['systemctl', 'ufw', 'firewall-cmd'],
-  'e2e/packages': ['apt install', 'dnf install', 'usermod', 'mkdir /opt/skep', 'npm install'],
+  'e2e/packages': [
+    'apt install',
+    'dnf install',
+    'usermod',
+    'sudo skep socket',
+    'mkdir /opt/skep',
+    'npm install',
+  ],
   'needs two swarms': ['for file in secrets/*'],
   'needs Docker in swarm mode': [
     'docker service create --detach --name save-secrets',

@@ -4,9 +4,12 @@ import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { importBusybox } from '../lib/busybox.js'
+import { importArchive, importBusybox } from '../lib/busybox.js'
 import { Debian } from '../lib/debian.js'
+import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
+import { socketClient } from '../lib/socket-client.js'
+import { whoamiArchive } from '../lib/whoami.js'
 
 /** The data, the user's own files, and notes of apt, dpkg and systemd about what they did. */
 const mayStay = /^\/(var\/lib\/skep|home|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
@@ -19,7 +22,8 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
   before(async () => {
     debian = await Debian.boot()
     await importBusybox(debian.path('run/docker.sock'), [])
-    await debian.run('useradd --create-home admin')
+    await importArchive(debian.path('run/docker.sock'), whoamiArchive(), 'whoami:latest', '/whoami', '80')
+    await debian.run('useradd --create-home admin; useradd --create-home --groups docker deploy')
     filesBefore = await files()
   })
   after(async () => {
@@ -37,6 +41,14 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
   const files = async () => (await debian.run('find / -xdev -not -type d')).trim().split('\n')
   const containers = () =>
     debian.run("docker inspect --format '{{.Name}} {{.Id}} {{.State.StartedAt}}' $(docker ps --quiet) | sort")
+  /** The output of a script that must fail. */
+  const refusal = (script: string) => debian.run(`! { ${script}; }`)
+  const assertContainerReachesSkep = async () => {
+    const command = socketClient('/api.sock', '/version').map((word) => `'${word}'`)
+    assert.match(await debian.run(`docker exec proxy ${command.join(' ')}`), /"Name":"Skep"/)
+  }
+  const tasksRun = () =>
+    eventually('all tasks', async () => (await containers()).match(/^\/(hello|web)\.\d\./gm)?.length === 4)
 
   test('starts skepd beside Docker, now and at every boot', async () => {
     build('1.0.0')
@@ -70,6 +82,7 @@ skep status`)
 
   test('an upgrade keeps the containers of all tasks, and loses no request', async () => {
     await asAdmin('docker service create --name web --publish 8080:80 busybox httpd -f -p 80')
+    await asAdmin('docker run -d --name proxy --restart always -v /var/run/docker.sock:/api.sock whoami')
     build('1.1.0')
     const before = await containers()
     assert.equal(before.match(/^\/(hello|web)\.\d\./gm)?.length, 4)
@@ -84,17 +97,96 @@ done`)
     assert.match(await answers, /^(HTTP\/1\.\d 404 Not Found\r\n){10,}$/)
     assert.equal(await containers(), before)
     await debian.run('rm /tmp/upgraded')
+    await assertContainerReachesSkep()
+  })
+
+  test('a mounted socket survives a SIGKILL of the whole service', async () => {
+    const before = await containers()
+    await debian.run('systemctl kill --signal KILL skepd')
+    await assertContainerReachesSkep()
+    assert.equal(await containers(), before)
+  })
+
+  test('"skep socket on" changes nothing without root, or if skepd has unfit settings', async () => {
+    const before = await containers()
+    assert.match(await refusal('su admin -c "skep socket on"'), /only root/)
+    await debian.run(`echo '{ "engine": "simulated" }' >/etc/skep/skepd.json`)
+    assert.match(await refusal('skep socket on'), /--engine simulated does not work/)
+    const settings = { group: 'skep', engine: 'unix:///run/docker.sock', hosts: ['tcp://127.0.0.1:2375'] }
+    await debian.run(`echo '${JSON.stringify(settings)}' >/etc/skep/skepd.json`)
+    assert.equal(await containers(), before)
+  })
+
+  test('a switch that fails is undone', async () => {
+    await debian.run(`mkdir /run/systemd/system/skepd.socket.d
+printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fail.conf`)
+    assert.match(await refusal('skep socket on'), /the switch failed, so the socket is off again/)
+    await debian.run('rm -r /run/systemd/system/skepd.socket.d')
+    assert.doesNotMatch(await debian.run('docker version'), /Skep/)
+    await tasksRun()
+  })
+
+  test('with the socket on, root and the group docker need no context', async () => {
+    await debian.run('docker run -d --name plain whoami')
+    assert.match(await debian.run('skep socket on'), /^The socket is on/)
+    assert.match(await debian.run('skep socket on --format json'), /"changed": false/)
+    assert.equal(await debian.run('systemd-analyze verify --man=no skepd.socket docker.socket'), '')
+    assert.equal(await debian.run('stat -c %U:%G:%a /run/docker.sock'), 'root:docker:660\n')
+    await tasksRun()
+    assert.match(await containers(), /^\/plain /m)
+    assert.equal(await debian.run('echo hello | docker run -i --rm busybox cat'), 'hello\n')
+    for (const command of ['docker service ls', 'skep explain web', 'docker skep explain web'])
+      assert.match(await debian.run(`su --login deploy -c '${command}'`), /web/)
+    assert.match(
+      await refusal('su deploy -c "docker -H unix:///run/skep-engine.sock ps"'),
+      /permission denied/,
+    )
+    assert.match(await asAdmin('docker service ls'), /hello/)
+    await assertContainerReachesSkep()
+  })
+
+  test('an upgrade keeps the socket file and the containers', async () => {
+    await debian.run(`echo '{ "group": "skep" }' >/etc/skep/skepd.json`)
+    const state = async () => [await debian.run('stat -c %i:%z /run/docker.sock'), await containers()]
+    const before = await state()
+    build('1.2.0')
+    await install()
+    assert.match(await debian.run('docker version'), /Skep 1\.2\.0/)
+    assert.deepEqual(await state(), before)
+  })
+
+  test('after a reboot, the socket is on and mounted sockets work at once', async () => {
+    await debian.reboot()
+    await assertContainerReachesSkep()
+    await tasksRun()
+    assert.match(await debian.run('docker node ls'), /Ready/)
+    const log = await debian.run(
+      'journalctl -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID skepd)',
+    )
+    console.log(log)
+    assert.match(log, /started the relay/)
+    assert.doesNotMatch(log, /level=error|lost its API socket|slow to answer/)
+  })
+
+  test('"skep socket off" works while skepd cannot start, and the node then finds its engine', async () => {
+    await debian.run('mv /etc/skep/skepd.json /root; systemctl restart --no-block skepd')
+    assert.match(await debian.run('skep socket off'), /WARNING: .*skepd.service[^]*The socket is off/)
+    assert.doesNotMatch(await debian.run('docker version'), /Skep/)
+    await debian.run('mv /root/skepd.json /etc/skep; systemctl reset-failed skepd; systemctl restart skepd')
+    await tasksRun()
+    await assertContainerReachesSkep()
   })
 
   test('skepd refuses data of a newer version in one sentence', async () => {
     await debian.run(`mkdir /tmp/newer; echo '{ "format": 99, "since": "9.0.0" }' >/tmp/newer/format.json`)
     assert.equal(
       await debian.run('skepd --data-root /tmp/newer || rm -r /tmp/newer'),
-      'skepd: skepd 1.1.0 is too old for the data in /tmp/newer: install skepd 9.0.0 or newer\n',
+      'skepd: skepd 1.2.0 is too old for the data in /tmp/newer: install skepd 9.0.0 or newer\n',
     )
   })
 
-  test('its removal leaves only the data', async () => {
+  test('its removal switches the socket off, and leaves only the data', async () => {
+    await debian.run('skep socket on')
     await asAdmin('docker swarm leave --force')
     const printed = await debian.run('apt-get purge --yes skep')
     assert.match(printed, /The data of the swarm stays in \/var\/lib\/skep/)
@@ -102,5 +194,6 @@ done`)
     assert.deepEqual(left, [])
     const others = 'getent group; ip -oneline link; ip netns; nft list tables; docker ps; systemctl --failed'
     assert.doesNotMatch(await debian.run(others), /skep|skg|hello/)
+    await eventually('its processes to end', async () => !/skep/.test(await debian.run('ps -e -o args')))
   })
 })

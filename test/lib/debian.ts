@@ -10,9 +10,12 @@ import { eventually } from './eventually.js'
 
 const execute = promisify(execFile)
 
+/** `bookworm` is Debian 12, and `trixie` is Debian 13. */
+const suite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
 /** Kept for the next run: it takes a minute to make, and 470 MB. */
-const installed = join(tmpdir(), 'skep-debian-bookworm')
-const packages = 'systemd,dbus,docker.io,iptables,iproute2,nftables,conntrack,procps'
+const installed = join(tmpdir(), `skep-debian-${suite}`)
+const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
+const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
 
 /** Joins the cgroup $1 in every hierarchy, so that systemd sees and changes only what is below it. */
 const isolate = `
@@ -24,13 +27,13 @@ for tree in /sys/fs/cgroup /sys/fs/cgroup/*; do
   done
   echo $$ >$tree/$1/cgroup.procs
 done
-exec unshare --mount --propagation slave --pid --fork --kill-child --net --uts --ipc --cgroup sh -euc "$2" sh "$3"
+exec unshare --mount --propagation slave --pid --fork --kill-child --net --uts --ipc --cgroup sh -euc "$2" sh "$3" "$4"
 `
 
-/** Boots Debian's systemd on the files in $1, which stay as they are. All mounts vanish with the namespace. */
+/** Boots Debian's systemd on the files in $1, and keeps its changes in $2. All mounts vanish with the namespace. */
 const boot = `
-mount -t tmpfs tmpfs /mnt
-mkdir /mnt/upper /mnt/work /mnt/root /mnt/docker
+mount --bind "$2" /mnt
+mkdir -p /mnt/upper /mnt/work /mnt/root /mnt/docker
 mount -t overlay -o "lowerdir=$1,upperdir=/mnt/upper,workdir=/mnt/work" overlay /mnt/root
 cd /mnt/root
 # Docker's own layers cannot lie on an overlay.
@@ -53,6 +56,8 @@ mkdir dev/pts dev/shm old
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 echo debian >etc/hostname
+# The kernel belongs to the machine outside.
+ln -sf /dev/null etc/systemd/system/systemd-modules-load.service
 ip link set lo up
 ip link add eth0 type veth peer name eth0peer
 ip addr add 10.200.0.2/24 dev eth0
@@ -71,26 +76,45 @@ exec /lib/systemd/systemd
  */
 export class Debian {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
-  readonly #process: DaemonProcess
+  #process = this.#spawn()
 
-  private constructor() {
+  private constructor() {}
+
+  #spawn(): DaemonProcess {
     const line = ['--pdeathsig', 'KILL', 'sh', '-euc', isolate, 'sh']
-    this.#process = new DaemonProcess('debian', 'setpriv', [
+    return new DaemonProcess('debian', 'setpriv', [
       ...line,
       cgroupParent(this.#dir),
       boot,
       installed,
+      this.#dir,
     ])
   }
 
   static async boot(): Promise<Debian> {
     if (!existsSync(installed)) install()
     const debian = new Debian()
+    try {
+      await debian.#booted()
+      return debian
+    } catch (error) {
+      await debian.stop()
+      throw error
+    }
+  }
+
+  /** Ends all processes at once, as a power cut does, and boots again. */
+  async reboot(): Promise<void> {
+    await this.#halt()
+    this.#process = this.#spawn()
+    await this.#booted()
+  }
+
+  async #booted(): Promise<void> {
     await eventually('Debian to boot', async () => {
-      debian.#process.assertRunning()
-      return (await debian.run('systemctl is-system-running')).startsWith('running')
+      this.#process.assertRunning()
+      return (await this.run('systemctl is-system-running')).startsWith('running')
     })
-    return debian
   }
 
   /** Runs a shell script there as root. @returns what it printed. @throws with that when it fails. */
@@ -107,10 +131,14 @@ export class Debian {
   }
 
   async stop(): Promise<void> {
+    await this.#halt()
+    rmSync(this.#dir, { recursive: true })
+  }
+
+  async #halt(): Promise<void> {
     this.#process.signal('SIGKILL')
     await this.#process.exit()
     await removeCgroups(cgroupParent(this.#dir))
-    rmSync(this.#dir, { recursive: true })
   }
 
   get #initPid(): number {
@@ -120,7 +148,7 @@ export class Debian {
 
 function install(): void {
   const part = mkdtempSync(`${installed}-`)
-  const done = spawnSync('mmdebstrap', ['--variant=apt', `--include=${packages}`, 'bookworm', part], {
+  const done = spawnSync('mmdebstrap', ['--variant=apt', `--include=${packages}`, suite, part], {
     encoding: 'utf8',
   })
   if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)

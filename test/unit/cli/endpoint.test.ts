@@ -34,10 +34,16 @@ test('the flag overrides DOCKER_HOST, which overrides DOCKER_CONTEXT', (t) => {
 test('without a name, the daemon is the skepd of the user, then that of root, then one in the place of dockerd', () => {
   const sockets = ['/home/me/skep/skepd.sock', '/var/lib/skep/skepd.sock', '/var/run/docker.sock']
   const found = (isRoot: boolean, ...existing: readonly string[]) =>
-    usualSocket({ XDG_DATA_HOME: '/home/me' }, isRoot, (path) => existing.includes(path))
+    usualSocket(
+      { XDG_DATA_HOME: '/home/me' },
+      isRoot,
+      (path) => existing.includes(path),
+      () => true,
+    )
   assert.equal(found(false, ...sockets), sockets[0])
   assert.equal(found(false, ...sockets.slice(1)), sockets[1])
   assert.equal(found(true, ...sockets), sockets[1])
   assert.equal(found(true, ...sockets.slice(2)), sockets[2])
+  assert.equal(found(false, '/run/skep-engine.sock', ...sockets.slice(1)), sockets[2], 'skep socket on')
   assert.equal(found(false), sockets[0])
 })

@@ -3,9 +3,27 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { engineToOpen, readEngineOfTasks, writeEngineOfTasks } from '../../../src/daemon/known-engine.js'
+import {
+  engineToOpen,
+  followDockerSocket,
+  readEngineOfTasks,
+  writeEngineOfTasks,
+} from '../../../src/daemon/known-engine.js'
+import { unknownEngine } from '../../../src/engine/docker/facts.js'
 import { openEngine } from '../../../src/engine/index.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+
+test('skepd follows dockerd when "skep socket" moves its socket, and never dials itself', () => {
+  const auto = (path: string) => ({ engine: 'auto', known: { ...unknownEngine(''), socketPath: path } })
+  const [usual, moved] = [auto('/var/run/docker.sock'), auto('/run/skep-engine.sock')]
+  assert.deepEqual(followDockerSocket(usual, true), moved)
+  assert.deepEqual(followDockerSocket(moved, false), usual)
+  assert.deepEqual(followDockerSocket(auto('/run/podman.sock'), true), auto('/run/podman.sock'))
+  for (const engine of ['auto', 'unix:///run/docker.sock']) {
+    assert.deepEqual(followDockerSocket({ engine }, true), { engine: 'unix:///run/skep-engine.sock' })
+    assert.deepEqual(followDockerSocket({ engine }, false), { engine })
+  }
+})
 
 test('a swarm that began on the simulated engine stays there, and is told how to move', async (t) => {
   const dataRoot = mkdtempSync(join(tmpdir(), 'skep-known-'))

@@ -1,0 +1,148 @@
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { containersShape, readAnswer } from '../../engine/answers.js'
+import { dockerSocket, dockerSocketFdName, movedDockerSocket } from '../../engine/docker-socket.js'
+import { EngineConnection, readAll } from '../../engine/docker/connection.js'
+import { taskIdLabel } from '../../executor/container-config.js'
+import { errorText } from '../../model/errors.js'
+import { commandLineOf, execute, propertyOf, systemctl } from './systemd.js'
+import { checkDockerd, dockerDropIn, serviceDropIn, socketUnit, unitFiles } from './units.js'
+
+const requestTimeoutMs = 60_000
+const retryMs = 500
+
+export const isSocketOn = (): boolean => existsSync(dockerDropIn)
+
+/**
+ * Gives Docker's socket to skepd. Restarts both daemons, and the containers.
+ * @returns warnings for the user.
+ * @throws {Error} if the host does not fit, and then changes nothing; if the switch fails, and then switches back.
+ */
+export async function switchOn(): Promise<readonly string[]> {
+  if (!existsSync('/run/systemd/system'))
+    throw new Error('this host does not run systemd: use a context instead')
+  const taken = [socketUnit, serviceDropIn].find((path) => existsSync(path))
+  if (taken !== undefined) throw new Error(`${taken} already exists: move it away`)
+  const ofSocket = (name: string) => propertyOf('docker.socket', name)
+  const warnings = checkDockerd(await commandLineOf('docker.service'), await ofSocket('Listen'))
+  await checkSkepd()
+  const files = unitFiles({
+    user: await ofSocket('SocketUser'),
+    group: await ofSocket('SocketGroup'),
+    mode: await ofSocket('SocketMode'),
+  })
+  const containers = await standaloneContainers(dockerSocket)
+  try {
+    // dockerd stops first, because it needs skepd's network plugin to stop containers.
+    await systemctl('stop docker.socket docker.service')
+    await systemctl('stop skepd.service')
+    for (const [path, text] of Object.entries(files)) {
+      await mkdir(dirname(path), { recursive: true })
+      await writeFile(path, text)
+    }
+    await systemctl('enable --no-reload skepd.socket skepd.service')
+    await startDaemons()
+    await untilServed()
+  } catch (error) {
+    const failures = [...(await restoreUnits()), ...(await startContainers(containers))]
+    const text = [`the switch failed, so the socket is off again: ${errorText(error)}`, ...failures].join(
+      '; ',
+    )
+    throw new Error(text, { cause: error })
+  }
+  return [...warnings, ...(await startContainers(containers))]
+}
+
+/**
+ * Gives the socket back to dockerd. Works also if skepd cannot start.
+ * @returns warnings for the user: the steps that failed.
+ * @throws {Error} if dockerd does not answer afterwards.
+ */
+export async function switchOff(): Promise<readonly string[]> {
+  let containers: readonly string[] = []
+  const failures = [
+    ...(await tryEach(async () => (containers = await standaloneContainers(movedDockerSocket)))),
+    ...(await restoreUnits()),
+  ]
+  const unreachable = await tryEach(() => request(dockerSocket, 'GET', '/_ping'))
+  if (unreachable.length > 0)
+    throw new Error(`the socket is off, but ${[...unreachable, ...failures].join('; ')}`)
+  return [...failures, ...(await startContainers(containers))]
+}
+
+/** If skepd cannot start behind the socket, every client hangs. So it first checks its settings as if it were there. */
+async function checkSkepd(): Promise<void> {
+  const args = await commandLineOf('skepd.service')
+  if (args.length === 0)
+    throw new Error('skepd.service is not running: start it, or see "journalctl -u skepd"')
+  const script = `LISTEN_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=${dockerSocketFdName} exec "$@" --validate`
+  await execute('sh', ['-c', script, 'sh', ...args])
+}
+
+/** @returns the errors of the steps that failed. */
+function restoreUnits(): Promise<readonly string[]> {
+  return tryEach(
+    () => systemctl('stop docker.socket docker.service'),
+    () => systemctl('stop skepd.socket skepd.service'),
+    () => systemctl('disable --no-reload skepd.socket'),
+    async () => {
+      for (const path of [movedDockerSocket, socketUnit, serviceDropIn, dockerDropIn])
+        await rm(path, { force: true })
+      for (const folder of [dirname(serviceDropIn), dirname(dockerDropIn)])
+        if (existsSync(folder) && (await readdir(folder)).length === 0) await rmdir(folder)
+    },
+    startDaemons,
+  )
+}
+
+async function startDaemons(): Promise<void> {
+  await systemctl('daemon-reload')
+  // Docker's unit allows only three starts a minute. This fails for a unit that is not loaded, which has no count.
+  await tryEach(() => systemctl('reset-failed docker.service docker.socket skepd.service'))
+  await systemctl('start docker.socket')
+  await systemctl('start skepd.service docker.service')
+}
+
+/** Waits until a request passes through skepd to the engine. skepd refuses while a new engine is still slow. */
+async function untilServed(): Promise<void> {
+  const deadlineMs = performance.now() + requestTimeoutMs
+  for (;;) {
+    const [failure] = await tryEach(() => request(dockerSocket, 'GET', '/containers/json'))
+    if (failure === undefined) return
+    if (performance.now() > deadlineMs) throw new Error(failure)
+    await sleep(retryMs)
+  }
+}
+
+/** IDs of the running containers that are not tasks, oldest first. The swarm replaces tasks by itself. */
+async function standaloneContainers(socketPath: string): Promise<readonly string[]> {
+  const body = await request(socketPath, 'GET', '/containers/json')
+  return readAnswer(containersShape, 'GET /containers/json', body)
+    .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
+    .map(({ Id }) => Id)
+    .toReversed()
+}
+
+/** dockerd itself starts only those with a restart policy. @returns the errors. */
+function startContainers(ids: readonly string[]): Promise<readonly string[]> {
+  return tryEach(...ids.map((id) => () => request(dockerSocket, 'POST', `/containers/${id}/start`)))
+}
+
+async function request(socketPath: string, method: 'GET' | 'POST', path: string): Promise<Buffer> {
+  const response = await new EngineConnection(socketPath).send(
+    { method, path },
+    AbortSignal.timeout(requestTimeoutMs),
+  )
+  const body = await readAll(response.body)
+  if (response.status >= 400) throw new Error(`${method} ${path} failed: ${body.toString().trim()}`)
+  return body
+}
+
+/** Runs all steps in order, also after a failure. @returns the errors. */
+async function tryEach(...steps: readonly (() => Promise<unknown>)[]): Promise<readonly string[]> {
+  const errors: string[] = []
+  for (const step of steps) await step().catch((error: unknown) => errors.push(errorText(error)))
+  return errors
+}

@@ -1,0 +1,27 @@
+import { execFile } from 'node:child_process'
+import { readFile } from 'node:fs/promises'
+
+/** Ends a hang: the units of skepd and dockerd have no time limit for their start. */
+const timeoutMs = 300_000
+
+/** @returns the program's output. @throws {Error} with its error output, in one line. */
+export function execute(command: string, args: readonly string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(command, args, { timeout: timeoutMs }, (error, stdout, stderr) => {
+      if (error === null) resolve(stdout.trim())
+      else reject(new Error((stderr || error.message).trim().replaceAll('\n', ' '), { cause: error }))
+    })
+  })
+}
+
+export const systemctl = (line: string): Promise<string> => execute('systemctl', line.split(' '))
+
+export const propertyOf = (unit: string, name: string): Promise<string> =>
+  systemctl(`show --value --property=${name} ${unit}`)
+
+/** The command line of a service, with its variables expanded. Empty unless the service is active. */
+export async function commandLineOf(unit: string): Promise<readonly string[]> {
+  if ((await propertyOf(unit, 'ActiveState')) !== 'active') return []
+  const text = await readFile(`/proc/${await propertyOf(unit, 'MainPID')}/cmdline`, 'utf8')
+  return text.split('\0').slice(0, -1)
+}
