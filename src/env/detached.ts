@@ -36,8 +36,11 @@ export async function startDetached(env: Env, program: DetachedProgram): Promise
   child.unref()
 }
 
-/** Takes the program out of skepd's systemd service, so that it survives any `KillMode`, and `systemctl kill`. */
-function ownScope(env: Env, { name, description }: DetachedProgram): readonly string[] {
+/** The start of a command line that takes a program out of skepd's systemd service, so that it survives `systemctl kill`. */
+export function ownScope(
+  env: Env,
+  { name, description }: Pick<DetachedProgram, 'name' | 'description'>,
+): readonly string[] {
   const isService = process.ppid === 1 && process.getuid?.() === 0 && existsSync('/run/systemd/system')
   if (!isService) return []
   const unit = [`--unit=skep-${name}-${newId(env)}`, `--description=${description}`]

@@ -71,7 +71,7 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
     const session = await asAdmin(`
 docker context use skep
 docker swarm init
-docker service create --name hello --replicas 3 busybox sleep 1000
+docker service create --name hello --replicas 3 --stop-signal KILL busybox sleep 1000
 docker service ps hello
 docker skep status
 skep status`)
@@ -81,7 +81,10 @@ skep status`)
   })
 
   test('an upgrade keeps the containers of all tasks, and loses no request', async () => {
-    await asAdmin('docker service create --name web --publish 8080:80 busybox httpd -f -p 80')
+    await asAdmin('docker network create --driver overlay shop')
+    await asAdmin(
+      'docker service create --name web --network shop --publish 8080:80 --stop-signal KILL busybox httpd -f -p 80',
+    )
     await asAdmin('docker run -d --name proxy --restart always -v /var/run/docker.sock:/api.sock whoami')
     build('1.1.0')
     const before = await containers()
@@ -100,9 +103,11 @@ done`)
     await assertContainerReachesSkep()
   })
 
-  test('a mounted socket survives a SIGKILL of the whole service', async () => {
+  test('DNS and a mounted socket survive a SIGKILL of the whole service', async () => {
     const before = await containers()
-    await debian.run('systemctl kill --signal KILL skepd')
+    await debian.run('systemctl kill --signal KILL skepd; systemctl stop skepd')
+    const lookUp = 'docker exec $(docker ps --quiet --filter name=web) nslookup -type=a tasks.web.'
+    assert.match(await debian.run(`${lookUp} || true; systemctl start skepd`), /^Address: 10\./m)
     await assertContainerReachesSkep()
     assert.equal(await containers(), before)
   })
@@ -163,9 +168,8 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     const log = await debian.run(
       'journalctl -o cat _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID skepd)',
     )
-    console.log(log)
     assert.match(log, /started the relay/)
-    assert.doesNotMatch(log, /level=error|lost its API socket|slow to answer/)
+    assert.doesNotMatch(log, /level=error|lost its API socket|starts without it/)
   })
 
   test('"skep socket off" works while skepd cannot start, and the node then finds its engine', async () => {

@@ -1,6 +1,8 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { readdir, readFile } from 'node:fs/promises'
+import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { ownScope } from '../../env/detached.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { Channel } from './channel.js'
@@ -28,7 +30,9 @@ export class MonitorProcess {
 
   private constructor(env: Env, configPath: string) {
     this.#env = env
-    this.#child = spawn(process.execPath, [...nodeFlags, program, configPath], {
+    const scope = ownScope(env, { name: 'dns', description: 'DNS server of Skep for containers' })
+    const [command = '', ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
+    this.#child = spawn(command, args, {
       argv0: processName,
       cwd: '/',
       env: { PATH: process.env['PATH'] },
@@ -122,7 +126,7 @@ export async function findMonitors(configPath: string): Promise<readonly number[
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
     // The process may have ended meanwhile.
     const line = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')
-    if (line.startsWith(`${processName}\0`) && line.endsWith(`\0${configPath}\0`)) found.push(pid)
+    if (line.endsWith(`/${basename(program)}\0${configPath}\0`)) found.push(pid)
   }
   return found
 }
