@@ -85,7 +85,9 @@ skep status`)
     await asAdmin(
       'docker service create --name web --network shop --publish 8080:80 --stop-signal KILL busybox httpd -f -p 80',
     )
-    await asAdmin('docker run -d --name proxy --restart always -v /var/run/docker.sock:/api.sock whoami')
+    await asAdmin(
+      'docker run -d --name proxy --restart always --stop-signal KILL -v /var/run/docker.sock:/api.sock whoami',
+    )
     build('1.1.0')
     const before = await containers()
     assert.equal(before.match(/^\/(hello|web)\.\d\./gm)?.length, 4)
@@ -123,16 +125,18 @@ done`)
   })
 
   test('a switch that fails is undone', async () => {
+    await asAdmin('docker network create --driver overlay --attachable tools')
+    await asAdmin('docker run -d --name plain --network tools --stop-signal KILL whoami')
     await debian.run(`mkdir /run/systemd/system/skepd.socket.d
 printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fail.conf`)
     assert.match(await refusal('skep socket on'), /the switch failed, so the socket is off again/)
     await debian.run('rm -r /run/systemd/system/skepd.socket.d')
     assert.doesNotMatch(await debian.run('docker version'), /Skep/)
+    assert.match(await containers(), /^\/plain /m)
     await tasksRun()
   })
 
   test('with the socket on, root and the group docker need no context', async () => {
-    await debian.run('docker run -d --name plain whoami')
     assert.match(await debian.run('skep socket on'), /^The socket is on/)
     assert.match(await debian.run('skep socket on --format json'), /"changed": false/)
     assert.equal(await debian.run('systemd-analyze verify --man=no skepd.socket docker.socket'), '')

@@ -7,6 +7,7 @@ import { dockerSocket, dockerSocketFdName, movedDockerSocket } from '../../engin
 import { EngineConnection, readAll } from '../../engine/docker/connection.js'
 import { taskIdLabel } from '../../executor/container-config.js'
 import { errorText } from '../../model/errors.js'
+import { usualSocket } from '../endpoint.js'
 import { commandLineOf, execute, propertyOf, systemctl } from './systemd.js'
 import { checkDockerd, dockerDropIn, serviceDropIn, socketUnit, unitFiles } from './units.js'
 
@@ -44,7 +45,7 @@ export async function switchOn(): Promise<readonly string[]> {
     }
     await systemctl('enable --no-reload skepd.socket skepd.service')
     await startDaemons()
-    await untilServed()
+    await untilServed(dockerSocket)
   } catch (error) {
     const failures = [...(await restoreUnits()), ...(await startContainers(containers))]
     const text = [`the switch failed, so the socket is off again: ${errorText(error)}`, ...failures].join(
@@ -106,10 +107,10 @@ async function startDaemons(): Promise<void> {
 }
 
 /** Waits until a request passes through skepd to the engine. skepd refuses while a new engine is still slow. */
-async function untilServed(): Promise<void> {
+async function untilServed(socketPath: string): Promise<void> {
   const deadlineMs = performance.now() + requestTimeoutMs
   for (;;) {
-    const [failure] = await tryEach(() => request(dockerSocket, 'GET', '/containers/json'))
+    const [failure] = await tryEach(() => request(socketPath, 'GET', '/containers/json'))
     if (failure === undefined) return
     if (performance.now() > deadlineMs) throw new Error(failure)
     await sleep(retryMs)
@@ -126,8 +127,15 @@ async function standaloneContainers(socketPath: string): Promise<readonly string
 }
 
 /** dockerd itself starts only those with a restart policy. @returns the errors. */
-function startContainers(ids: readonly string[]): Promise<readonly string[]> {
-  return tryEach(...ids.map((id) => () => request(dockerSocket, 'POST', `/containers/${id}/start`)))
+async function startContainers(ids: readonly string[]): Promise<readonly string[]> {
+  if (ids.length === 0) return []
+  // Only skepd can start containers in networks of the swarm.
+  const hasSkepd = (await propertyOf('skepd.service', 'ActiveState')) === 'active'
+  const socketPath = hasSkepd && !isSocketOn() ? usualSocket(process.env) : dockerSocket
+  return tryEach(
+    () => untilServed(socketPath),
+    ...ids.map((id) => () => request(socketPath, 'POST', `/containers/${id}/start`)),
+  )
 }
 
 async function request(socketPath: string, method: 'GET' | 'POST', path: string): Promise<Buffer> {
