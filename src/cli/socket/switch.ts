@@ -1,10 +1,12 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { containersShape, readAnswer } from '../../engine/answers.js'
 import { dockerSocket, dockerSocketFdName, movedDockerSocket } from '../../engine/docker-socket.js'
 import { EngineConnection, readAll } from '../../engine/docker/connection.js'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
 import { taskIdLabel } from '../../executor/container-config.js'
 import { errorText } from '../../model/errors.js'
 import { usualSocket } from '../endpoint.js'
@@ -108,12 +110,13 @@ async function startDaemons(): Promise<void> {
 
 /** Waits until a request passes through skepd to the engine. skepd refuses while a new engine is still slow. */
 async function untilServed(socketPath: string): Promise<void> {
-  const deadlineMs = performance.now() + requestTimeoutMs
+  const env = systemEnv(silentLog)
+  const deadlineMs = env.monotonicMs() + requestTimeoutMs
   for (;;) {
     const [failure] = await tryEach(() => request(socketPath, 'GET', '/containers/json'))
     if (failure === undefined) return
-    if (performance.now() > deadlineMs) throw new Error(failure)
-    await sleep(retryMs)
+    if (env.monotonicMs() > deadlineMs) throw new Error(failure)
+    await sleep(env, retryMs)
   }
 }
 

@@ -31,7 +31,7 @@ export class MonitorProcess {
   private constructor(env: Env, configPath: string) {
     this.#env = env
     const scope = ownScope(env, { name: 'dns', description: 'DNS server of Skep for containers' })
-    const [command = '', ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
+    const [command, ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
     this.#child = spawn(command, args, {
       argv0: processName,
       cwd: '/',

@@ -3,23 +3,26 @@
 import { once } from 'node:events'
 import { lstatSync, renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
 import { relaySocket, upstreamSocket } from './sources.js'
 
 /** How long a client waits for skepd to come back. */
 const upstreamTimeoutMs = 60_000
 const retryMs = 100
 const checkIntervalMs = 1000
+const env = systemEnv(silentLog)
 
 async function relay(client: Socket): Promise<void> {
   client.on('error', () => client.destroy())
-  const deadlineMs = performance.now() + upstreamTimeoutMs
-  while (!client.destroyed && performance.now() < deadlineMs) {
+  const deadlineMs = env.monotonicMs() + upstreamTimeoutMs
+  while (!client.destroyed && env.monotonicMs() < deadlineMs) {
     const upstream = connect({ path: `../${upstreamSocket}`, allowHalfOpen: true })
     try {
       await once(upstream, 'connect')
     } catch {
-      await sleep(retryMs)
+      await sleep(env, retryMs)
       continue
     }
     upstream.on('error', () => upstream.destroy())
@@ -47,5 +50,5 @@ const { ino } = lstatSync(temporary)
 renameSync(temporary, relaySocket)
 process.stdout.write('ready\n')
 
-while (lstatSync(relaySocket, { throwIfNoEntry: false })?.ino === ino) await sleep(checkIntervalMs)
+while (lstatSync(relaySocket, { throwIfNoEntry: false })?.ino === ino) await sleep(env, checkIntervalMs)
 process.exit(0)
