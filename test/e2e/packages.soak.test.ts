@@ -22,7 +22,9 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
   before(async () => {
     debian = await Debian.boot()
     await importBusybox(debian.path('run/docker.sock'), [])
-    await importArchive(debian.path('run/docker.sock'), whoamiArchive(), 'whoami:latest', '/whoami', '80')
+    await importArchive(debian.path('run/docker.sock'), whoamiArchive(), 'whoami:latest', [
+      'CMD ["/whoami", "80"]',
+    ])
     await debian.run('useradd --create-home admin; useradd --create-home --groups docker deploy')
     filesBefore = await files()
   })

@@ -77,7 +77,7 @@ test("Portainer's agent works with skepd beside the engine, and in its place", {
   root.add(agent, '/agent')
   const image = root.pack()
   for (const socket of [beside.socketPath, inPlace])
-    await importArchive(socket, image, 'portainer/agent:latest', '/agent')
+    await importArchive(socket, image, 'portainer/agent:latest', ['CMD ["/agent"]'])
   await one.ok('swarm init')
   await two.ok(
     `swarm join --token ${(await one.ok('swarm join-token -q manager')).trim()} ${hosts.host(1).address}`,

@@ -8,21 +8,20 @@ import { ImageRoot } from './image.js'
 export async function importBusybox(socketPath: string, tags: readonly string[]): Promise<void> {
   const archive = new ImageRoot().pack()
   for (const tag of tags.length === 0 ? ['busybox:latest'] : tags) {
-    await importArchive(socketPath, archive, tag, 'sh')
+    await importArchive(socketPath, archive, tag, ['CMD ["sh"]'])
   }
 }
 
-/** Makes an image from a tar of its root file system. */
+/** Makes an image from a tar of its root file system, and Dockerfile instructions such as `CMD`. */
 export async function importArchive(
   socketPath: string,
   archive: Buffer,
   tag: string,
-  ...command: readonly string[]
+  instructions: readonly string[],
 ): Promise<void> {
   const at = tag.lastIndexOf(':')
   const query = new URLSearchParams({ fromSrc: '-', repo: tag.slice(0, at), tag: tag.slice(at + 1) })
-  query.append('changes', `CMD ${JSON.stringify(command)}`)
-  query.append('changes', 'ENV PATH=/bin')
+  for (const instruction of [...instructions, 'ENV PATH=/bin']) query.append('changes', instruction)
   const reply = await request({ socketPath }, 'POST', `/v1.41/images/create?${query.toString()}`, {
     body: archive,
     headers: { 'Content-Type': 'application/x-tar' },

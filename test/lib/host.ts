@@ -140,7 +140,7 @@ export class Host implements Site {
     started.assertRunning()
     if (this.#hasImages) return
     await importBusybox(this.socketPath, [])
-    await importArchive(this.socketPath, whoamiArchive(), 'whoami:latest', '/whoami', '80')
+    await importArchive(this.socketPath, whoamiArchive(), 'whoami:latest', ['CMD ["/whoami", "80"]'])
     this.#hasImages = true
   }
 

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import {
+  chmodSync,
   copyFileSync,
   mkdirSync,
   mkdtempSync,
@@ -8,7 +9,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { machine, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { findProgram } from './needs.js'
 
@@ -19,10 +20,11 @@ export class ImageRoot {
   /** Begins with the static busybox, and a link in `/bin` for each of its applets. */
   constructor() {
     this.path = mkdtempSync(join(tmpdir(), 'skep-image-'))
-    for (const folder of ['bin', 'etc', 'root', 'proc', 'sys', 'dev', 'var', 'run']) {
+    for (const folder of ['bin', 'etc', 'root', 'proc', 'sys', 'dev', 'var', 'run', 'tmp']) {
       mkdirSync(join(this.path, folder))
     }
-    mkdirSync(join(this.path, 'tmp'), { mode: 0o1777 })
+    chmodSync(this.path, 0o755)
+    chmodSync(join(this.path, 'tmp'), 0o1777)
     const busybox = findProgram('busybox')
     if (busybox === undefined) throw new Error('busybox not found')
     copyFileSync(busybox, join(this.path, 'bin/busybox'))
@@ -35,15 +37,21 @@ export class ImageRoot {
 
   /** Copies a program or another file, by default to the same place, and the libraries that it loads. */
   add(path: string, target = path): void {
-    const loaded = spawnSync('ldd', [path], { encoding: 'utf8' }).stdout
-    const libraries = [...loaded.matchAll(/(?:=>\s+)?(\/\S+)\s+\(0x/g)].map(([, library = '']) => library)
-    for (const [from, to] of [
-      [path, target] as const,
-      ...libraries.map((library) => [library, library] as const),
-    ]) {
-      mkdirSync(dirname(join(this.path, to)), { recursive: true })
-      copyFileSync(realpathSync(from), join(this.path, to))
-    }
+    this.#copy(path, target)
+    for (const library of librariesOf(path)) this.#copy(library, library)
+  }
+
+  /** As `add`, for a file of packages that are unpacked in `tree`. Libraries come from there, or else from the machine. */
+  addFrom(tree: string, path: string): void {
+    this.#copy(join(tree, path), path)
+    const folders = ['lib', 'usr/lib'].map((folder) => join(tree, folder, `${machine()}-linux-gnu`))
+    for (const library of librariesOf(join(tree, path), folders))
+      this.#copy(library, library.replace(tree, ''))
+  }
+
+  #copy(path: string, target: string): void {
+    mkdirSync(dirname(join(this.path, target)), { recursive: true })
+    copyFileSync(realpathSync(path), join(this.path, target))
   }
 
   /** A tar of it. The folder is gone afterwards. */
@@ -57,6 +65,13 @@ export class ImageRoot {
       rmSync(this.path, { recursive: true })
     }
   }
+}
+
+/** The paths of the libraries that a file loads; none if it is not a program. `folders` are searched first. */
+function librariesOf(path: string, folders: readonly string[] = []): string[] {
+  const env = { ...process.env, LD_LIBRARY_PATH: folders.join(':') }
+  const { stdout } = spawnSync('ldd', [path], { encoding: 'utf8', env })
+  return [...stdout.matchAll(/(\/\S+)\s+\(0x/g)].map(([, library = '']) => library)
 }
 
 function output(command: string, ...args: string[]): string {

@@ -9,7 +9,8 @@ import { networkTools } from './network-tools.js'
  * docker CLI; `compose`: docker-compose; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
- * `debian`: a Debian of its own, with systemd; `python`, `go`, `java`, `rust`: their tools.
+ * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
+ * `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
@@ -26,6 +27,10 @@ export type Need =
   | 'chromium'
   | 'packages'
   | 'debian'
+  | 'apt'
+  | 'conda'
+  | 'dnsmasq'
+  | 'musl'
   | 'python'
   | 'go'
   | 'java'
@@ -121,6 +126,16 @@ function lacking(need: Need): string | undefined {
     }
     case 'debian':
       return lacking('netns') ?? without('mmdebstrap', 'setpriv', 'busybox')
+    case 'apt': {
+      const tried = spawnSync('apt-cache', ['show', 'postgresql-15'])
+      return tried.status === 0 ? undefined : 'package lists of Debian 12 not found'
+    }
+    case 'conda':
+      return without('micromamba')
+    case 'dnsmasq':
+      return without('dnsmasq')
+    case 'musl':
+      return without('gcc', 'musl-gcc')
     case 'python': {
       const tried = spawnSync('python3', ['-c', 'import ensurepip, venv'])
       return tried.status === 0 ? undefined : 'python3 with venv not found'

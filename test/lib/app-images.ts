@@ -1,0 +1,134 @@
+// Images of real applications. Each holds BusyBox, a few programs and their libraries.
+import { execFileSync } from 'node:child_process'
+import {
+  appendFileSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { basename, join } from 'node:path'
+import { importArchive } from './busybox.js'
+import { cachedFile } from './cache.js'
+import { ImageRoot } from './image.js'
+import { condaProgram, unpackDebs } from './packages.js'
+
+const sources = join(process.cwd(), 'test/lib/app-images')
+
+interface Recipe {
+  /** Dockerfile instructions. They follow the application's official image, so that usual stack files work. */
+  readonly instructions: readonly string[]
+  /** Adds the files. `scratch` is an empty folder. */
+  readonly fill: (root: ImageRoot, scratch: string) => void
+}
+
+const recipes = {
+  traefik: {
+    instructions: ['ENTRYPOINT ["traefik"]'],
+    fill(root) {
+      root.add(condaProgram('traefik', '3.7'), '/bin/traefik')
+      // It has no libraries but needs the loader, which `ldd` then does not list.
+      root.add('/lib64/ld-linux-x86-64.so.2')
+    },
+  },
+  nginx: {
+    instructions: ['CMD ["nginx", "-g", "daemon off;"]'],
+    fill(root, scratch) {
+      addPrograms(root, unpackDebs(['nginx'], scratch), ['/usr/sbin/nginx'])
+      addUser(root, 'nginx')
+      root.add(join(sources, 'nginx.conf'), '/etc/nginx/nginx.conf')
+      mkdirSync(join(root.path, 'var/lib/nginx'), { recursive: true })
+    },
+  },
+  haproxy: {
+    instructions: ['CMD ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]'],
+    fill: (root, scratch) => addPrograms(root, unpackDebs(['haproxy'], scratch), ['/usr/sbin/haproxy']),
+  },
+  postgres: {
+    instructions: [
+      'ENTRYPOINT ["docker-entrypoint.sh"]',
+      'CMD ["postgres"]',
+      'ENV PGDATA=/var/lib/postgresql/data',
+    ],
+    fill(root, scratch) {
+      const tree = unpackDebs(['postgresql-15', 'postgresql-client-15'], scratch)
+      const home = '/usr/lib/postgresql/15'
+      const programs = ['postgres', 'initdb', 'psql', 'pg_isready', 'pg_basebackup']
+      addPrograms(
+        root,
+        tree,
+        programs.map((name) => `${home}/bin/${name}`),
+      )
+      for (const name of ['plpgsql', 'dict_snowball', 'libpqwalreceiver'])
+        root.addFrom(tree, `${home}/lib/${name}.so`)
+      cpSync(join(tree, 'usr/share/postgresql'), join(root.path, 'usr/share/postgresql'), { recursive: true })
+      mkdirSync(join(root.path, 'usr/share/zoneinfo'))
+      addUser(root, 'postgres')
+      root.add(join(sources, 'postgres.sh'), '/bin/docker-entrypoint.sh')
+    },
+  },
+  redis: {
+    instructions: ['CMD ["redis-server", "--protected-mode", "no"]'],
+    fill(root, scratch) {
+      const tree = unpackDebs(['redis-server', 'redis-tools'], scratch)
+      addPrograms(root, tree, ['/usr/bin/redis-server', '/usr/bin/redis-cli'])
+      root.add('/usr/bin/getent', '/bin/getent')
+    },
+  },
+  etcd: {
+    instructions: ['CMD ["etcd"]'],
+    fill(root, scratch) {
+      addPrograms(root, unpackDebs(['etcd-server', 'etcd-client'], scratch), [
+        '/usr/bin/etcd',
+        '/usr/bin/etcdctl',
+      ])
+      root.add('/usr/bin/getent', '/bin/getent')
+    },
+  },
+  /** `lookup-glibc`, `lookup-musl` and `lookup-go`. Needs `musl` and `go`. */
+  resolvers: {
+    instructions: ['CMD ["sh"]'],
+    fill(root, scratch) {
+      const options = { cwd: scratch, env: { ...process.env, CGO_ENABLED: '0' } }
+      execFileSync('gcc', ['-o', 'lookup-glibc', join(sources, 'lookup.c')], options)
+      execFileSync('musl-gcc', ['-static', '-o', 'lookup-musl', join(sources, 'lookup.c')], options)
+      execFileSync('go', ['build', '-o', 'lookup-go', join(sources, 'lookup.go')], options)
+      for (const name of readdirSync(scratch)) root.add(join(scratch, name), `/bin/${name}`)
+    },
+  },
+} satisfies Record<string, Recipe>
+
+export type AppImage = keyof typeof recipes
+
+/**
+ * Gives the engine at `socketPath` the image `NAME:latest`. The first call on a machine builds it, which needs `apt` or
+ * `conda`. The image is built again when the code that builds images changes.
+ */
+export async function importAppImage(socketPath: string, name: AppImage): Promise<void> {
+  const { instructions, fill }: Recipe = recipes[name]
+  const files = [...readdirSync(sources), '../app-images.ts', '../image.ts']
+  const inputs = files.map((file) => readFileSync(join(sources, file), 'utf8'))
+  const archive = cachedFile(`${name}.tar`, inputs, (scratch) => {
+    const root = new ImageRoot()
+    fill(root, scratch)
+    const path = join(scratch, 'image.tar')
+    writeFileSync(path, root.pack())
+    return path
+  })
+  await importArchive(socketPath, readFileSync(archive), `${name}:latest`, instructions)
+}
+
+/** Programs keep their paths, because some find their data from there. A link in `/bin` puts each on the PATH. */
+function addPrograms(root: ImageRoot, tree: string, paths: readonly string[]): void {
+  for (const path of paths) {
+    root.addFrom(tree, path)
+    symlinkSync(path, join(root.path, 'bin', basename(path)))
+  }
+}
+
+function addUser(root: ImageRoot, name: string): void {
+  appendFileSync(join(root.path, 'etc/passwd'), `${name}:x:999:999::/tmp:/bin/sh\n`)
+  appendFileSync(join(root.path, 'etc/group'), `${name}:x:999:\n`)
+}

@@ -1,0 +1,41 @@
+import { createHash } from 'node:crypto'
+import { existsSync, lstatSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir, userInfo } from 'node:os'
+import { join } from 'node:path'
+
+/**
+ * The folder in which this user's tests keep downloads and images.
+ * @throws if another user could have written to it, because tests run its programs as root.
+ */
+function cacheFolder(): string {
+  const { uid } = userInfo()
+  const folder = join(tmpdir(), `skep-cache-${uid}`)
+  mkdirSync(folder, { recursive: true, mode: 0o700 })
+  const stats = lstatSync(folder)
+  if (!stats.isDirectory() || stats.uid !== uid || (stats.mode & 0o077) !== 0) {
+    throw new Error(`${folder} is not a private folder of this user: remove it`)
+  }
+  return folder
+}
+
+/**
+ * Returns the path of a cached file, and builds the file if it is missing. Several processes may do this at once.
+ * @param inputs everything that the content depends on. Other inputs give another file.
+ * @param build gets an empty folder to work in, and returns the path of its result there.
+ */
+export function cachedFile(
+  name: string,
+  inputs: readonly string[],
+  build: (scratch: string) => string,
+): string {
+  const key = createHash('sha256').update(JSON.stringify(inputs)).digest('hex').slice(0, 12)
+  const path = join(cacheFolder(), `${key}-${name}`)
+  if (existsSync(path)) return path
+  const scratch = mkdtempSync(`${path}.`)
+  try {
+    renameSync(build(scratch), path)
+    return path
+  } finally {
+    rmSync(scratch, { recursive: true })
+  }
+}

@@ -1,0 +1,42 @@
+// Programs from Debian and conda-forge, without installing them on the machine.
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { cachedFile } from './cache.js'
+
+/**
+ * Unpacks packages of the machine's distribution, and the dependencies that the machine lacks. Needs `apt`.
+ * @returns the folder in `scratch` that stands for `/`.
+ */
+export function unpackDebs(packages: readonly string[], scratch: string): string {
+  const [archives, root] = [join(scratch, 'archives'), join(scratch, 'root')]
+  mkdirSync(join(archives, 'partial'), { recursive: true })
+  const settings = [`Dir::Cache::archives=${archives}`, 'Debug::NoLocking=true', 'APT::Sandbox::User=root']
+  const flags = ['-qq', '--download-only', '--reinstall', '--no-install-recommends']
+  execFileSync('apt-get', ['install', ...flags, ...settings.flatMap((one) => ['-o', one]), ...packages])
+  for (const file of readdirSync(archives).filter((name) => name.endsWith('.deb'))) {
+    execFileSync('dpkg-deb', ['--extract', join(archives, file), root])
+  }
+  return root
+}
+
+/**
+ * The path of a self-contained program from the conda-forge package of the same name. Needs `conda`.
+ * @param version a prefix, such as `2.40`.
+ */
+export function condaProgram(name: string, version: string): string {
+  return cachedFile(name, [version], (scratch) => {
+    const prefix = join(scratch, 'prefix')
+    const flags = ['--quiet', '--yes', '--no-deps', '--override-channels', '--channel', 'conda-forge']
+    execFileSync('micromamba', [
+      'create',
+      ...flags,
+      '--root-prefix',
+      scratch,
+      '--prefix',
+      prefix,
+      `${name}=${version}`,
+    ])
+    return join(prefix, 'bin', name)
+  })
+}
