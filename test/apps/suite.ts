@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict'
+import { after, before, describe, test, type TestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { needs } from '../lib/needs.js'
+import type { Skepd } from '../lib/skepd.js'
+import type { Probe } from './probe.js'
+import { becomes } from './scene.js'
+import { compose } from './scenes/compose.js'
+import { etcd } from './scenes/etcd.js'
+import { haproxy } from './scenes/haproxy.js'
+import { nginx } from './scenes/nginx.js'
+import { postgres } from './scenes/postgres.js'
+import { redis } from './scenes/redis.js'
+import { resolvers } from './scenes/resolvers.js'
+import { traefik } from './scenes/traefik.js'
+import { AppSwarm, type AppSwarmOptions } from './swarm.js'
+
+const chosen = process.env['SKEP_TEST_SCENES']?.split(',')
+const scenes = [resolvers, traefik, nginx, compose, postgres, redis, etcd, haproxy].filter(
+  ({ name }) => chosen?.includes(name) ?? true,
+)
+
+const faults = {
+  'a restart': (skepd) => skepd.restart('SIGTERM'),
+  SIGKILL: (skepd) => skepd.restart('SIGKILL'),
+  '8 s of SIGSTOP': async (skepd) => {
+    skepd.signal('SIGSTOP')
+    await sleep(8000)
+    skepd.signal('SIGCONT')
+  },
+} satisfies Record<string, (skepd: Skepd) => Promise<void>>
+
+/**
+ * Runs all scenes side by side in one swarm. Each fault hits all daemons at once.
+ * @param form `long`: each fault also hits each daemon alone, and the scenes' `changes` follow.
+ */
+export function describeApps(title: string, form: 'short' | 'long', options: AppSwarmOptions): void {
+  const skip =
+    needs('cli', 'current-docker', 'nftables', 'apt', 'conda', 'dnsmasq', 'musl', 'go') ||
+    (options.engines.includes('podman') && needs('podman'))
+
+  describe(title, { skip }, () => {
+    let swarm: AppSwarm
+
+    before(async () => {
+      swarm = await AppSwarm.create(options)
+      for (const image of new Set(scenes.flatMap(({ images }) => images))) await swarm.importImage(image)
+      for (const { name } of scenes) await swarm.deploy(name)
+    })
+    after(() => swarm.stop())
+
+    function testScenes(part: 'steps' | 'changes'): void {
+      for (const scene of scenes) {
+        for (const [claim, step] of Object.entries(scene[part] ?? {}))
+          test(`${scene.name}: ${claim}`, () => step(swarm))
+      }
+    }
+
+    testScenes('steps')
+
+    describe('no request, look-up or task is lost', () => {
+      const probes: Probe[] = []
+
+      before(async () => {
+        for (const scene of scenes) probes.push(...(await scene.probes(swarm)))
+      })
+      after(() => Promise.all(probes.map((probe) => probe.stop())))
+
+      test('without a fault', (t) => assertNoLoss(t, swarm, probes))
+
+      if (options.orchestrator === 'docker') return
+      function testFault(name: keyof typeof faults, numbers: readonly number[]): void {
+        test(`with ${name} of skepd on host ${numbers.join(', ')}`, async (t) => {
+          await Promise.all(swarm.daemons.filter((_, index) => numbers.includes(index + 1)).map(faults[name]))
+          await assertNoLoss(t, swarm, probes)
+        })
+      }
+
+      const all = options.engines.map((_, index) => index + 1)
+      for (const name of ['a restart', 'SIGKILL', '8 s of SIGSTOP'] as const) testFault(name, all)
+      if (form === 'short') return
+      for (const number of all) {
+        testFault('a restart', [number])
+        testFault('8 s of SIGSTOP', [number])
+      }
+      // By default, a running leader waits 3 s for a crashed daemon. Hosts that share their cores need longer.
+      describe('and a longer heartbeat period', () => {
+        before(() => swarm.manager.ok('swarm update --dispatcher-heartbeat 25s'))
+        for (const number of all) testFault('SIGKILL', [number])
+      })
+    })
+
+    if (form === 'long') testScenes('changes')
+  })
+}
+
+async function assertNoLoss(t: TestContext, swarm: AppSwarm, probes: readonly Probe[]): Promise<void> {
+  const { manager, hosts } = swarm
+  await becomes(() => manager.ok('node ls --format {{.Status}}'), 'Ready\n'.repeat(hosts.all.length))
+  const reports = await Promise.all(probes.map((probe) => probe.report()))
+  t.diagnostic(`${reports.reduce((sum, { attempts }) => sum + attempts, 0)} attempts`)
+  const services = (await manager.ok('service ls -q')).trim().replaceAll('\n', ' ')
+  const format = '{{.Name}}:{{.Node}}:{{.Error}}'
+  assert.equal(
+    await manager.ok(`service ps --no-trunc --filter desired-state=shutdown --format ${format} ${services}`),
+    '',
+  )
+  assert.deepEqual(
+    reports.flatMap(({ losses }) => losses),
+    [],
+  )
+}

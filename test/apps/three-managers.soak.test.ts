@@ -1,0 +1,7 @@
+import { describeApps } from './suite.js'
+
+describeApps('applications on Skep, with three managers', 'long', {
+  orchestrator: 'skep',
+  engines: ['docker-current', 'docker-current', 'docker-current'],
+  managers: 3,
+})
