@@ -31,11 +31,11 @@ after(async () => {
 
 /** Counts what leaves the first host. */
 const counters = `table inet wire {
-  counter tunnel { }
+  counter encrypted { }
   counter plain { }
   chain out {
     type filter hook postrouting priority 300; policy accept;
-    oifname "eth0" udp dport { 51820, 51821 } counter name tunnel accept
+    oifname "eth0" udp dport { 51820, 51821 } counter name encrypted accept
     oifname "eth0" meta l4proto { tcp, udp } counter name plain
   }
 }
@@ -68,7 +68,7 @@ const isConnected = () => {
 
 test('packets of an encrypted network leave the host only inside the tunnel', { skip }, async () => {
   assert.equal(await client.call('request', server, port), 'c12 10.0.2.11')
-  assert.ok(packets('tunnel') > 0)
+  assert.ok(packets('encrypted') > 0)
   assert.equal(packets('plain'), 0)
 })
 

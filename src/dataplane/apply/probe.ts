@@ -2,6 +2,7 @@ import { access, readFile } from 'node:fs/promises'
 import { errorText } from '../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
 import { broadcastRules } from '../plan/broadcast.js'
+import { redirectRules } from '../dns/monitor/redirect.js'
 import { meshDevice } from '../plan/mesh-nodes.js'
 import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
@@ -60,7 +61,8 @@ function loadRules(features: Parameters<typeof sampleRules>[0]): string {
   // Each set of rules gets its own table, because replacing one makes the kernel wait.
   const suffix = Object.values(features).join('_')
   const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
-  return `printf %s '${tables.join('')}' | nft -f -`
+  const dns = redirectRules({ udp: 1053, tcp: 1053 }, false)
+  return `printf %s '${tables.join('')}${dns}' | nft -f -`
 }
 
 /** Trials that succeeded for a process with these capabilities and this version of `nft`. */
@@ -90,7 +92,7 @@ export async function probeHost(
   const open = Object.entries(trials).filter(([, command]) => !passed.has(command))
   const script = open.map(
     ([name, command]) =>
-      `if out=$( { ${command}; } 2>&1 ); then echo ${name}; else echo "-${name} "$(echo "$out" | head -n 2); fi`,
+      `if out=$( { ${command}; } 2>&1 ); then echo ${name}; else echo "-${name} "$(echo "$out" | grep -v '^expected any of' | head -n 2); fi`,
   )
   let lines: readonly string[]
   try {

@@ -95,9 +95,11 @@ function namingLines(errors: string, batch: string): string {
   })
 }
 
-/** The first of a program's errors as one line. `nft` and `ip` name the faulty input in the line after the reason. */
+/** The first of a program's errors as one line. `nft` and `ip` name the faulty input below the reason. */
 export function firstError(error: unknown): string {
-  const [reason = '', input] = errorText(error).split('\n')
+  const [reason = '', input] = errorText(error)
+    .split('\n')
+    .filter((line) => !line.startsWith('expected any of'))
   return input === undefined ? reason : `${reason}: ${input.trim().slice(0, maxInputLength)}`
 }
 

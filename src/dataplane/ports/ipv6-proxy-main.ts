@@ -12,7 +12,7 @@ import { legGateway6 } from '../addresses.js'
 import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 const nobody = 65534
-const checkIntervalMs = 5000
+const checkIntervalMs = 1000
 
 const env = systemEnv(silentLog)
 const sockets = new Map<string, ForwardingSocket>()
@@ -46,7 +46,10 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   skepd.on('data', (chunk) => (request += chunk.toString()))
   skepd.on('end', () => {
     // skepd died before it had sent the whole line.
-    if (!request.endsWith('\n')) return void skepd.destroy()
+    if (!request.endsWith('\n')) {
+      skepd.destroy()
+      return
+    }
     void requests
       .run(() => setTargets(request.match(/\S+/g) ?? []))
       .catch(String)
@@ -54,12 +57,16 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   })
 })
 
+/** Once its folder is deleted, no skepd can reach this process. */
+function exitWithFolder(folderFd: number): void {
+  if (fstatSync(folderFd).nlink === 0) process.exit(0)
+  if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))
+}
+
 process.title = 'skep-ipv6-proxy'
 process.umask(0o177)
 await once(control.listen(process.argv[2]), 'listening')
-// Once its folder is deleted, no skepd can reach this process.
-const folder = openSync('.', 'r')
-setInterval(() => fstatSync(folder).nlink === 0 && process.exit(0), checkIntervalMs).unref()
+exitWithFolder(openSync('.', 'r'))
 process.setgroups?.([])
 process.setgid?.(nobody)
 process.setuid?.(nobody)
