@@ -16,6 +16,8 @@ export interface LocalEndpoint {
   readonly mac: string
   /** Without a prefix, IPv4 first. */
   readonly addresses: readonly string[]
+  /** From `--link name:alias`. In this container alone, the alias resolves like the name. */
+  readonly links?: readonly string[]
   /** Ports of the host that lead to this container alone (mode `host`). Legs only. */
   readonly hostPorts?: readonly PortMapping[]
   /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. */

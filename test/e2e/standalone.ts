@@ -172,8 +172,11 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
 
     test('running and stopped containers connect and disconnect', async () => {
       await run('--network bridge')
-      await docker.ok('network connect --alias db web box')
+      await docker.ok('network connect --alias db --link observer:peer web box')
       await resolves('db')
+      await eventually('the link', async () =>
+        (await docker.ok('exec box nslookup -type=a peer')).includes('10.44.0.'),
+      )
       assert.match(await docker.fails('network connect web box'), /box is already attached to network web/)
       const format = '{{.Id}},{{.Attachable}},{{.IPAM.Config|json}}'
       assert.equal(

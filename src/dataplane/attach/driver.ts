@@ -27,6 +27,8 @@ export const taskOption = 'skep.task'
 export const addressOption = 'skep.address'
 /** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
 export const macOption = 'skep.mac'
+/** `LocalEndpoint.links`, joined by commas. */
+export const linksOption = 'skep.links'
 /** Addresses, joined by commas. */
 export const dnsServersOption = 'skep.dns'
 
@@ -35,7 +37,7 @@ const portMap = 'com.docker.network.portmap'
 const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
 /** An endpoint before its container has joined. */
-interface Planned extends Pick<LocalEndpoint, 'mac' | 'addresses' | 'taskId' | 'dnsServers'> {}
+interface Planned extends Pick<LocalEndpoint, 'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers'> {}
 
 export interface DriverOptions {
   readonly env: Env
@@ -118,9 +120,11 @@ export class NetworkDriver {
       throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)
     const taskId = textOption(Options, taskOption)
     const dnsServers = textOption(Options, dnsServersOption)
+    const links = textOption(Options, linksOption)
     this.#planned.set(EndpointID, {
       mac,
       addresses,
+      ...(links !== undefined && { links: links.split(',') }),
       ...(taskId !== undefined && { taskId }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })

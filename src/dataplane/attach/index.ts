@@ -1,4 +1,4 @@
-export { addressOption, dnsServersOption, macOption, taskOption } from './driver.js'
+export { addressOption, dnsServersOption, linksOption, macOption, taskOption } from './driver.js'
 export type { WantedHostPort } from './host-ports.js'
 export { hostHasIpv6 } from './leg-addresses.js'
 export { NamedNamespaces, namespacePath, type NamespaceSpec } from './named-namespaces.js'

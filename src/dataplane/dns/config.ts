@@ -28,6 +28,8 @@ export interface DnsSandbox {
   readonly taskId: string | undefined
   /** In search order. */
   readonly networkIds: readonly string[]
+  /** As `LocalEndpoint.links`, in lower case. */
+  readonly links?: readonly string[]
   /** Addresses of the interfaces that Skep made. */
   readonly addresses: readonly string[]
   /** The engine runs a resolver in the namespace, which takes all names that the swarm lacks. */
@@ -75,6 +77,7 @@ function sandboxOf(
     path,
     taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
     networkIds: networks.map(({ id }) => id),
+    links: endpoints.flatMap(({ links = [] }) => links.map((link) => link.toLowerCase())),
     addresses: endpoints.flatMap(({ addresses }) => addresses),
     hasEngineResolver: endpoints.every(({ hasEngineResolver }) => hasEngineResolver === true),
     servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],

@@ -1,5 +1,5 @@
 import Type, { type TSchema } from 'typebox'
-import { macOption } from '../../dataplane/attach/index.js'
+import { linksOption, macOption } from '../../dataplane/attach/index.js'
 import { EndpointSchema, PortBindingsSchema } from '../../engine/answers.js'
 import type { EndpointSettings } from '../../engine/types.js'
 import { Shape } from '../../model/shape.js'
@@ -64,6 +64,7 @@ export function chosenOptions({ DriverOpts }: EndpointSettings): Readonly<Record
  */
 export function engineEndpoint(request: EndpointRequest, planned: EndpointSettings = {}): EndpointSettings {
   const { settings } = request
+  const links = (settings.Links ?? []).join(',')
   const mac = (settings.MacAddress ?? '').toLowerCase().replaceAll('-', ':')
   return {
     ...settings,
@@ -73,6 +74,7 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
       ...settings.DriverOpts,
       ...planned.DriverOpts,
       ...(mac !== '' && { [macOption]: mac }),
+      ...(links !== '' && { [linksOption]: links }),
       [requestOption]: JSON.stringify(request),
     },
   }
@@ -83,7 +85,7 @@ function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Sp
   if (json === undefined) return undefined
   try {
     const value: unknown = JSON.parse(json)
-    return shape.fits(value) ? (value as Spec<S>) : undefined
+    return shape.fits(value) ? value : undefined
   } catch {
     return undefined
   }

@@ -8,6 +8,8 @@ export interface DnsClient {
   /** In search order. */
   readonly zones: readonly Zone[]
   readonly taskId?: string | undefined
+  /** `name:alias`. */
+  readonly links?: readonly string[] | undefined
   /** The container is in a network whose table this node has not had since its boot. */
   readonly lacksZones?: boolean
 }
@@ -31,7 +33,8 @@ export function resolve(
   // An alias can be a public domain, whose TXT and SOA records an ACME client needs.
   if (type === 'other' && !looksLikeService) return 'unknown'
 
-  const addresses = lookUp(client, name)
+  const linked = client.links?.find((link) => link.endsWith(`:${name}`))?.split(':')[0]
+  const addresses = lookUp(client, linked ?? name)
   if (addresses === 'unknown' && client.lacksZones === true && looksLikeService) return 'unavailable'
   if (typeof addresses === 'string') return addresses
   if (type !== 'A' && type !== 'AAAA') return []

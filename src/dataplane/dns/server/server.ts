@@ -24,9 +24,9 @@ export class DnsServer {
   configure(config: DnsConfig): void {
     const byId = new Map(config.zones.map((zone) => [zone.networkId, zone]))
     this.#clients = new Map(
-      config.sandboxes.map(({ path, taskId, networkIds }) => {
+      config.sandboxes.map(({ path, taskId, links, networkIds }) => {
         const zones = networkIds.flatMap((id) => byId.get(id) ?? [])
-        return [path, { zones, taskId, lacksZones: zones.length < networkIds.length }]
+        return [path, { zones, taskId, links, lacksZones: zones.length < networkIds.length }]
       }),
     )
   }
