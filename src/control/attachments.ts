@@ -81,11 +81,12 @@ export class Attachments {
    * Replaces the names by which other containers find this one.
    * @throws {SwarmError} NotFound.
    */
-  async rename(nodeId: string, id: string, names: readonly string[]): Promise<void> {
+  async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
     await this.#store.update((tx) => {
       const task = attachmentOf(tx, nodeId, id)
       if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
       tx.update('tasks', id, {
+        spec: { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerId } },
         networks: task.networks.map((network) => ({ ...network, aliases: names })),
       })
     })

@@ -3,8 +3,9 @@ import type { NetworkIdentity } from '../../control/attachments.js'
 import { taskAssignment } from '../../dispatcher/index.js'
 import type { Manager } from '../../manager/manager.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
-import { clusterError } from '../../model/errors.js'
+import { clusterError, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
+import { networkNameOf, ownerOf } from './memberships.js'
 
 /** Calls to the leader about containers that users connect to networks of the swarm. */
 const findCall = 'find-network'
@@ -16,13 +17,14 @@ const attachmentsCall = 'network-attachments'
 /** All managers keep what a node sends here, so it is bounded. */
 const Name = Type.String({ maxLength: 255 })
 const Names = Type.Array(Name, { maxItems: 256 })
+/** Older nodes send `containerId` and `names` only in a second call. */
 const AttachSchema = Type.Object({
-  containerId: Name,
+  containerId: Type.Optional(Name),
   network: Name,
   addresses: Type.Array(Name, { maxItems: 2 }),
-  names: Names,
+  names: Type.Optional(Names),
 })
-const NameSchema = Type.Object({ id: Type.String(), names: Names })
+const NameSchema = Type.Object({ id: Type.String(), containerId: Name, names: Names })
 const FindSchema = Type.Object({ network: Name })
 const DetachSchema = Type.Object({ id: Type.String() })
 const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
@@ -30,20 +32,38 @@ const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
 /** A node's side of the calls. `Attachments` in `src/control` describes them. */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
-  attach(args: Static<typeof AttachSchema>): Promise<AssignedTask>
-  rename(id: string, names: readonly string[]): Promise<unknown>
+  attach(args: Required<Static<typeof AttachSchema>>): Promise<AssignedTask>
+  rename(id: string, containerId: string, names: readonly string[]): Promise<unknown>
   detach(id: string): Promise<unknown>
   list(containerId?: string): Promise<readonly AssignedTask[]>
 }
 
+/** Also works with an older leader, which lacks `findCall`, and reads `containerId` only in `nameAttachmentCall`. */
 export function attachmentClient(call: (name: string, args: unknown) => Promise<unknown>): AttachmentClient {
-  return {
-    find: (network) => call(findCall, { network }) as Promise<NetworkIdentity>,
-    attach: (args) => call(attachCall, args) as Promise<AssignedTask>,
-    rename: (id, names) => call(nameAttachmentCall, { id, names }),
+  const client: AttachmentClient = {
+    async find(network) {
+      try {
+        return (await call(findCall, { network })) as NetworkIdentity
+      } catch (error) {
+        if (!hasCode(error, 'Unimplemented')) throw error
+        const probe = await client.attach({ containerId: '', network, addresses: [], names: [] })
+        await client.detach(probe.id)
+        return { id: probe.networks[0]?.network.id ?? '', name: networkNameOf(probe) }
+      }
+    },
+    async attach(args) {
+      const task = (await call(attachCall, args)) as AssignedTask
+      if (ownerOf(task) !== args.containerId) await client.rename(task.id, args.containerId, args.names)
+      return task
+    },
+    rename: (id, containerId, names) => call(nameAttachmentCall, { id, containerId, names }),
     detach: (id) => call(detachCall, { id }),
-    list: (containerId) => call(attachmentsCall, { containerId }) as Promise<readonly AssignedTask[]>,
+    async list(containerId) {
+      const tasks = (await call(attachmentsCall, { containerId })) as readonly AssignedTask[]
+      return tasks.filter((task) => containerId === undefined || ownerOf(task) === containerId)
+    },
   }
+  return client
 }
 
 type Answer = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
@@ -54,10 +74,13 @@ export const attachmentAnswers: Readonly<Record<string, Answer>> = {
     Promise.resolve(attachments.find(network)),
   ),
   [attachCall]: checked(AttachSchema, async (manager, nodeId, args) =>
-    taskAssignment(manager.view, await manager.attachments.attach({ ...args, nodeId })),
+    taskAssignment(
+      manager.view,
+      await manager.attachments.attach({ containerId: '', names: [], ...args, nodeId }),
+    ),
   ),
-  [nameAttachmentCall]: checked(NameSchema, (manager, nodeId, { id, names }) =>
-    manager.attachments.rename(nodeId, id, names),
+  [nameAttachmentCall]: checked(NameSchema, (manager, nodeId, { id, containerId, names }) =>
+    manager.attachments.rename(nodeId, id, containerId, names),
   ),
   [detachCall]: checked(DetachSchema, (manager, nodeId, { id }) => manager.attachments.detach(nodeId, id)),
   [attachmentsCall]: checked(ListSchema, ({ attachments, view }, nodeId, { containerId }) =>

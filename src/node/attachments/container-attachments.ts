@@ -9,7 +9,14 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineClient } from './engine-client.js'
-import { isStranded, mayBeMember, membershipsOf, namespaceRequestOf, swarmNetworkOf } from './memberships.js'
+import {
+  isStranded,
+  mayBeMember,
+  membershipsOf,
+  namespaceRequestOf,
+  ownerOf,
+  swarmNetworkOf,
+} from './memberships.js'
 import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, engineEndpoint } from './requests.js'
@@ -172,9 +179,7 @@ export class ContainerAttachments {
   /** Compares all containers with the managers' attachments, regularly once it has found one. Never rejects. */
   async sweep(): Promise<void> {
     try {
-      const attached = (await this.#host.managers.list()).map(
-        ({ spec }) => spec.NetworkAttachmentSpec?.ContainerID ?? noContainer,
-      )
+      const attached = (await this.#host.managers.list()).map(ownerOf)
       const networks = await this.#engine.networks()
       const members = (await this.#engine.containers()).filter((container) =>
         mayBeMember(container, networks),

@@ -75,6 +75,9 @@ export function membershipsOf(
 export const addressesIn = ({ IPAMConfig }: EndpointSettings): string[] =>
   [IPAMConfig?.IPv4Address ?? '', IPAMConfig?.IPv6Address ?? ''].filter((address) => address !== '')
 
+/** The ID of an attachment's container. Empty if it has none yet. */
+export const ownerOf = ({ spec }: AssignedTask): string => spec.NetworkAttachmentSpec?.ContainerID ?? ''
+
 export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
 
 export const addressesOf = ({ networks }: AssignedTask): string[] =>

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { ContainerInspect } from '../../engine/answers.js'
 import type { Env } from '../../env/env.js'
 import { activeStates } from '../../executor/dockerd/container-states.js'
@@ -55,15 +54,19 @@ export class Reconciler {
     const desired = isActive ? membershipsOf(container, await engine.networks()) : []
     const attachments = await managers.list(this.#containerId)
     const kept = desired.map((membership) => attachments.find((task) => covers(task, membership)))
-    for (const task of attachments) if (!kept.includes(task)) await managers.detach(task.id)
+    // Containers of older releases store no request. On Podman, their namespace is named after their attachment.
+    const isInUse = ({ id }: AssignedTask) =>
+      isActive && container.HostConfig?.NetworkMode?.endsWith(id) === true
+    for (const task of attachments) if (!kept.includes(task) && !isInUse(task)) await managers.detach(task.id)
     if (isActive || container === undefined || stopped === 'release') await this.#releaseExcept(desired)
     if (!isActive) return false
     for (const [index, membership] of desired.entries()) {
       const names = dnsNames(container, membership)
       const attachment = kept[index] ?? (await this.#reclaim(membership, names))
       if (attachment === undefined) return this.#restart(membership)
-      if (!isDeepStrictEqual(attachment.networks[0]?.aliases, names))
-        await managers.rename(attachment.id, names)
+      // Only the first name can change, by `docker rename`.
+      if (attachment.networks[0]?.aliases[0] !== names[0])
+        await managers.rename(attachment.id, container.Id, names)
       if (!this.#held.has(membership.network)) await this.#hold(attachment, container)
     }
     return true

@@ -55,10 +55,10 @@ test('a container gets an address of the network, any or a chosen one, until it 
     [first.id, chosen.id].sort(),
   )
   assert.deepEqual(attachments.list('n1', 'c2'), [])
-  await run(attachments.rename('n1', first.id, ['box', 'db']))
+  await run(attachments.rename('n1', first.id, 'c1', ['box', 'db']))
   assert.deepEqual(store.view.tasks.get(first.id)?.networks[0]?.aliases, ['box', 'db'])
   await assertRpcFails(
-    run(attachments.rename('another node', first.id, [])),
+    run(attachments.rename('another node', first.id, 'c1', [])),
     'NotFound',
     `attachment ${first.id} not found`,
   )

@@ -6,7 +6,7 @@ import type { EndpointSettings, HostConfig } from '../../../src/engine/types.js'
 import type { AssignedTask } from '../../../src/executor/interface.js'
 import { SimExecutor } from '../../../src/executor/sim/executor.js'
 import { SwarmError } from '../../../src/model/errors.js'
-import type { AttachmentClient } from '../../../src/node/attachments/calls.js'
+import { attachmentClient, type AttachmentClient } from '../../../src/node/attachments/calls.js'
 import { ContainerAttachments } from '../../../src/node/attachments/container-attachments.js'
 import { addressesOf } from '../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../src/node/attachments/podman.js'
@@ -182,4 +182,22 @@ test('on Podman, a container in a prepared namespace cannot publish a port on on
     )
   assert.deepEqual(body('').HostConfig, { NetworkMode: 'ns:/a1', PortBindings: {}, Dns: [] })
   assert.throws(() => body('127.0.0.1'), /can only publish single ports on all addresses/)
+})
+
+test('the calls also work with an older leader', async () => {
+  const calls: string[] = []
+  const client = attachmentClient((name) => {
+    calls.push(name)
+    if (name === 'find-network') return Promise.reject(new SwarmError('Unimplemented', 'no such call'))
+    return Promise.resolve(
+      name === 'network-attachments'
+        ? [attachment('a2', 'other', '10.0.1.3')]
+        : attachment('a1', '', '10.0.1.2'),
+    )
+  })
+  assert.deepEqual(await client.find('net'), { id: 'net1', name: 'web' })
+  assert.equal(calls.at(-1), 'detach-network')
+  await client.attach({ containerId: 'box', network: 'web', addresses: [], names: [] })
+  assert.equal(calls.at(-1), 'name-attachment')
+  assert.deepEqual(await client.list('box'), [])
 })
