@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, afterEach, before, suite, test } from 'node:test'
 import { TestCluster } from '../lib/cluster.js'
 import type { DockerCli } from '../lib/docker-cli.js'
@@ -7,6 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
+import { condaProgram } from '../lib/packages.js'
 
 export interface StandaloneOptions {
   /** `docker`: the engines' own swarm mode, which shows that the expectations are Docker's. */
@@ -29,7 +32,14 @@ interface Container {
 
 /** The life cycle of containers that users run in attachable networks. */
 export function describeStandalone({ orchestrator, engine, role }: StandaloneOptions): void {
-  const skip = needs('cli', 'engine', 'current-docker', 'nftables', engine === 'podman' ? 'podman' : 'engine')
+  const skip = needs(
+    'cli',
+    'engine',
+    'current-docker',
+    'nftables',
+    'conda',
+    engine === 'podman' ? 'podman' : 'engine',
+  )
   suite(`standalone containers on a ${role} of ${orchestrator}, with ${engine}`, { skip }, () => {
     let hosts: Hosts
     let host: Host
@@ -192,6 +202,36 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       await docker.ok('stop box')
       await docker.ok('network disconnect web box')
       assert.equal(await endpoint(), undefined)
+    })
+
+    test('Compose keeps unchanged containers, and replaces one that has a fixed address', async () => {
+      const file = join(host.dir, 'compose.json')
+      const networks = { default: {}, web: { ipv4_address: '10.44.0.88' } }
+      const own = role === 'manager' ? { driver: 'overlay', attachable: true } : {}
+      const app = { image: 'whoami', stop_signal: 'SIGKILL', networks }
+      writeFileSync(
+        file,
+        JSON.stringify({
+          name: 'shop',
+          services: { app },
+          networks: { default: own, web: { external: true } },
+        }),
+      )
+      const env = [
+        `DOCKER_HOST=${cluster?.node(2).skepd.host ?? `unix://${host.socketPath}`}`,
+        `DOCKER_CONFIG=${docker.config}`,
+      ]
+      const compose = async (...args: string[]) => {
+        await host.exec('env', ...env, condaProgram('docker-compose', '2.40'), '--file', file, ...args)
+        return docker.ok('ps -q')
+      }
+      const id = await compose('up', '-d')
+      assert.equal(await compose('up', '-d'), id)
+      assert.notEqual(await compose('up', '-d', '--force-recreate'), id)
+      await resolves('app', 'shop-app-1')
+      await resolves('shop-app-1', 'shop-app-1')
+      await compose('down')
+      assert.doesNotMatch(await manager.ok('network ls'), /shop_default/)
     })
 
     test('after a restart of the engine, containers with `--restart always` run, even stopped ones', async () => {
