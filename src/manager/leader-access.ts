@@ -12,6 +12,11 @@ const requestTimeoutMs = 20_000
  * Behaviour: as moby/swarmkit manager/state/raft, which waits for ten of its ticks of a second.
  */
 const leaderlessMs = 5000
+/**
+ * The same after this manager's start, when the others may be starting too. An early error does harm: Traefik drops the
+ * routes of each service whose tasks it cannot list.
+ */
+const firstElectionMs = 15_000
 const retryMs = 25
 
 /**
@@ -22,19 +27,20 @@ export class LeaderAccess {
   readonly #env: Env
   readonly #hasLeader: () => boolean
   readonly #waiting = new Set<(reason: unknown) => void>()
-  #leaderSeenMs: number
+  /** Monotonic. From then on, requests no longer wait for a leader. */
+  #giveUpMs: number
   #stopped = false
 
   /** @param hasLeader some member leads, as far as this one knows. */
   constructor(env: Env, hasLeader: () => boolean) {
     this.#env = env
     this.#hasLeader = hasLeader
-    this.#leaderSeenMs = env.monotonicMs()
+    this.#giveUpMs = env.monotonicMs() + firstElectionMs
   }
 
   /** The leader may have changed. */
   onChange(hadLeader: boolean): void {
-    if (hadLeader || this.#hasLeader()) this.#leaderSeenMs = this.#env.monotonicMs()
+    if (hadLeader || this.#hasLeader()) this.#giveUpMs = this.#env.monotonicMs() + leaderlessMs
   }
 
   /**
@@ -51,7 +57,7 @@ export class LeaderAccess {
         if (!hasNotHappened(error)) throw error
         this.onChange(false)
         const nowMs = this.#env.monotonicMs()
-        if (nowMs - this.#leaderSeenMs > leaderlessMs) {
+        if (nowMs > this.#giveUpMs) {
           throw clusterError('Unknown', noLeaderText, { cause: error })
         }
         if (nowMs >= endMs) {

@@ -13,13 +13,13 @@ async function advance(env: SimulatedEnv, totalMs: number): Promise<void> {
   }
 }
 
-test('a request that arrives during an election is done after it', async () => {
+test('a request that arrives during a slow first election is done after it', async () => {
   const env = new SimulatedEnv()
   let hasLeader = false
   const access = new LeaderAccess(env, () => hasLeader)
   const attempt = () => (hasLeader ? Promise.resolve('done') : Promise.reject(passing))
   const result = access.persist(attempt, hasNotReachedLeader)
-  await advance(env, 2000)
+  await advance(env, 14_000)
   hasLeader = true
   await advance(env, 100)
   assert.equal(await result, 'done')
@@ -28,6 +28,7 @@ test('a request that arrives during an election is done after it', async () => {
 test('requests fail at once after five seconds without a leader', async () => {
   const env = new SimulatedEnv()
   const access = new LeaderAccess(env, () => false)
+  access.onChange(true)
   await advance(env, 5100)
   let attempts = 0
   const attempt = () => {
