@@ -1,4 +1,6 @@
 import { sleep, type Env } from '../env/env.js'
+import { packageVersion } from '../env/package-version.js'
+import { latestClusterVersion } from '../model/cluster-version.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { NodeFacts } from '../model/node-facts.js'
 import {
@@ -12,6 +14,8 @@ import {
   type ManagerMessage,
   type SessionMessage,
 } from '../wire/index.js'
+
+const build = { release: packageVersion(), clusterVersion: latestClusterVersion }
 
 /** Time for a connection, for the first message, and for the answer to each heartbeat. */
 const answerTimeoutMs = 5000
@@ -203,7 +207,7 @@ export class SessionClient {
       connection.onClose(end)
       this.#await(live, 'the manager does not answer the greeting', this.#patienceMs)
       connection.onMessage((data) => this.#take(live, data))
-      const hello: AgentMessage = { type: 'hello', protocol: protocolVersion, ...live.greeting }
+      const hello: AgentMessage = { type: 'hello', protocol: protocolVersion, build, ...live.greeting }
       connection.send(encodeMessage(hello))
     })
   }

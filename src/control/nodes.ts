@@ -1,5 +1,6 @@
 import { parseCertificate } from '../ca/index.js'
 import { clusterOf } from '../model/cluster-of.js'
+import { nodeVersion, requireManagerVersion } from '../model/cluster-version.js'
 import { SwarmError, clusterError } from '../model/errors.js'
 import type { Cluster, Node } from '../model/objects.js'
 import { canonical, NodeSpecSchema, type NodeSpec } from '../model/spec/index.js'
@@ -17,7 +18,8 @@ const defaultCertificateExpiryMs = 90 * dayMs
 
 /**
  * Replaces a node's spec. `Role` is what the node shall become; others see to it.
- * @throws {SwarmError} InvalidArgument; NotFound; FailedPrecondition for a demotion that would break raft.
+ * @throws {SwarmError} InvalidArgument; NotFound; FailedPrecondition for a demotion that would break raft, or the
+ *   promotion of a node that is too old.
  * Behaviour: moby/swarmkit manager/controlapi/node.go, UpdateNode.
  */
 export async function updateNode(
@@ -29,6 +31,7 @@ export async function updateNode(
     const node = findNode(tx, ref)
     if (node.witness === true) checkWitness(node, spec)
     if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(tx, members, node)
+    if (node.spec.Role === 'worker' && spec.Role === 'manager') checkPromotion(tx, node)
     checkVersion(node, version)
     tx.update('nodes', node.id, { spec })
   })
@@ -99,6 +102,12 @@ function removalRefused(): SwarmError {
     'FailedPrecondition',
     "can't remove member from the raft: this would result in a loss of quorum",
   )
+}
+
+/** The version of a node that never had a session is unknown. It is checked when the node joins raft. */
+function checkPromotion(tx: Tx, node: Node): void {
+  if (node.description === undefined) return
+  requireManagerVersion(tx, `node ${node.description.Hostname ?? node.id}`, nodeVersion(node))
 }
 
 function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
 import { clusterError, errorText, hasCode } from '../model/errors.js'
 import type { LogBatch, LogRequest } from '../model/logs.js'
@@ -326,8 +327,17 @@ class Term implements SessionHost {
     } else if (!this.#rateLimit.take(nodeId)) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
+      // First, so that the scheduler never sees the node ready with an outdated build.
+      this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
       this.#logged(session, 'registration', this.#register(session, hello))
     }
+  }
+
+  #noteBuild(nodeId: string, { build }: Hello): Promise<void> {
+    return this.#writer.write((tx) => {
+      const node = tx.nodes.get(nodeId)
+      if (node !== undefined && !isDeepStrictEqual(node.build, build)) tx.update('nodes', nodeId, { build })
+    })
   }
 
   async #register(session: Session, hello: Hello): Promise<void> {

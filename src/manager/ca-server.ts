@@ -19,6 +19,7 @@ import {
 import { externalCaUrls } from '../control/root-ca.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
+import { requireManagerVersion } from '../model/cluster-version.js'
 import { nanosPerMs } from '../model/duration.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../model/errors.js'
@@ -34,6 +35,8 @@ export const CertificateRequestSchema = Type.Object({
   ),
   /** With a token of a manager: the new node is a witness. */
   witness: Type.Optional(Type.Literal(true)),
+  /** The highest one that the node supports. */
+  clusterVersion: Type.Optional(Type.Integer()),
   /** Why a new node could not be reached as a manager: its port is taken. */
   cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
 })
@@ -237,6 +240,7 @@ function askerIn(
     throw new SwarmError('Unknown', request.cannotListen)
   }
   if (isWitness) checkWitness(view, role)
+  else if (role === 'manager') requireManagerVersion(view, 'this node', request.clusterVersion)
   return { id: newNodeId, role, isWitness, isNew: true }
 }
 

@@ -1,9 +1,10 @@
 import type { Control } from '../control/interface.js'
+import { labelFeatures, type Feature } from '../model/cluster-version.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
-/** Every checked write, by name: what a follower may hand to the leader. */
-const names: Readonly<Record<keyof Control, true>> = {
+/** Every checked write, by name: what a follower may hand to the leader. Newer writes name their feature. */
+const names: Readonly<Record<keyof Control, true | Feature>> = {
   createService: true,
   updateService: true,
   rollbackService: true,
@@ -46,13 +47,22 @@ export function forwardingControl(
   leads: () => boolean,
   forward: (name: keyof Control, args: unknown) => Promise<unknown>,
 ): Control {
-  const writes = Object.keys(names) as (keyof Control)[]
-  return Object.fromEntries(
-    writes.map((name): [string, Write] => [
-      name,
-      (args) => (leads() ? writeOf(local, name)(args) : forward(name, args)),
-    ]),
-  ) as Record<keyof Control, Write> as Control
+  return controlOf((name, args) => (leads() ? writeOf(local, name)(args) : forward(name, args)))
+}
+
+/** Calls `check` before each write, once for each feature that the write uses. `check` throws to refuse it. */
+export function gatedControl(control: Control, check: (feature: Feature) => void): Control {
+  return controlOf(async (name, args) => {
+    for (const feature of featuresOfWrite(name, args)) check(feature)
+    return writeOf(control, name)(args)
+  })
+}
+
+/** The features that a write uses, by itself or through the labels in its specs. */
+export function featuresOfWrite(name: keyof Control, args: unknown): readonly Feature[] {
+  const own = names[name]
+  const labels = labelledSpecsIn(name, args).flatMap(({ Labels }) => Object.keys(Labels ?? {}))
+  return [...(own === true ? [] : [own]), ...labels.flatMap((label) => labelFeatures.get(label) ?? [])]
 }
 
 /**
@@ -83,6 +93,19 @@ export function applyForwarded(
 export function serviceSpecIn(name: keyof Control, args: unknown): ServiceSpec {
   if (name !== 'createService' && name !== 'updateService') return {}
   return (args as Parameters<Control[typeof name]>[0]).spec
+}
+
+function labelledSpecsIn(name: keyof Control, args: unknown): readonly Pick<ServiceSpec, 'Labels'>[] {
+  if (name === 'deployStack') return (args as Parameters<Control[typeof name]>[0]).stack.services
+  if (name === 'updateSwarm') return [(args as Parameters<Control[typeof name]>[0]).spec]
+  return [serviceSpecIn(name, args)]
+}
+
+function controlOf(write: (name: keyof Control, args: unknown) => Promise<unknown>): Control {
+  const writes = Object.keys(names) as (keyof Control)[]
+  return Object.fromEntries(
+    writes.map((name): [string, Write] => [name, (args) => write(name, args)]),
+  ) as Record<keyof Control, Write> as Control
 }
 
 function writeOf(control: Control, name: keyof Control): Write {

@@ -2,6 +2,7 @@ import Type from 'typebox'
 import Value from 'typebox/value'
 import type { NodeIdentity } from '../ca/index.js'
 import type { RaftMembers } from '../control/context.js'
+import { requireManagerVersion } from '../model/cluster-version.js'
 import { clusterError, errorText } from '../model/errors.js'
 import { managerAddressPatch } from '../model/node-address.js'
 import type { Node } from '../model/objects.js'
@@ -41,6 +42,8 @@ export const JoinRaftSchema = Type.Object({
   memberId: Type.String({ minLength: 1, maxLength: 64 }),
   /** `0.0.0.0:2377` where the node does not know under which address others find it. */
   addr: Type.String({ minLength: 1, maxLength: 256 }),
+  /** The highest one that the node supports. */
+  clusterVersion: Type.Optional(Type.Integer()),
 })
 
 /** The managers as members of raft: who they are, whether they answer, and how they come and go. */
@@ -129,7 +132,7 @@ export class ManagerMembers implements RaftMembers {
   /**
    * Takes a manager in as a learner, which `RoleManager` promotes when it has the log; or notes its new address.
    * @param probe rejects unless a manager with the node's certificate answers at the address.
-   * @throws {SwarmError} NotFound; FailedPrecondition when it cannot be reached, or was removed before.
+   * @throws {SwarmError} NotFound; FailedPrecondition when it cannot be reached, is too old, or was removed before.
    */
   async join(
     args: unknown,
@@ -142,6 +145,7 @@ export class ManagerMembers implements RaftMembers {
     const node = this.#store.view.nodes.get(nodeId)
     if (node === undefined) throw clusterError('NotFound', `node ${nodeId} not found`)
     if (node.role !== 'manager') throw clusterError('FailedPrecondition', `node ${nodeId} is not a manager`)
+    if (node.witness !== true) requireManagerVersion(this.#store.view, 'this node', args.clusterVersion)
     const addr = knownHost(args.addr, caller.remoteAddress)
     const context = encodeMemberContext({ nodeId, addr })
     const { members, removedIds } = this.#raft.status()

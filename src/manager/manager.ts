@@ -11,6 +11,7 @@ import { SerialQueue } from '../env/serial-queue.js'
 import { ChangeFeed } from '../events/change-feed.js'
 import type { EventLog } from '../events/event-log.js'
 import { clusterOf } from '../model/cluster-of.js'
+import { hasFeature, requireFeature, requireNodeFeature, type Feature } from '../model/cluster-version.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import type { Cluster, Node } from '../model/objects.js'
@@ -21,7 +22,13 @@ import type { Store, View } from '../store/store.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
-import { forwardingControl, serviceSpecIn, type Forward } from './forwarding-control.js'
+import {
+  featuresOfWrite,
+  forwardingControl,
+  gatedControl,
+  serviceSpecIn,
+  type Forward,
+} from './forwarding-control.js'
 import { hasNotReachedLeader, LeaderAccess, noLeaderText } from './leader-access.js'
 import { readLogs, type LogReaderHost } from './log-reader.js'
 import { ManagerMembers, type MemberLog } from './manager-members.js'
@@ -30,6 +37,7 @@ import { nodesWithOtherRoles, presentRole } from './present-role.js'
 import { resign } from './resign.js'
 import { RoleManager } from './role-manager.js'
 import { RootRotator, clusterTlsInfo, unconvergedNodes } from './root-rotation.js'
+import { versionLoop } from './version-loop.js'
 
 /** What a manager needs of its member of the raft cluster. */
 export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
@@ -119,11 +127,14 @@ export class Manager {
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
     this.controlFor = (findLocalNetwork) =>
-      createControl(env, store, {
-        findLocalNetwork,
-        members: this.members,
-        credentials: options.credentials,
-      })
+      gatedControl(
+        createControl(env, store, {
+          findLocalNetwork,
+          members: this.members,
+          credentials: options.credentials,
+        }),
+        (feature) => requireFeature(store.view, feature),
+      )
     this.attachments = new Attachments(env, store)
     this.leaderControl = this.controlFor(options.findLocalNetwork)
     this.#leader = new LeaderAccess(env, () => options.raft.leadership.leaderId !== undefined)
@@ -131,6 +142,7 @@ export class Manager {
       this.leaderControl,
       () => this.members.leads,
       async (name, args) => {
+        for (const feature of featuresOfWrite(name, args)) this.#requireOfLeader(feature)
         const { findLocalNetwork } = options
         const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
         return this.#leader.persist(() => options.forward({ name, args, localNetworks }), hasNotReachedLeader)
@@ -298,6 +310,12 @@ export class Manager {
     await this.dispatcher.close()
   }
 
+  /** A leader that lacks a feature would not know how to refuse it. Any other leader decides by itself. */
+  #requireOfLeader(feature: Feature): void {
+    const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
+    if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)
+  }
+
   #leaderNodeId(): string | undefined {
     const { leaderId } = this.#raft.leadership
     return this.members.list().find(({ id }) => id === leaderId)?.nodeId
@@ -331,6 +349,7 @@ export class Manager {
       allocatorLoop,
       schedulerLoop,
       rebalancerLoop,
+      versionLoop,
     ])
     this.#loops.start()
     this.dispatcher.start(this.#formerLeaderId)

@@ -190,12 +190,22 @@ export interface Node extends Meta {
   readonly managerAddr?: string
   /** A manager that only votes: it has no state, serves nobody and runs nothing. */
   readonly witness?: true
+  /** As of the node's last session. Absent for builds of the first cluster version. */
+  readonly build?: Build
   /** The node's own description of its data path. Never shown to users. */
   readonly dataPath?: DataPathDescription
   /** Since which index of the log it says that an address or key on the data path is its own. Never shown. */
   readonly claimedSince?: Readonly<Record<string, number>>
   /** Its number on the data path, from the allocator: see `DataPathNode`. Never shown. */
   readonly index?: number
+}
+
+/** The skepd of a node. */
+export interface Build {
+  /** `0.1.0`. Only for users: builds between two releases share it. */
+  readonly release: string
+  /** The highest one that it supports. */
+  readonly clusterVersion: number
 }
 
 export interface NodeCertificate {
@@ -266,6 +276,8 @@ export interface TaskVolume {
 /** The one cluster object; its ID is the cluster's. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
+  /** See cluster-version.ts. Absent in the first version. */
+  readonly clusterVersion?: number
   readonly rootCa: RootCa
   readonly joinTokens: { readonly worker: string; readonly manager: string }
   /** base64 of the 32-byte key that locks the managers' keys at rest. Absent without autolock. */

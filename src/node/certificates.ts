@@ -12,6 +12,7 @@ import {
 import type { KeyObject } from 'node:crypto'
 import Value from 'typebox/value'
 import { sleep, type Env } from '../env/env.js'
+import { latestClusterVersion } from '../model/cluster-version.js'
 import { SwarmError, clusterError, errorText, isPassing } from '../model/errors.js'
 import { IssuedCertificateSchema, type IssuedCertificate } from '../manager/ca-server.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
@@ -69,6 +70,7 @@ export async function joinCluster(
   const cannotListen = await whyNotListen(state.listenAddr)
   const request = {
     csrPem: createCsr(key),
+    clusterVersion: latestClusterVersion,
     token,
     availability,
     ...(witness && { witness }),

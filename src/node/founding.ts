@@ -11,6 +11,7 @@ import { firstRoot } from '../control/root-ca.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import type { NewCluster } from '../manager/bootstrap.js'
+import { latestClusterVersion } from '../model/cluster-version.js'
 import type { InitPlan } from './init-request.js'
 import type { SwarmDirectory } from './state-file.js'
 
@@ -50,6 +51,7 @@ export async function foundCluster(env: Env, directory: SwarmDirectory, plan: In
       cluster: {
         id: clusterId,
         spec: plan.spec,
+        clusterVersion: latestClusterVersion,
         rootCa: {
           certPem: root.certPem,
           keyPem: root.keyPem,

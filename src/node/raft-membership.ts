@@ -1,6 +1,7 @@
 import Value from 'typebox/value'
 import Type from 'typebox'
 import { sleep, type Env } from '../env/env.js'
+import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isPassing, hasCode } from '../model/errors.js'
 import { memberRemovedText } from '../raft/transport/index.js'
 
@@ -43,7 +44,11 @@ export async function joinRaft(
   for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
     if (isMember()) return { addr }
     try {
-      const answer = await callManagers(joinRaftCall, { memberId, addr })
+      const answer = await callManagers(joinRaftCall, {
+        memberId,
+        addr,
+        clusterVersion: latestClusterVersion,
+      })
       if (Value.Check(AnswerSchema, answer)) return answer
     } catch (error) {
       const text = errorText(error)

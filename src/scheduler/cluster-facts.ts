@@ -1,4 +1,5 @@
 import { clusterOf } from '../model/cluster-of.js'
+import { hasFeature, type Feature } from '../model/cluster-version.js'
 import type { Network, Service } from '../model/objects.js'
 import {
   placementLabelNames,
@@ -40,6 +41,10 @@ export class ClusterFacts {
   /** A network's driver with its options, or undefined where it has none yet. */
   networkDriver(networkId: string): Network['driverState'] {
     return this.#view.networks.get(networkId)?.driverState
+  }
+
+  hasFeature(feature: Feature): boolean {
+    return hasFeature(this.#view, feature)
   }
 
   service(serviceId: string | undefined): Service | undefined {

@@ -192,6 +192,7 @@ export class NodeSet implements Neighbours {
 /** Whether a change of a node is more than a heartbeat's: certificates, addresses and the like. */
 function countsDifferently(before: Node, after: Node): boolean {
   return (
+    before.build !== after.build ||
     before.spec !== after.spec ||
     before.description !== after.description ||
     before.role !== after.role ||

@@ -1,3 +1,5 @@
+import { isDockerSocket } from '../engine/docker-socket.js'
+import type { Feature } from '../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../model/constraint.js'
 import type { Task } from '../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../model/placement.js'
@@ -34,6 +36,8 @@ export interface Requirements {
   readonly constraints: readonly Constraint[]
   /** Any of them will do; none given: all will. */
   readonly platforms: readonly Platform[]
+  /** Features that the node's skepd must have. */
+  readonly features: readonly Feature[]
   /** Which networks between the nodes it joins, the routing mesh included. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
   readonly hostPorts: readonly HostModePort[]
@@ -77,6 +81,7 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     plugins: requiredPlugins(task, facts),
     constraints,
     platforms: Placement?.Platforms ?? [],
+    features: featuresOf(task).filter((feature) => facts.hasFeature(feature)),
     overlay: overlayOf(task, facts),
     hostPorts: hostPortsOf(task),
     maxReplicas: Placement?.MaxReplicas ?? 0,
@@ -86,6 +91,12 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
     mounts: clusterMountsOf(task),
     volumes: facts.volumes,
   }
+}
+
+/** Features without which a node would not run the task as specified. */
+function featuresOf({ spec }: Task): readonly Feature[] {
+  const mounts = spec.ContainerSpec?.Mounts ?? []
+  return mounts.some(({ Source = '' }) => isDockerSocket(Source)) ? ['socketMounts'] : []
 }
 
 type AffinityRequirements = Pick<

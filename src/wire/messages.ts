@@ -190,6 +190,9 @@ export const agentMessageSchemas = {
   hello: Type.Object({
     type: Type.Literal('hello'),
     protocol: WholeNumber,
+    build: Type.Optional(
+      Type.Object({ release: Type.String({ maxLength: 64 }), clusterVersion: WholeNumber }),
+    ),
     description: DescriptionSchema,
     /** Absent: the node has no part in the data path. */
     dataPath: Type.Optional(DataPathDescriptionSchema),

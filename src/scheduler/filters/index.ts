@@ -10,6 +10,7 @@ import { platform } from './platform.js'
 import { plugins } from './plugins.js'
 import { ready } from './ready.js'
 import { resources } from './resources.js'
+import { version } from './version.js'
 import { volumes } from './volumes.js'
 
 export type { Filter } from './filter.js'
@@ -21,6 +22,7 @@ export const filters: readonly Filter[] = [
   plugins,
   constraints,
   platform,
+  version,
   networks,
   hostPorts,
   maxReplicas,

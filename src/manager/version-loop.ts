@@ -1,0 +1,39 @@
+import { clusterOf } from '../model/cluster-of.js'
+import { appliesLog, clusterVersion, latestClusterVersion, nodeVersion } from '../model/cluster-version.js'
+import type { LoopFactory } from '../store/loop.js'
+import type { Tx } from '../store/store.js'
+
+/** Raises the cluster version to the highest one that all managers support. */
+export const versionLoop: LoopFactory = (env, store) => {
+  let hasWork = true
+  return {
+    name: 'cluster version',
+    get hasWork() {
+      return hasWork
+    },
+    start: () => undefined,
+    stop: () => undefined,
+    onCommit({ changes }) {
+      if (clusterVersion(store.view) < latestClusterVersion)
+        hasWork ||= changes.some(({ table }) => table === 'nodes')
+    },
+    async tick() {
+      hasWork = false
+      const version = await store.update(raiseVersion)
+      if (version !== undefined) env.log.info({ version }, 'raised the cluster version')
+    },
+  }
+}
+
+/**
+ * A manager that is down counts with its last report, because it must apply the log when it returns. That report cannot
+ * be too high: a skepd refuses the data root of a newer one.
+ * @returns the new version; undefined if it stays.
+ */
+function raiseVersion(tx: Tx): number | undefined {
+  const cluster = clusterOf(tx)
+  const supported = Math.min(latestClusterVersion, ...tx.nodes.list().filter(appliesLog).map(nodeVersion))
+  if (cluster === undefined || supported <= clusterVersion(tx)) return undefined
+  tx.update('clusters', cluster.id, { clusterVersion: supported })
+  return supported
+}

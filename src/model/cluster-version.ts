@@ -1,0 +1,103 @@
+import { clusterOf, type ClusterView } from './cluster-of.js'
+import { clusterError } from './errors.js'
+import type { Node, TableName } from './objects.js'
+
+/**
+ * The cluster version says what the log and the wire may contain. The leader raises it when all managers support a
+ * higher one, and never lowers it. Until then, newer builds use no newer feature. See "Versions" in ARCHITECTURE.md.
+ * Behaviour: etcd's cluster version; Nomad's ServersMeetMinimumVersion.
+ */
+
+/** The highest cluster version that this build supports. */
+export const latestClusterVersion: number = 2
+
+/** The version of nodes, swarms and requests that state none. */
+export const firstClusterVersion = 1
+
+/** Everything that the first version lacks. `title` is the subject of "… needs cluster version 2". */
+export const features = {
+  socketMounts: { since: 2, title: 'mounting the Docker socket' },
+  localData: { since: 2, title: 'keeping tasks with their volumes' },
+  volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
+} as const satisfies Readonly<Record<string, { since: number; title: string }>>
+
+export type Feature = keyof typeof features
+
+/** Tables that the first version lacks. A transaction cannot write them before the cluster has the feature. */
+export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {}
+
+/** Labels of services or of the swarm that the first version lacks. */
+export const labelFeatures: ReadonlyMap<string, Feature> = new Map([['skep.sticky', 'localData']])
+
+/** The part of a store's view that decides about features. */
+export interface VersionView extends ClusterView {
+  readonly nodes: { list(): readonly Node[] }
+}
+
+/** The version in force. A swarm that does not exist yet will start with the latest one. */
+export function clusterVersion(view: ClusterView): number {
+  const cluster = clusterOf(view)
+  return cluster === undefined ? latestClusterVersion : (cluster.clusterVersion ?? firstClusterVersion)
+}
+
+/** The highest cluster version that the node supported when it last opened a session. */
+export function nodeVersion({ build }: Pick<Node, 'build'>): number {
+  return build?.clusterVersion ?? firstClusterVersion
+}
+
+export function hasFeature(view: ClusterView, feature: Feature): boolean {
+  return clusterVersion(view) >= features[feature].since
+}
+
+export function nodeHasFeature(node: Pick<Node, 'build'>, feature: Feature): boolean {
+  return nodeVersion(node) >= features[feature].since
+}
+
+/** Whether the node applies the log, or soon will. A witness only votes, so its version does not matter. */
+export function appliesLog({ role, spec, witness }: Node): boolean {
+  return (role === 'manager' || spec.Role === 'manager') && witness !== true
+}
+
+/** @throws {SwarmError} FailedPrecondition, naming the managers to upgrade. */
+export function requireFeature(view: VersionView, feature: Feature): void {
+  if (hasFeature(view, feature)) return
+  const outdated = view.nodes.list().filter((node) => appliesLog(node) && !nodeHasFeature(node, feature))
+  throw featureRefusal(feature, outdated)
+}
+
+/** @throws {SwarmError} FailedPrecondition, naming the node. */
+export function requireNodeFeature(node: Node, feature: Feature): void {
+  if (!nodeHasFeature(node, feature)) throw featureRefusal(feature, [node])
+}
+
+/**
+ * Keeps out a manager that could not apply the log.
+ * @param name the node, for the error: `this node`.
+ * @throws {SwarmError} FailedPrecondition.
+ */
+export function requireManagerVersion(
+  view: ClusterView,
+  name: string,
+  supported = firstClusterVersion,
+): void {
+  const needed = clusterVersion(view)
+  if (supported >= needed) return
+  throw clusterError(
+    'FailedPrecondition',
+    `${name} cannot become a manager: the swarm has cluster version ${needed}, but the node supports only ${supported}. Upgrade its skepd first`,
+  )
+}
+
+/** FailedPrecondition: the feature needs a newer skepd on the `outdated` nodes. */
+function featureRefusal(feature: Feature, outdated: readonly Node[]): Error {
+  const { since, title } = features[feature]
+  const names = outdated.map(
+    ({ id, description, status }) =>
+      `${description?.Hostname ?? id}${status.state === 'down' ? ' (down)' : ''}`,
+  )
+  const wayOut =
+    names.length === 0
+      ? 'the swarm is switching to it, try again'
+      : `upgrade skepd on ${names.sort().join(', ')}`
+  return clusterError('FailedPrecondition', `${title} needs cluster version ${since}: ${wayOut}`)
+}
