@@ -235,7 +235,7 @@ export class TaskManager {
     else this.#serves()
   }
 
-  /** Tells managers of a container that an earlier build left without the networks between the nodes. */
+  /** Tells managers of a container that started before this node had a data path. */
   #noteIsolation(): void {
     this.#isAdopted = false
     if (this.#status.isolated === true || this.resolve()?.isIsolated?.() !== true) return

@@ -182,7 +182,7 @@ export class Allocation {
     try {
       for (const networkId of networkIds) {
         const before = current.filter((virtualIp) => virtualIp.networkId === networkId)
-        assigned.push(...before, ...this.#newVirtualIps(networkId, before))
+        assigned.push(...(before.length > 0 ? before : this.#newVirtualIps(networkId)))
       }
       return assigned
     } catch (error) {
@@ -191,16 +191,10 @@ export class Allocation {
     }
   }
 
-  /**
-   * One of each family that `before` lacks: managers of an earlier build take the IPv6 ones away. On networks without
-   * addresses, one that is empty.
-   * @throws {AllocationError}
-   */
-  #newVirtualIps(networkId: string, before: readonly VirtualIP[]): readonly VirtualIP[] {
-    const known = before.map(({ addr }) => addr)
-    const addresses = this.#networks.nextAddresses(networkId, [], known)
-    const isEmpty = addresses.length + before.length === 0
-    return (isEmpty ? [''] : addresses).map((addr) => ({ networkId, addr }))
+  /** One of each family. On networks without addresses, one that is empty. @throws {AllocationError} */
+  #newVirtualIps(networkId: string): readonly VirtualIP[] {
+    const addresses = this.#networks.nextAddresses(networkId)
+    return (addresses.length === 0 ? [''] : addresses).map((addr) => ({ networkId, addr }))
   }
 
   /** From now on a service has these VIPs and no others. */

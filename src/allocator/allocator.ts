@@ -9,7 +9,6 @@ import type { Loop, LoopFactory } from '../store/loop.js'
 import type { Commit, Store, Tx, View } from '../store/store.js'
 import { Work } from '../store/work.js'
 import { Allocation, AllocationError } from './allocation.js'
-import { hasOutdatedVxlanIds } from './vxlan-ids.js'
 import { WaitingList } from './waiting-list.js'
 
 /** Objects looked at in one transaction. */
@@ -206,7 +205,7 @@ export class Allocator implements Loop {
   }
 
   #onNetwork(network: Network): void {
-    if (needsAllocation(network)) this.#dirty.networks.add(network.id)
+    if (network.driverState === undefined) this.#dirty.networks.add(network.id)
   }
 
   #removeNetwork(id: string): void {
@@ -345,7 +344,7 @@ export class Allocator implements Loop {
   }
 
   #allocateNetwork(tx: Tx, network: Network | undefined): void {
-    if (network === undefined || !needsAllocation(network)) return
+    if (network === undefined || network.driverState !== undefined) return
     tx.update('networks', network.id, this.#allocation.allocateNetwork(network, clusterOf(tx)))
     this.#onAllocated(network.id)
     if (network.id === this.#allocation.ingressId) this.#markServices(tx)
@@ -415,11 +414,6 @@ export class Allocator implements Loop {
     if (task !== undefined && task.status.err !== reason)
       tx.update('tasks', id, { status: { ...task.status, timestampMs: tx.nowMs, err: reason } })
   }
-}
-
-/** New, or numbered by an earlier version of Skep, which used the VXLAN ids of Docker's swarm mode. */
-function needsAllocation(network: Network): boolean {
-  return network.driverState === undefined || hasOutdatedVxlanIds(network)
 }
 
 /** New, and still to run. */

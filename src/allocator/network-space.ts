@@ -13,7 +13,7 @@ import { AddressPool } from './address-pool.js'
 import { lowShare } from './address-use.js'
 import type { DefaultPools } from './default-pools.js'
 import { SubnetSpace } from './subnet-space.js'
-import { hasOutdatedVxlanIds, VxlanIds } from './vxlan-ids.js'
+import { VxlanIds } from './vxlan-ids.js'
 
 /** The fields of a network that the allocator sets. */
 export type NetworkPatch = Pick<Network, 'driverState' | 'ipam'>
@@ -90,8 +90,7 @@ export class NetworkSpaces {
   }
 
   /**
-   * Gives a new network its subnets, gateways and VXLAN id. One that has them keeps them, except for a VXLAN id out
-   * of the range of Docker's swarm mode.
+   * Gives a new network its subnets, gateways and VXLAN id.
    * @throws {AllocationError} when they are not to be had; nothing is taken then.
    * Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go. Unlike there, a network with IPv6 has
    * subnets of both families.
@@ -99,8 +98,6 @@ export class NetworkSpaces {
   allocate(network: Network, defaults: DefaultPools): NetworkPatch {
     const { spec } = network
     const name = driverOf(spec)
-    const before = this.#spaces.get(network.id)
-    if (before !== undefined && hasOutdatedVxlanIds(network)) return this.#renumber(network, before)
     const spare = { name: spec.Name ?? network.id, reserved: [], vxlanIds: [], pools: [] }
     if (isNodeLocal(network)) {
       this.#spaces.set(network.id, spare)
@@ -138,20 +135,15 @@ export class NetworkSpaces {
    * The next free address of a network in each of its families, as `10.0.1.5/24`, IPv4 first. Empty on networks
    * without addresses.
    * @param wanted addresses that a user chose, without a prefix.
-   * @param known addresses whose families need no other one.
    * @throws {AllocationError} when one is missing, or the network is not allocated; nothing is taken then.
    */
-  nextAddresses(
-    networkId: string,
-    wanted: readonly string[] = [],
-    known: readonly string[] = [],
-  ): readonly string[] {
+  nextAddresses(networkId: string, wanted: readonly string[] = []): readonly string[] {
     const space = this.#spaces.get(networkId)
     if (space === undefined) throw new AllocationError(`network ${networkId} is not allocated yet`, networkId)
     const taken: string[] = []
     for (const family of families) {
       const pools = space.pools.filter(({ subnet }) => subnet.family === family)
-      if (pools.length === 0 || known.some((text) => addressIn(text)?.family === family)) continue
+      if (pools.length === 0) continue
       const chosen = wanted.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
       const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
@@ -186,13 +178,6 @@ export class NetworkSpaces {
   #isShort(networkId: string): boolean {
     const { free, size } = this.counts(networkId)
     return free < size * lowShare
-  }
-
-  #renumber(network: Network, before: Space): NetworkPatch {
-    const vxlanIds = this.#takeVxlanIds(network)
-    this.#vxlanIds.free(before.vxlanIds)
-    this.#spaces.set(network.id, { ...before, vxlanIds })
-    return { driverState: overlayState(network, vxlanIds) }
   }
 
   #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {

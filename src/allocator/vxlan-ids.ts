@@ -33,14 +33,6 @@ export class VxlanIds {
   }
 }
 
-/**
- * Whether a network has ids that Docker's swarm mode hands out too, though its user did not choose them: Skep itself
- * once counted from 4096 up.
- */
-export function hasOutdatedVxlanIds({ spec, driverState }: Network): boolean {
-  return idsIn(spec.Options).length === 0 && idsIn(driverState?.options).some((id) => id < firstVxlanId)
-}
-
 function idsIn(options: Readonly<Record<string, string>> | undefined): readonly number[] {
   const given = options?.[vxlanIdsOption]
   if (!given) return []

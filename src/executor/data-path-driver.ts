@@ -41,8 +41,9 @@ export const dataPathDriver: OverlayDriver = {
 }
 
 /**
- * The same beside the bridge network that an earlier build of skepd made for the overlay network, while containers use
- * that. The engine refuses a second network with its subnet, so it is told of none, and our driver says the address.
+ * The same beside the bridge network that stood in for the overlay network before this node had a data path, while
+ * containers use that. The engine refuses a second network with its subnet, so it is told of none, and our driver
+ * says the address.
  */
 export const successorDriver: OverlayDriver = {
   ...dataPathDriver,
@@ -55,7 +56,7 @@ export const successorDriver: OverlayDriver = {
 
 /**
  * Whether a running container lacks the networks between the nodes, though this node could give it all that its task
- * needs: an earlier build of skepd started it.
+ * needs: it started before the node had a data path, for example while nftables was missing.
  */
 export function isIsolated(
   task: Pick<AssignedTask, 'id' | 'networks'>,

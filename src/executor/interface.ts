@@ -93,8 +93,8 @@ export interface Controller {
    */
   listening?(signal: AbortSignal): Promise<void>
   /**
-   * Whether the container runs without the networks between the nodes, though its node has them: an earlier build of
-   * skepd started it. Absent: never.
+   * Whether the container runs without the networks between the nodes, though its node has them: it started before the
+   * node had a data path. Absent: never.
    */
   isIsolated?(): boolean
   /**

@@ -26,7 +26,7 @@ export interface DataPathDescription {
   readonly warnings?: readonly string[]
 }
 
-/** Whether a node can carry overlay networks at all. Nodes with an earlier build of skepd say nothing of it. */
+/** Whether a node can carry overlay networks at all. */
 export function isOnDataPath({ dataPath }: { readonly dataPath?: DataPathDescription }): boolean {
   return dataPath !== undefined && (dataPath.simulated === true || dataPath.problem === undefined)
 }

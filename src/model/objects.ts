@@ -109,7 +109,7 @@ export interface Task extends Meta {
   readonly jobIteration?: number
   /** Present where the task took the place of one that ended. Never shown. */
   readonly restart?: TaskRestart
-  /** When it was made, cluster time (see `ClusterClock`). Tasks of earlier builds lack it. Never shown. */
+  /** When it was made, cluster time (see `ClusterClock`). Attachments of standalone containers lack it. Never shown. */
   readonly madeAtMs?: number
   /** With desired state READY: the end of the restart delay, cluster time. Never shown. */
   readonly notBeforeMs?: number
@@ -148,7 +148,7 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** The container runs, but takes no connections yet. Never shown. */
   readonly serving?: false
-  /** The container's networks end at its node: an earlier build of skepd started it. Never shown. */
+  /** The container's networks end at its node: it started before the node had a data path. Never shown. */
   readonly isolated?: true
   /** When, cluster time, and by which manager the status was taken. */
   readonly appliedAtMs?: number

@@ -3,6 +3,7 @@ import { copyDatabase, DatabaseThread, type Sealer } from '../db/index.js'
 import type { Env } from '../env/env.js'
 import { EventLog, eventSchema } from '../events/event-log.js'
 import { noLeaderText } from '../manager/manager.js'
+import { formatProblem } from '../model/data-format.js'
 import { clusterError, errorText, SwarmError } from '../model/errors.js'
 import {
   NotLeaderError,
@@ -16,7 +17,6 @@ import {
   type StateMachine,
 } from '../raft/index.js'
 import { PeerTransport } from '../raft/transport/index.js'
-import { convertFormat1 } from '../store/convert-format-1.js'
 import { ObjectPersistence, encodeSnapshot, loadObjects, objectSchema } from '../store/persistence.js'
 import { Store } from '../store/store.js'
 import { databaseFailure } from './damage.js'
@@ -143,7 +143,7 @@ async function openParts(
   sealer: Sealer,
   { state, identity, keys, isFounder, onRemoved }: ReplicaOptions,
 ): Promise<Parts> {
-  await convertFormat1(db, sealer)
+  await refuseFormat1(db)
   const stored = await loadObjects(db, sealer)
   // The store proposes to the log and the log applies to the store: the log comes second.
   const log: { raft?: RaftDriver } = {}
@@ -187,6 +187,13 @@ async function openParts(
   log.raft = raft
   const keyRotation = new DataKeyRotation(env, keys, sealer, [storage, persistence])
   return { store, raft, transport, events, db, persistence, keyRotation }
+}
+
+/** A swarm folder that was copied or unpacked by hand comes without the data root's mark of its format. */
+async function refuseFormat1(db: DatabaseThread): Promise<void> {
+  const tables = await db.read("SELECT name FROM sqlite_schema WHERE name = 'stored_objects'")
+  if (tables.length > 0)
+    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
 }
 
 function memberId({ raftMemberId }: SavedNodeState): string {

@@ -84,7 +84,7 @@ export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined):
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
 
-/** Serves without the networks between the nodes, though its node has them by now: skepd was upgraded. */
+/** Serves without the networks between the nodes, though its node has them by now. */
 export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return task.status.isolated === true && isServing(task) && canConnect(nodeOf(task.nodeId ?? ''))
 }

@@ -187,11 +187,11 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     await assertContainerReachesSkep()
   })
 
-  test('skepd refuses data of a newer version in one sentence', async () => {
-    await debian.run(`mkdir /tmp/newer; echo '{ "format": 99, "since": "9.0.0" }' >/tmp/newer/format.json`)
-    assert.equal(
+  test('skepd refuses data of a newer version in one line', async () => {
+    await debian.run(`mkdir /tmp/newer; echo '{ "format": 99, "release": "9.0.0" }' >/tmp/newer/format.json`)
+    assert.match(
       await debian.run('skepd --data-root /tmp/newer || rm -r /tmp/newer'),
-      'skepd: skepd 1.2.0 is too old for the data in /tmp/newer: install skepd 9.0.0 or newer\n',
+      /^skepd: cannot use the data in \/tmp\/newer: .* Install the newer skepd \(9\.0\.0\)\n$/,
     )
   })
 

@@ -85,7 +85,7 @@ export class EngineNetworks implements Attacher {
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     const joined = container.NetworkSettings.Networks ?? {}
     const { endpoints, earlier } = await this.#endpoints(task, signal)
-    // An earlier build made the container: it would have the same subnet twice.
+    // The container is older than the data path: it would have the same subnet twice.
     if (earlier.some((name) => Object.hasOwn(joined, name))) return
     if (!hasHealthCheck(container)) await this.#dataPath?.announce(task.id)
     for (const [name, endpoint] of endpoints) {
@@ -302,7 +302,7 @@ export class EngineNetworks implements Attacher {
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
     for (const network of networks) {
-      // New tasks use the successor of what an earlier build made.
+      // New tasks use the successor of a bridge network.
       const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
       if ((planned.has(idOf(network)) && !isSucceeded) || used.has(network.Name)) continue
       await this.#remove(network)

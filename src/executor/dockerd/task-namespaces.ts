@@ -27,7 +27,7 @@ export class TaskNamespaces implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath
   readonly #namespaces: NamedNamespaces
-  /** For an engine without root, and for what an earlier build of skepd made. */
+  /** For an engine without root, and for containers that are older than the data path. */
   readonly #onNode: EngineNetworks
   /** Tasks whose container is still to be made. */
   readonly #planned = new Set<string>()
@@ -65,7 +65,7 @@ export class TaskNamespaces implements Attacher {
   /** A reboot ends the namespaces of containers that were not started yet. */
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     if (!isAttached(task)) return
-    // Containers of an earlier build, or of an engine without root, begin in networks of the engine.
+    // Without a data path, or without root, containers were created in networks of the engine.
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
     if (isInNamespace) await this.#build(task, signal)
     else await this.#onNode.join(task, container, signal)

@@ -2,6 +2,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { certificateIdentity, formatKeyFile, parseKeyFile, type KeyReadWriter } from '../../ca/index.js'
 import type { Env } from '../../env/env.js'
 import { newId } from '../../env/id.js'
+import { dataFormat } from '../../model/data-format.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
@@ -47,7 +48,7 @@ export async function createBackup(
     const certificates = await copyTogether(source, copy, backupKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
-      version: 2,
+      version: dataFormat,
       createdAt: formatTime(env.nowMs()),
       clusterId,
       nodeId,

@@ -3,6 +3,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
+import { formatProblem } from '../../model/data-format.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
 
@@ -13,8 +14,8 @@ import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
 
 const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
-  /** The data format of its files. A manager converts older ones when it starts. */
-  version: Type.Union([Type.Literal(1), Type.Literal(2)]),
+  /** The data format of its files. */
+  version: Type.Integer(),
   /** RFC 3339. */
   createdAt: Type.String(),
   clusterId: Type.String(),
@@ -143,8 +144,11 @@ function parseManifest(bytes: Buffer): BackupManifest {
   } catch (error) {
     throw invalid(`its ${manifestName} is no JSON`, error)
   }
-  if (Value.Check(ManifestSchema, manifest)) return manifest
-  throw invalid(`its ${manifestName} is none that this version reads`)
+  if (!Value.Check(ManifestSchema, manifest))
+    throw invalid(`its ${manifestName} is none that this version reads`)
+  const problem = formatProblem(manifest.version)
+  if (problem !== undefined) throw invalid(problem)
+  return manifest
 }
 
 function checkSums(actual: ReadonlyMap<string, string>, text: string): void {

@@ -44,7 +44,7 @@ interface Found {
   /** Slots that have to be updated, and all that need anything, those under way included. */
   updates: number
   needs: number
-  /** All slots, and whether tasks have to begin again because their node was upgraded. */
+  /** All slots, and whether tasks have to begin again because their node gained a data path. */
   slots: number
   isReconnecting: boolean
 }
@@ -164,10 +164,10 @@ export class Rollout {
 
   /** Queues what was found and is not under way. */
   enqueue(service: Service): void {
-    const { idle, running, updates, slots, isReconnecting: isUpgrade } = this.#found
+    const { idle, running, updates, slots, isReconnecting } = this.#found
     this.beginLook()
     // No user asked for this, so it must not stop all tasks of a service at once.
-    this.#mostActive = isUpgrade && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
+    this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
     if (!isUpdating(service) || this.#total === 0) {
       this.#total = updates

@@ -54,7 +54,7 @@ export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotCont
 
 /**
  * Why a slot needs a new task: `update` where it has more than one task that is to run, or one that is
- * not as the spec says; `move` where that is as it should be, but its node is being drained, or was upgraded. While
+ * not as the spec says; `move` where that is as it should be, but its node is being drained, or it is isolated. While
  * the update is paused, or waits for other services, only slots that have to leave are worked on.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {

@@ -149,65 +149,6 @@ test('on a network with IPv6, services and tasks have an address of each family,
   assert.deepEqual(addresses(store, 't2'), ['web 10.0.0.4/24,2001:db8::4/64'])
 })
 
-test('a service gets the IPv6 address back that a leader of an earlier version took away', async () => {
-  const { store, write, restart } = cluster()
-  await write((tx) => {
-    createNetwork(tx, 'web', { EnableIPv6: true, IPAM: { Config: [{ Subnet: '2001:db8::/64' }] } })
-    createService(tx, 's', joining('web'))
-  })
-  const endpoint = store.view.services.get('s')?.endpoint
-  assert.ok(endpoint !== undefined)
-  await store.update((tx) => {
-    tx.update('services', 's', { endpoint: { ...endpoint, virtualIPs: endpoint.virtualIPs.slice(0, 1) } })
-  })
-  await restart()
-  assert.deepEqual(vips(store.view.services.get('s')), ['web 10.0.0.2/24', 'web 2001:db8::2/64'])
-})
-
-test('VXLAN ids of an earlier version move to the high range once; those that users chose stay', async () => {
-  const { store, log, write, restart } = cluster()
-  const stored = (id: string, vxlanIds: string, Options: Record<string, string> = {}) => ({
-    driverState: { name: 'overlay', options: { ...Options, [vxlanIdsOption]: vxlanIds } },
-    ipam: { driver: 'default', configs: [{ subnet: `10.0.${id}.0/24`, gateway: `10.0.${id}.1` }] },
-  })
-  await store.update((tx) => {
-    const chosen = { [vxlanIdsOption]: '5000' }
-    createNetwork(tx, '0', { Ingress: true })
-    createNetwork(tx, '1', { Options: chosen })
-    createNetwork(tx, '2', { Options: { encrypted: '' } })
-    tx.update('networks', '0', stored('0', '4096'))
-    tx.update('networks', '1', stored('1', '5000', chosen))
-    tx.update('networks', '2', stored('2', '4098', { encrypted: '' }))
-  })
-  const before = store.view.networks.list().map(({ ipam }) => ipam)
-  await restart()
-  const states = () => store.view.networks.list().map(({ driverState }) => driverState?.options)
-  const expected = [
-    { [vxlanIdsOption]: '8388608' },
-    { [vxlanIdsOption]: '5000' },
-    { encrypted: '', [vxlanIdsOption]: '8388609' },
-  ]
-  assert.deepEqual(states(), expected)
-  assert.deepEqual(
-    store.view.networks.list().map(({ ipam }) => ipam),
-    before,
-  )
-  const entries = log.entries.length
-  await restart()
-  assert.equal(log.entries.length, entries)
-  await write((tx) => createNetwork(tx, '3'))
-  assert.deepEqual(states(), [...expected, { [vxlanIdsOption]: '8388610' }])
-  // The VXLAN ids that the removed network had before and after its move can be used again.
-  const choosing = (id: string) => ({ Options: { [vxlanIdsOption]: id } })
-  await write((tx) => {
-    tx.remove('networks', '2')
-    createNetwork(tx, '4', choosing('4096'))
-  })
-  await write((tx) => createNetwork(tx, '5', choosing('8388609')))
-  assert.deepEqual(states().slice(-2), [{ [vxlanIdsOption]: '4096' }, { [vxlanIdsOption]: '8388609' }])
-  assert.equal(store.view.networks.get('4')?.ipam?.configs[0]?.subnet, '10.0.2.0/24')
-})
-
 test('services with ports leave an ingress network that is removed, and join the next one', async () => {
   const { store, write } = cluster()
   const host = { TargetPort: 81, PublishedPort: 81, PublishMode: 'host' }
@@ -519,11 +460,10 @@ test('a service that cannot have its port leaves the addresses that it would hav
     aService({ id, spec: { Name: id, ...joining('net'), ...publishing(PublishedPort) } })
   const other = aService({ id: 'other', spec: { Name: 'other', ...publishing(80) } })
   allocation.allocateService(tables, other)
-  // A leader of an earlier version took its IPv6 address away.
-  const virtualIPs = [{ networkId: 'net', addr: '10.5.0.2/29' }]
-  const old = { ...service('old', 80), endpoint: { spec: {}, ports: [], virtualIPs } }
-  allocation.restoreService(old)
-  assert.throws(() => allocation.allocateService(tables, old), /port '80' is already in use by service/)
+  assert.throws(
+    () => allocation.allocateService(tables, service('refused', 80)),
+    /port '80' is already in use by service/,
+  )
   // The network has one IPv6 address besides its gateway's.
   const { virtualIPs: given } = allocation.allocateService(tables, service('new', 81))
   assert.deepEqual(
@@ -679,16 +619,6 @@ test('a node that finds no number gets that of the next node that is removed', a
   await store.update((tx) => tx.remove('nodes', 'last'))
   await tick()
   assert.equal(index('late'), 65535)
-})
-
-test('addresses that nodes had in earlier versions are free', async () => {
-  const { store, restart, write } = cluster()
-  await write((tx) => createNetwork(tx, 'web'))
-  const stored = { ...aNode({ id: 'n1' }), attachments: [{ networkId: 'web', addresses: ['10.0.0.2/24'] }] }
-  await write((tx) => tx.create('nodes', newObject(stored)))
-  await restart()
-  await write((tx) => createService(tx, 's', joining('web')))
-  assert.deepEqual(vips(store.view.services.get('s')), ['web 10.0.0.2/24'])
 })
 
 test('10.1 a new leader keeps everything that is allocated', async () => {

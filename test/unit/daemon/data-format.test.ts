@@ -1,21 +1,37 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { after, test } from 'node:test'
 import { claimDataFormat } from '../../../src/daemon/data-format.js'
+import { dataFormat } from '../../../src/model/data-format.js'
 
-test('skepd refuses data of a newer format, and names the version that reads it', async (t) => {
-  const dataRoot = mkdtempSync(join(tmpdir(), 'skep-format-'))
-  t.after(() => rmSync(dataRoot, { recursive: true }))
-  await claimDataFormat(dataRoot, '1.0.0', 1)
-  await claimDataFormat(dataRoot, '2.0.0', 2)
-  await claimDataFormat(dataRoot, '2.1.0', 2)
-  await assert.rejects(claimDataFormat(dataRoot, '1.9.0', 1), {
-    message: `skepd 1.9.0 is too old for the data in ${dataRoot}: install skepd 2.0.0 or newer`,
+const dataRoot = mkdtempSync(join(tmpdir(), 'skep-format-'))
+const path = join(dataRoot, 'format.json')
+after(() => rmSync(dataRoot, { recursive: true }))
+
+test('skepd marks older data with its own format', async () => {
+  writeFileSync(path, '{"format":2,"since":"0.1.0"}')
+  await claimDataFormat(dataRoot, '0.1.0')
+  assert.deepEqual(JSON.parse(readFileSync(path, 'utf8')), {
+    format: dataFormat,
+    since: `with data format ${dataFormat}`,
+    release: '0.1.0',
   })
-  await claimDataFormat(dataRoot, '2.0.0', 2)
+})
 
-  writeFileSync(join(dataRoot, 'format.json'), '')
-  await assert.rejects(claimDataFormat(dataRoot, '2.0.0', 2), /format\.json is damaged: delete it if/)
+test('skepd refuses data that it cannot read, names a way out, and leaves the mark', async () => {
+  for (const [mark, message] of [
+    [
+      '{"format":99,"release":"2.0.0"}',
+      /wrote it in data format 99, .* Install the newer skepd \(2\.0\.0\)$/,
+    ],
+    ['{"format":99,"release":"0.1.0"}', /wrote it in data format 99, .* Install the newer skepd$/],
+    ['{"format":1,"since":"0.1.0"}', /data format 1, which this skepd no longer reads\. Create a new swarm/],
+    ['', /format\.json is damaged: delete it if/],
+  ] as const) {
+    writeFileSync(path, mark)
+    await assert.rejects(claimDataFormat(dataRoot, '0.1.0'), { message })
+    assert.equal(readFileSync(path, 'utf8'), mark)
+  }
 })

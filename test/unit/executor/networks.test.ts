@@ -158,7 +158,7 @@ describe('networks of the swarm on an engine', () => {
     )
   })
 
-  it('are created beside the network of an earlier build while containers use that', async () => {
+  it('are created beside a bridge network from before the data path while containers use that', async () => {
     const old = taskIn(['web', 60, 2])
     const { NetworkMode = '', NetworkingConfig = {} } = await networks.plan(old, never)
     const id = await api.createContainer(

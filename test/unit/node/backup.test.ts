@@ -5,7 +5,7 @@ import { readTar, tarEnd, tarHeader, tarPadding } from '../../../src/node/backup
 
 const manifest: BackupManifest = {
   format: 'skep-backup',
-  version: 1,
+  version: 2,
   createdAt: '2026-01-02T03:04:05Z',
   clusterId: 'cluster',
   nodeId: 'node',
@@ -79,8 +79,10 @@ test('other files, and backups of another version, are refused', async () => {
   const content = Buffer.from('something')
   const other = [tarHeader('file', content.length, 0o600, 0), content, tarPadding(content.length), tarEnd]
   await assert.rejects(read(Buffer.concat(other)), /it is none/)
-  const newer = await collect(writeBackup({ ...manifest, version: 3 as 1 }, files, 0))
-  await assert.rejects(read(newer), /its backup.json is none that this version reads/)
+  const newer = await collect(writeBackup({ ...manifest, version: 99 }, files, 0))
+  await assert.rejects(read(newer), /a newer skepd wrote it in data format 99/)
+  const older = await collect(writeBackup({ ...manifest, version: 1 }, files, 0))
+  await assert.rejects(read(older), /data format 1, which this skepd no longer reads/)
 })
 
 test('files can be listed without reading them', async () => {

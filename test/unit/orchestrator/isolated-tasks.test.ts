@@ -6,7 +6,7 @@ import type { ServiceSpec, UpdateConfig } from '../../../src/model/spec/index.js
 import { schedulerLoop } from '../../../src/scheduler/index.js'
 import { Harness, replicated } from '../../sim/orchestrator/harness.js'
 
-/** A service on two nodes that an earlier build of skepd runs. Tasks take a second to start. */
+/** A service on two nodes without a data path. Tasks take a second to start. */
 async function deployed(
   UpdateConfig: UpdateConfig,
   spec: ServiceSpec = replicated('web', 4),
@@ -23,7 +23,7 @@ async function deployed(
     a,
     b,
     /** A new skepd on the node finds containers without the networks between the nodes. */
-    upgrade: async (nodeId: string, problem?: string) => {
+    connect: async (nodeId: string, problem?: string) => {
       await h.updateNode(nodeId, { dataPath: { addr: '', ...(problem !== undefined && { problem }) } })
       const reported = h.store.update((tx) => {
         for (const { id: taskId, status } of tx.tasks.by('node', nodeId))
@@ -38,19 +38,19 @@ async function deployed(
   }
 }
 
-test('the tasks of an upgraded node are replaced once, one after the other', async () => {
-  const { h, id, a, b, upgrade, old, made } = await deployed({ Parallelism: 1 })
+test('the tasks of a node that gains a data path are replaced once, one after the other', async () => {
+  const { h, id, a, b, connect, old, made } = await deployed({ Parallelism: 1 })
   const there = old(a).length
-  await upgrade(a)
+  await connect(a)
   await h.watch(
     'replaced',
     () => old(a).length === 0 && h.running(id).length === 4,
     () => assert.ok(h.running(id).length >= 3, h.describe()),
   )
   await h.run(60_000)
-  assert.deepEqual([made(), old(b).length], [there, 4 - there], 'the other node has an earlier build')
+  assert.deepEqual([made(), old(b).length], [there, 4 - there], 'the other node has no data path')
   assert.equal(h.service(id).updateStatus, undefined)
-  await upgrade(b)
+  await connect(b)
   await h.until('all replaced', () => old().length === 0 && h.running(id).length === 4)
   await h.run(60_000)
   assert.equal(made(), 4)
@@ -59,8 +59,8 @@ test('the tasks of an upgraded node are replaced once, one after the other', asy
 })
 
 test('half of the replicas of a service stay, even if its updates replace all at once', async () => {
-  const { h, id, a, b, upgrade, old } = await deployed({ Parallelism: 0 })
-  await Promise.all([upgrade(a), upgrade(b)])
+  const { h, id, a, b, connect, old } = await deployed({ Parallelism: 0 })
+  await Promise.all([connect(a), connect(b)])
   await h.watch(
     'replaced',
     () => old().length === 0 && h.running(id).length === 4,
@@ -71,9 +71,9 @@ test('half of the replicas of a service stay, even if its updates replace all at
 
 test('start-first services and global ones never miss a replica', async () => {
   for (const spec of [replicated('web', 4), { ...replicated('web', 4), Mode: { Global: {} } }]) {
-    const { h, id, a, b, upgrade, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec)
+    const { h, id, a, b, connect, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec)
     const all = h.running(id).length
-    await Promise.all([upgrade(a), upgrade(b)])
+    await Promise.all([connect(a), connect(b)])
     await h.watch(
       'replaced',
       () => old().length === 0,
@@ -85,8 +85,8 @@ test('start-first services and global ones never miss a replica', async () => {
 })
 
 test('another leader continues with the slot that is being replaced', async () => {
-  const { h, id, a, b, upgrade, old, made } = await deployed({ Parallelism: 1 })
-  await Promise.all([upgrade(a), upgrade(b)])
+  const { h, id, a, b, connect, old, made } = await deployed({ Parallelism: 1 })
+  await Promise.all([connect(a), connect(b)])
   await h.watch(
     'replaced',
     () => old().length === 0 && h.running(id).length === 4,
@@ -100,10 +100,10 @@ test('another leader continues with the slot that is being replaced', async () =
 })
 
 test('tasks stay as they are while their node could not run new ones with their networks', async () => {
-  const { h, a, upgrade, old, made } = await deployed({ Parallelism: 1 })
+  const { h, a, connect, old, made } = await deployed({ Parallelism: 1 })
   const there = old(a).length
   await h.setAvailability(a, 'pause')
-  await upgrade(a, 'skepd runs without root')
+  await connect(a, 'skepd runs without root')
   await h.run(10_000)
   await h.updateNode(a, { dataPath: { addr: '' } })
   await h.run(10_000)
@@ -119,9 +119,9 @@ test('an old task stops first if its successor needs its host port', async () =>
   const spec = { ...replicated('web', 2), EndpointSpec: { Ports: [port] } }
   const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
   const h = new Harness({ loops, placement: false })
-  const { id, a, b, upgrade, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec, h)
-  await upgrade(a)
-  await upgrade(b)
+  const { id, a, b, connect, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec, h)
+  await connect(a)
+  await connect(b)
   await h.until('replaced', () => old().length === 0 && h.running(id).length === 2)
   await h.stop()
 })

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { DockerCli } from '../lib/docker-cli.js'
@@ -10,38 +9,18 @@ import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
-const vxlanIds = 'com.docker.network.driver.overlay.vxlanid_list'
-
-interface EngineCall {
-  readonly path: string
-  readonly body: object
-}
-
-interface NetworkDetails {
-  readonly Options: Readonly<Record<string, string>>
-}
-
 interface ContainerEvent {
   readonly Action: string
   readonly Actor: { readonly Attributes: Readonly<Record<string, string>> }
 }
 
-/** Brings a host to where the previous build of skepd left it: see `previous-build/README.md`. */
-async function restorePreviousBuild(host: Host): Promise<string> {
-  const dataRoot = join(host.dir, 'skep')
-  mkdirSync(dataRoot)
-  const archive = join(process.cwd(), 'test/e2e/previous-build/data-root.tar.gz')
-  assert.equal(spawnSync('tar', ['-xzf', archive, '-C', dataRoot]).status, 0)
-  const calls = JSON.parse(readFileSync(join(dataRoot, 'engine-calls.json'), 'utf8')) as EngineCall[]
-  for (const { path, body } of calls) {
-    const reply = await host.request('POST', `/v1.41${path}`, { body })
-    assert.ok(reply.status < 300, `${path}: ${reply.text}`)
-  }
-  await host.docker.ok(`start ${(await host.docker.ok('ps -aq')).trim().replaceAll('\n', ' ')}`)
-  return dataRoot
-}
+const services = [
+  '--name web --network app --replicas 3 -p 8080:80 --update-order start-first',
+  '--name agent --mode global --network app --publish mode=host,published=8081,target=80',
+  '--name local --publish mode=host,published=8082,target=80',
+]
 
-suite('a swarm of the previous build', { skip: needs('cli', 'engine', 'nftables') }, () => {
+suite('a node that gains its data path while tasks run', { skip: needs('cli', 'engine', 'nftables') }, () => {
   let hosts: Hosts
   let host: Host
   let skepd: Skepd
@@ -53,16 +32,26 @@ suite('a swarm of the previous build', { skip: needs('cli', 'engine', 'nftables'
     hosts = await Hosts.create([{ engine: 'docker' }])
     host = hosts.host(1)
     await host.startEngine()
-    const dataRoot = await restorePreviousBuild(host)
-    startedAt = (await host.docker.ok('info --format {{.SystemTime}}')).trim()
-    endLocalLoad = hosts.outside.load(host.address, 8082)
+    const brokenPrograms = join(host.dir, 'bin')
+    mkdirSync(brokenPrograms)
+    writeFileSync(join(brokenPrograms, 'nft'), '#!/bin/sh\n[ "$1" = --version ]\n', { mode: 0o755 })
     skepd = await Skepd.start({
       engine: `unix://${host.socketPath}`,
-      dataRoot,
+      env: { PATH: `${brokenPrograms}:${process.env['PATH']}` },
       args: ['--hostname', 'host-1'],
       wrap: host.wrap,
     })
     docker = new DockerCli(skepd.host)
+    await docker.ok(`swarm init --advertise-addr ${host.address}`)
+    await docker.ok('network create -d overlay app')
+    for (const flags of services) await docker.ok(`service create -d --no-resolve-image ${flags} whoami`)
+    await allReplicas()
+    await eventually('the host port to respond', () => hosts.outside.ask(host.address, 8082))
+    assert.notEqual(await oldNetworks(), '')
+    startedAt = (await host.docker.ok('info --format {{.SystemTime}}')).trim()
+    endLocalLoad = hosts.outside.load(host.address, 8082)
+    rmSync(brokenPrograms, { recursive: true })
+    await skepd.restart()
   })
   after(async () => {
     docker.dispose()
@@ -83,6 +72,11 @@ suite('a swarm of the previous build', { skip: needs('cli', 'engine', 'nftables'
       .map(({ Action, Actor }) => `${Action === 'start' ? '+' : '-'}${Actor.Attributes['name'] ?? ''}`)
       .filter((event) => event.slice(1).startsWith(`${service}.`))
   }
+  const allReplicas = () =>
+    eventually('all replicas', async () => {
+      const listed = await docker.ok('service ls --format {{.Name}}_{{.Replicas}}')
+      return listed.trim().split('\n').sort().join(' ') === 'agent_1/1 local_1/1 web_3/3'
+    })
   const oldNetworks = async () =>
     (await host.docker.ok('network ls --filter driver=bridge --filter label=skep.network.id -q')).trim()
 
@@ -90,10 +84,7 @@ suite('a swarm of the previous build', { skip: needs('cli', 'engine', 'nftables'
     await eventually('all tasks to be on the network between the nodes', async () => {
       return (await oldNetworks()) === ''
     })
-    await eventually('all replicas', async () => {
-      const services = await docker.ok('service ls --format {{.Name}}_{{.Replicas}}')
-      return services.trim().split('\n').sort().join(' ') === 'agent_1/1 local_1/1 web_3/3'
-    })
+    await allReplicas()
     const events = await startsAndEnds('web')
     assert.equal(events.map(([sign]) => sign).join(''), '+-+-+-', events.join(' '))
     const slots = events.map((event) => event.split('.')[1])
@@ -114,16 +105,6 @@ suite('a swarm of the previous build', { skip: needs('cli', 'engine', 'nftables'
     assert.ok(asked > 0)
     assert.deepEqual(failures, [])
     assert.deepEqual(await startsAndEnds('local'), [])
-  })
-
-  test('networks keep their subnets, and get VXLAN ids of Skep unless their user chose them', async () => {
-    const idOf = async (network: string) => {
-      const [details] = (await docker.json(`network inspect ${network}`)) as NetworkDetails[]
-      return Number(details?.Options[vxlanIds])
-    }
-    assert.ok((await idOf('ingress')) >= 2 ** 23)
-    assert.ok((await idOf('app')) >= 2 ** 23)
-    assert.equal(await idOf('chosen'), 5000)
   })
 
   test('published ports and virtual IPs lead to all tasks', async () => {
