@@ -12,7 +12,7 @@ import type { Founding } from './founding.js'
 import { LeaderCalls } from './leader-calls.js'
 import { managerCalls, reachabilityCall, tunnelCall, writeCall } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
-import { Replica } from './replica.js'
+import { Replica, type ReplicaOptions } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 import { Tunnels } from './tunnels.js'
 
@@ -25,6 +25,7 @@ export interface ManagerRunOptions {
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** The other members removed this one. May be called again. */
   readonly onRemoved: () => void
+  readonly onUnsupported: ReplicaOptions['onUnsupported']
   /** Whether this node can run tasks, or is about to. */
   readonly isAgentAlive: () => boolean
 }
@@ -67,7 +68,7 @@ export class ManagerRun {
    * @throws {SwarmError} if the port is taken or the state is damaged.
    */
   static async start(env: Env, directory: SwarmDirectory, options: ManagerRunOptions): Promise<ManagerRun> {
-    const { keys, identity, founding, onRemoved } = options
+    const { keys, identity, founding } = options
     let started: ManagerRun | undefined
     const run = () => started
     const leader = new LeaderCalls(env, keys, () => run()?.replica.leader)
@@ -89,7 +90,7 @@ export class ManagerRun {
     directory.writeState(state)
     try {
       const isFounder = founding !== undefined
-      const replica = await Replica.open(env, directory, { keys, identity, state, isFounder, onRemoved })
+      const replica = await Replica.open(env, directory, { ...options, state, isFounder })
       const manager = newManager(env, replica, leader, { ...options, state })
       followUnlockKey(env, replica.store, keys)
       replica.connect()

@@ -175,6 +175,7 @@ export class NodeRunner {
         founding,
         interfaces: this.#options.interfaces,
         onRemoved: (reason) => this.#onRemoved(reason),
+        onUnsupported: (error) => this.#onUnsupported(error),
       })
       // From here on the cluster is on disk.
       await run.manager?.ready()
@@ -300,6 +301,7 @@ export class NodeRunner {
       state,
       interfaces: this.#options.interfaces,
       onRemoved: (reason) => this.#onRemoved(reason),
+      onUnsupported: (error) => this.#onUnsupported(error),
     })
   }
 
@@ -332,6 +334,14 @@ export class NodeRunner {
         { err: errorText(error) },
         'could not delete the containers and files of the former swarm',
       )
+    })
+  }
+
+  /** Neither a crash nor a retry would help. The node keeps its tasks, and `docker info` shows the reason. */
+  #onUnsupported(error: Error): void {
+    if (this.#error !== error.message) this.#fail(error)
+    this.exclusive(async () => this.#run?.suspendManager()).catch((failure: unknown) => {
+      this.#env.log.error({ err: errorText(failure) }, 'could not stop the manager')
     })
   }
 

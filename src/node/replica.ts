@@ -19,6 +19,7 @@ import {
 import { PeerTransport } from '../raft/transport/index.js'
 import { ObjectPersistence, encodeSnapshot, loadObjects, objectSchema } from '../store/persistence.js'
 import { Store } from '../store/store.js'
+import { checkSupported, UnsupportedStateError } from '../store/unsupported.js'
 import { databaseFailure } from './damage.js'
 import { DataKeyRotation, dataSealer } from './data-key-rotation.js'
 import { dialMember } from './raft-dial.js'
@@ -32,6 +33,8 @@ export interface ReplicaOptions {
   readonly isFounder: boolean
   /** Another member says that this one was removed. May be called again. */
   readonly onRemoved: () => void
+  /** The swarm's state needs a newer build. This member applies nothing more. May be called again. */
+  readonly onUnsupported: (error: Error) => void
 }
 
 interface Parts {
@@ -141,7 +144,7 @@ async function openParts(
   env: Env,
   db: DatabaseThread,
   sealer: Sealer,
-  { state, identity, keys, isFounder, onRemoved }: ReplicaOptions,
+  { state, identity, keys, isFounder, onRemoved, onUnsupported }: ReplicaOptions,
 ): Promise<Parts> {
   await refuseFormat1(db)
   const stored = await loadObjects(db, sealer)
@@ -153,6 +156,7 @@ async function openParts(
       return propose(log.raft, data)
     },
   })
+  for (const { table, object } of stored.objects) checkSupported(table, object)
   if (stored.appliedIndex > 0) store.restore(stored.appliedIndex, stored.objects)
   const id = memberId(state)
   const context = () => encodeMemberContext({ nodeId: identity.nodeId, addr: state.advertiseAddr })
@@ -176,12 +180,13 @@ async function openParts(
   const raft = await RaftDriver.start(env, {
     id,
     storage,
-    stateMachine: stateMachineOf(store, persistence),
+    stateMachine: stateMachineOf(store, persistence, onUnsupported),
     transport,
     ...(isFounder && { bootstrap: { context: context() } }),
     // Going on could acknowledge what is not on disk, or make members differ.
     onFatal: (error) => {
-      throw error
+      if (!(error.cause instanceof UnsupportedStateError)) throw error
+      onUnsupported(error.cause)
     },
   })
   log.raft = raft
@@ -211,11 +216,19 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
 }
 
 /** The store as what the log drives. A member that lags too far behind is sent all objects. */
-function stateMachineOf(store: Store, persistence: ObjectPersistence): StateMachine {
+function stateMachineOf(
+  store: Store,
+  persistence: ObjectPersistence,
+  onUnsupported: ReplicaOptions['onUnsupported'],
+): StateMachine {
   return {
     appliedIndex: store.appliedIndex,
     apply: (index, _term, data) => store.apply(index, data),
     snapshot: () => encodeSnapshot(store.view),
-    restore: ({ index }, content) => persistence.stage(index, content),
+    restore: ({ index }, content) =>
+      persistence.stage(index, content).catch((error: unknown) => {
+        if (error instanceof UnsupportedStateError) onUnsupported(error)
+        throw error
+      }),
   }
 }

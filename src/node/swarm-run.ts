@@ -65,6 +65,8 @@ export interface RunOptions {
   readonly interfaces: () => readonly NetworkInterface[]
   /** The managers removed this node from the swarm: it takes part no longer. */
   readonly onRemoved: (reason: string) => void
+  /** This manager needs an upgrade before it can continue. */
+  readonly onUnsupported: (error: Error) => void
 }
 
 /** Behaviour: moby/swarmkit node/node.go: the wait before a manager that failed starts again doubles up to this. */
@@ -100,6 +102,7 @@ export class SwarmRun {
   readonly #renewer: CertificateRenewer
   readonly #stopping = new AbortController()
   readonly #onRegistered: () => void
+  readonly #onUnsupported: RunOptions['onUnsupported']
   /** Until the manager has started once: a swarm is founded once. */
   #founding: Founding | undefined
   #state: SavedNodeState
@@ -132,6 +135,7 @@ export class SwarmRun {
     let onRegistered: () => void = () => undefined
     this.registered = new Promise((resolve) => (onRegistered = resolve))
     this.#onRegistered = onRegistered
+    this.#onUnsupported = options.onUnsupported
     this.#founding = options.founding
     this.#agent = new Agent(env, {
       nodeId: this.nodeId,
@@ -296,6 +300,11 @@ export class SwarmRun {
     )
   }
 
+  /** Stops only the manager. The agent continues with the other managers. */
+  suspendManager(): Promise<void> {
+    return this.#roleChanges.run(() => this.#stopManager())
+  }
+
   /** Ends the run; containers go on. */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('this node stops'))
@@ -442,6 +451,7 @@ export class SwarmRun {
       state: this.#state,
       findLocalNetwork: this.#host.findLocalNetwork,
       onRemoved: () => this.#onEvicted(raftMemberId),
+      onUnsupported: this.#onUnsupported,
       isAgentAlive: () => this.#agent.isAtWork,
       ...(founding !== undefined && { founding }),
     })

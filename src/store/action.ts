@@ -1,4 +1,5 @@
 import type { Revision, TableName, Tables, Task } from '../model/objects.js'
+import { checkSupported, UnsupportedStateError } from './unsupported.js'
 
 /**
  * Effect of a log entry on one object. Updates carry deltas, only the top-level fields that changed: a task's new
@@ -49,7 +50,31 @@ export function encodeActions(actions: readonly Action[]): Uint8Array {
   return Buffer.from(JSON.stringify(actions))
 }
 
-/** Only for bytes that `encodeActions` made: they are authenticated where they are stored and sent. */
+/**
+ * Only for bytes that some build's `encodeActions` made: they are authenticated where they are stored and sent.
+ * @throws {UnsupportedStateError} if this build does not understand all actions.
+ */
 export function decodeActions(data: Uint8Array): readonly Action[] {
-  return data.length === 0 ? [] : (JSON.parse(Buffer.from(data).toString()) as readonly Action[])
+  if (data.length === 0) return []
+  const text = Buffer.from(data).toString()
+  if (!text.startsWith('[')) throw new UnsupportedStateError('another encoding of log entries')
+  const actions = JSON.parse(text) as readonly Action[]
+  for (const action of actions) checkSupported(action.table, fieldsOf(action))
+  return actions
+}
+
+function fieldsOf(action: Action): object {
+  const op: string = action.op
+  switch (action.op) {
+    case 'create':
+    case 'create-sharing':
+      return action.object
+    case 'update':
+      return action.set
+    case 'remove':
+      return {}
+    default:
+      action satisfies never
+      throw new UnsupportedStateError(`the operation "${op}"`)
+  }
 }

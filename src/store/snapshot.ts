@@ -3,6 +3,7 @@ import { tableNames, type Meta, type Task } from '../model/objects.js'
 import type { TaskSpec } from '../model/spec/index.js'
 import type { View } from './schema.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'
+import { checkSupported, UnsupportedStateError } from './unsupported.js'
 
 /**
  * The store's content as a stream for members that the log does not reach back for: lines of JSON. The first
@@ -69,7 +70,7 @@ async function* pieces(all: Iterable<Line>): AsyncGenerator<Uint8Array> {
 
 /**
  * The objects of a snapshot, as they arrive; pieces may be cut anywhere.
- * @throws {Error} when it is of another format, or is not whole.
+ * @throws {UnsupportedStateError} if it needs a newer build; Error if it is not whole.
  */
 export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): AsyncGenerator<StoredObject> {
   const specs: TaskSpec[] = []
@@ -81,7 +82,8 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
     const line = JSON.parse(text) as Line
     if (end !== undefined) throw new Error('the snapshot goes on behind its end')
     if ('format' in line) {
-      if (line.format !== format) throw new Error(`the snapshot is of another format: ${line.format}`)
+      if (line.format !== format)
+        throw new UnsupportedStateError(`snapshots of another format (${line.format})`)
       isOpen = true
     } else if (!isOpen) throw new Error('the snapshot has no beginning')
     else if ('spec' in line) specs.push(sharing.share(line.spec))
@@ -89,6 +91,7 @@ export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): Async
     else {
       count++
       const stored = 'task' in line ? taskOf(line.task, specs) : (line as StoredObject)
+      checkSupported(stored.table, stored.object)
       if (stored.table === 'services') sharing.learn(stored.object)
       yield stored
     }

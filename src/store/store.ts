@@ -106,6 +106,7 @@ export class Store {
   /**
    * Applies the entry at `index`; empty data (raft's own entries) only moves the index. Called by the log
    * alone, in its order, on every member. Throws on what cannot be: then the process must stop.
+   * @throws {UnsupportedStateError} before it changes an object.
    */
   apply(index: number, data: Uint8Array): void {
     if (index <= this.#appliedIndex)

@@ -1,0 +1,30 @@
+import { latestClusterVersion } from '../model/cluster-version.js'
+import { SwarmError } from '../model/errors.js'
+import { tableNames } from '../model/objects.js'
+
+/**
+ * The log, a snapshot or the database holds something that only a newer build understands. To skip it would make the
+ * managers differ, so the store refuses it before it changes anything.
+ */
+export class UnsupportedStateError extends SwarmError {
+  /** @param what `the table "quotas"`. */
+  constructor(what: string) {
+    super(
+      'FailedPrecondition',
+      `the swarm uses ${what}, which this skepd does not support. This manager has stopped, and its data is intact: upgrade its skepd`,
+    )
+  }
+}
+
+const knownTables: ReadonlySet<string> = new Set(tableNames)
+
+/**
+ * New fields are not checked: the cluster version rises before any of them matters.
+ * @param fields of an object in `table`, or of a change to one.
+ * @throws {UnsupportedStateError}
+ */
+export function checkSupported(table: string, fields: object): void {
+  if (!knownTables.has(table)) throw new UnsupportedStateError(`the table "${table}"`)
+  const version = table === 'clusters' && 'clusterVersion' in fields ? Number(fields.clusterVersion) : 0
+  if (version > latestClusterVersion) throw new UnsupportedStateError(`cluster version ${version}`)
+}
