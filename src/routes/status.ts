@@ -10,6 +10,7 @@ import type { ManagerBackend, SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/answer.js'
 import { countManagers, type ManagerCount } from './manager-count.js'
+import { mixedVersionsText, nodeVersions } from './node-versions.js'
 import { statusOperations as operations } from './schema/status.js'
 import { revisionEntries } from './services/revision-entries.js'
 
@@ -19,6 +20,7 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
     const { manager, hasLeader } = await lastKnown(swarm)
     const { view, clock } = manager
     const { name = '' } = query
+    const versions = nodeVersions(view)
     const nowMs = clock.nowMs()
     const states = selectServices(view, name)
       .map((service) => describe(view, service, serviceState(view, service, nowMs)))
@@ -30,11 +32,14 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
       .map(({ id, description }) => ({ nodeId: id, hostname: description?.Hostname ?? '' }))
     return sendJson(reply, {
       converged: hasLeader && states.every(isSettled),
-      summary: summarise(states, { hasLeader, managers, downNodes }),
+      summary: [summarise(states, { hasLeader, managers, downNodes }), ...mixedVersionsText(versions)].join(
+        ' · ',
+      ),
       hasLeader,
       managers,
       downNodes,
       services: states,
+      versions,
     })
   })
 }

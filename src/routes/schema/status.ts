@@ -41,6 +41,29 @@ const ServiceStateSchema = answer(
   'State of a service.',
 )
 
+const BuildSchema = answer(
+  'SwarmBuild',
+  {
+    release: optional(
+      text('Version of skepd. Absent if the nodes, or the leader, support only cluster version 1.'),
+    ),
+    clusterVersion: int64('The highest cluster version that these nodes support.'),
+    hostnames: list(text('Hostname of a node.'), 'The nodes that run this build.'),
+  },
+  'A build of skepd that nodes run.',
+)
+
+const VersionsSchema = answer(
+  'SwarmVersions',
+  {
+    clusterVersion: int64(
+      'Decides which features the swarm has. It rises when all managers support a higher one.',
+    ),
+    builds: list(BuildSchema, 'Oldest first. There are several during an upgrade.'),
+  },
+  'The versions of the swarm and its nodes.',
+)
+
 const ManagerCountSchema = answer(
   'ManagerCount',
   {
@@ -73,6 +96,7 @@ export const SwarmStateSchema = answer(
     managers: ManagerCountSchema,
     downNodes: list(DownNodeSchema, 'Nodes that the managers cannot reach.'),
     services: list(ServiceStateSchema, 'The worst states first, then by name.'),
+    versions: VersionsSchema,
   },
   'Whether the swarm runs as it should.',
 )
