@@ -12,7 +12,7 @@ import type { Node, TableName } from './objects.js'
 export const latestClusterVersion: number = 2
 
 /** The version of nodes, swarms and requests that state none. */
-export const firstClusterVersion = 1
+const firstClusterVersion = 1
 
 /** Everything that the first version lacks. `title` is the subject of "… needs cluster version 2". */
 export const features = {

@@ -1,3 +1,4 @@
+import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import type { Network, Node, Service, Task } from '../../src/model/objects.js'
 import { TaskState } from '../../src/model/task-state.js'
 
@@ -10,6 +11,7 @@ export function aNode(fields: Partial<Node> & { readonly id: string }): Node {
     ...meta,
     spec: { Labels: {}, Role: 'worker', Availability: 'active' },
     role: 'worker',
+    build: { release: '0.1.0', clusterVersion: latestClusterVersion },
     description: {
       Hostname: fields.id,
       Platform: { Architecture: 'x86_64', OS: 'linux' },

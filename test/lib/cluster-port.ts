@@ -13,6 +13,7 @@ import {
 import type { Env } from '../../src/env/env.js'
 import { newId } from '../../src/env/id.js'
 import type { Manager } from '../../src/manager/manager.js'
+import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import { formatHostPort, type HostPort } from '../../src/node/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/certificates.js'
 import { callNode } from '../../src/node/cluster-port/cluster-calls.js'
@@ -102,7 +103,7 @@ export class PortCluster {
     this.#closing.push(() => server.close())
     const addr = formatHostPort(await server.listen({ host: '127.0.0.1', port: 0 }))
     const memberId = newId(this.#env)
-    await peer.call(joinRaftCall, { memberId, addr })
+    await peer.call(joinRaftCall, { memberId, addr, clusterVersion: latestClusterVersion })
     return memberId
   }
 
@@ -147,6 +148,7 @@ export class PortCluster {
       state,
       findLocalNetwork: () => Promise.resolve(undefined),
       onRemoved: () => undefined,
+      onUnsupported: () => undefined,
       isAgentAlive: () => true,
       ...(founding !== undefined && { founding }),
     })

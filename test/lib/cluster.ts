@@ -8,7 +8,7 @@ export interface Site {
   readonly wrap?: SkepdOptions['wrap']
 }
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   /** Default: 127.0.0.1, 127.0.0.2, … */
   readonly sites?: readonly Site[]
   /** Cluster port of all nodes. Default: one that no other cluster of the tests has. */
@@ -56,6 +56,7 @@ export class TestCluster {
       const { address, wrap } = options.sites?.[index] ?? { address: `127.0.0.${index + 1}` }
       const engine = options.engines?.[index]
       const skepd = await Skepd.start({
+        program: options.program,
         ...(engine !== undefined && { engine }),
         args: ['--hostname', name, ...args],
         ...(wrap !== undefined && { wrap }),

@@ -8,6 +8,8 @@ import { request, type Reply, type RequestOptions } from './http-client.js'
 import { skepdPath } from './programs.js'
 
 export interface SkepdOptions {
+  /** Path of another build of skepd. */
+  readonly program?: string | undefined
   /** `--engine`; default `simulated`. */
   readonly engine?: string
   /** More flags, such as `--host tcp://127.0.0.1:0`. */
@@ -26,7 +28,7 @@ export class Skepd {
   readonly socketPath: string
   /** For DOCKER_HOST. */
   readonly host: string
-  readonly #options: SkepdOptions
+  #options: SkepdOptions
   #process: DaemonProcess
 
   private constructor(dir: string, options: SkepdOptions) {
@@ -81,6 +83,12 @@ export class Skepd {
     await this.#answers()
   }
 
+  /** Restarts it as another build, as an upgrade of the package does. */
+  async install(program: string): Promise<void> {
+    this.#options = { ...this.#options, program }
+    await this.restart()
+  }
+
   /** Ends it, by default at once, as a crash does; the data root stays. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.#end(signal)
@@ -108,8 +116,8 @@ export class Skepd {
   }
 
   #spawn(): DaemonProcess {
-    const { engine = 'simulated', args = [], wrap, env } = this.#options
-    const line = [skepdPath, '--host', this.host, '--data-root', this.dataRoot, '--engine', engine, ...args]
+    const { program = skepdPath, engine = 'simulated', args = [], wrap, env } = this.#options
+    const line = [program, '--host', this.host, '--data-root', this.dataRoot, '--engine', engine, ...args]
     const [command, commandArgs] = wrap?.(process.execPath, ...line) ?? [process.execPath, line]
     return new DaemonProcess('skepd', command, commandArgs, { ...process.env, ...env })
   }

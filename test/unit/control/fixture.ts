@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { createControl, type Control, type ControlContext } from '../../../src/control/index.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import { SwarmError, type ErrorCode } from '../../../src/model/errors.js'
 import type { Cluster, Network, Node, Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
@@ -44,6 +45,7 @@ export class Fixture {
         id,
         spec: { Labels: {}, Role: fields.role ?? 'worker', Availability: 'active' },
         role: 'worker',
+        build: { release: '0.1.0', clusterVersion: latestClusterVersion },
         description: { Hostname: id },
         status: { state: 'ready', message: '', addr: '10.0.0.1' },
         ...fields,

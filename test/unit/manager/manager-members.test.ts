@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManagerMembers } from '../../../src/manager/manager-members.js'
+import { latestClusterVersion } from '../../../src/model/cluster-version.js'
 import type { Role } from '../../../src/model/objects.js'
 import { decodeMemberContext } from '../../../src/raft/index.js'
 import { instantStore } from '../../lib/instant-store.js'
@@ -22,9 +23,15 @@ async function newMembers(roles: Readonly<Record<string, Role>>) {
   })
   const probed: string[] = []
   const members = new ManagerMembers(raft, store)
-  const join = (nodeId: string, memberId: string, addr: string, remoteAddress = '10.0.0.9') =>
+  const join = (
+    nodeId: string,
+    memberId: string,
+    addr: string,
+    remoteAddress = '10.0.0.9',
+    clusterVersion = latestClusterVersion,
+  ) =>
     members.join(
-      { memberId, addr },
+      { memberId, addr, clusterVersion },
       { identity: { nodeId, role: 'manager', clusterId: 'c' }, remoteAddress },
       (at) => {
         probed.push(at)
@@ -60,6 +67,7 @@ test('an invalid join is refused with the reason', async () => {
   await assert.rejects(join('gone', 'm9', '1.1.1.1:1'), { code: 'NotFound', message: /node gone not found/ })
   await assert.rejects(join('w', 'm9', '1.1.1.1:1'), { code: 'FailedPrecondition' })
   await assert.rejects(join('n2', 'old', '1.1.1.1:1'), /raft: member was removed from the cluster/)
+  await assert.rejects(join('n2', 'm9', '1.1.1.1:1', '1.1.1.1', 1), /supports only 1\. Upgrade its skepd/)
   await assert.rejects(join('n2', 'm1', '1.1.1.1:1'), { code: 'AlreadyExists' })
   await assert.rejects(
     join('n2', 'm2', 'unreachable:1'),

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { decodeSnapshot } from '../../../src/store/snapshot.js'
+import { aService, newObject } from '../../lib/builders.js'
+import { memoryStore } from '../../lib/memory-log.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
+
+const refusal = (what: string) => new RegExp(`the swarm uses ${what}, .* upgrade its skepd$`)
+
+test('a log entry of a newer build changes nothing, not even by its known actions', () => {
+  const { store } = memoryStore(new SimulatedEnv())
+  const known = { op: 'create', table: 'services', object: newObject(aService({ id: 's' })) }
+  for (const [what, entry] of Object.entries({
+    'the table "quotas"': [known, { op: 'create', table: 'quotas', object: { id: 'q' } }],
+    'the operation "merge"': [known, { op: 'merge', table: 'services', id: 's' }],
+    'cluster version 99': [known, { op: 'update', table: 'clusters', id: 'c', set: { clusterVersion: 99 } }],
+    'another encoding of log entries': { actions: [known] },
+  })) {
+    assert.throws(() => store.apply(1, Buffer.from(JSON.stringify(entry))), refusal(what))
+    assert.deepEqual([store.appliedIndex, store.view.services.size], [0, 0])
+  }
+})
+
+test('a snapshot of a newer build is refused', async () => {
+  for (const [what, line] of Object.entries({
+    'the table "quotas"': { table: 'quotas', object: { id: 'q' } },
+    'cluster version 99': { table: 'clusters', object: { id: 'c', clusterVersion: 99 } },
+  })) {
+    const lines = [{ format: 'skep objects 1' }, line, { end: 1 }]
+    const content = Readable.from(lines.map((one) => Buffer.from(`${JSON.stringify(one)}\n`)))
+    await assert.rejects(decodeSnapshot(content).next(), refusal(what))
+  }
+})
