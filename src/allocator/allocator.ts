@@ -197,6 +197,7 @@ export class Allocator implements Loop {
       case 'volumes':
       case 'revisions':
       case 'deployments':
+      case 'localVolumes':
       case 'clusters':
         break
       default:

@@ -53,6 +53,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'volumes':
     case 'revisions':
     case 'deployments':
+    case 'localVolumes':
       return undefined
     default:
       return change satisfies never

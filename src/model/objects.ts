@@ -124,6 +124,8 @@ export interface Task extends Meta {
   readonly moveTo?: { readonly nodeId: string; readonly sinceMs: number }
   /** Why the cluster told the task to stop, for users: no later report of its node hides it. */
   readonly stopReason?: string
+  /** Its local data is in the table `localVolumes`. A task is recorded only once. Never shown. */
+  readonly volumesRecorded?: true
 }
 
 /** Outcome of earlier tasks with the same slot and spec. */
@@ -148,6 +150,8 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** The container runs, but takes no connections yet. Never shown. */
   readonly serving?: false
+  /** From STARTING on: the positions in `Mounts` of those that keep data on the node's own disks. Never shown. */
+  readonly localMounts?: readonly number[]
   /** The container's networks end at its node: it started before the node had a data path. Never shown. */
   readonly isolated?: true
   /** When, cluster time, and by which manager the status was taken. */
@@ -273,6 +277,25 @@ export interface TaskVolume {
   readonly target: string
 }
 
+/**
+ * One node's copy of a named local volume, or of the source of a writable bind mount. The record outlives the services
+ * that use the data, and the node.
+ */
+export interface LocalVolume extends Meta {
+  readonly type: 'volume' | 'bind'
+  /** The volume's name, or the path on the host. See `dataMountsOf` for templates. */
+  readonly source: string
+  readonly nodeId: string
+  /** Names the node after it was removed. */
+  readonly hostname: string
+  /** The slots whose data this is: `db.1`. A slot uses one copy of a volume. See `userOf`. */
+  readonly users: readonly string[]
+  /** Former users that started on another node, without this data. */
+  readonly leftBy: readonly string[]
+  /** While this is set, tasks that use the copy stop, and their replacements wait with this text as the reason. */
+  readonly hold?: string
+}
+
 /** The one cluster object; its ID is the cluster's. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
@@ -352,6 +375,7 @@ export interface Tables {
   readonly secrets: Secret
   readonly configs: Config
   readonly volumes: Volume
+  readonly localVolumes: LocalVolume
   readonly clusters: Cluster
 }
 
@@ -364,6 +388,7 @@ export const tableNames = [
   'secrets',
   'configs',
   'volumes',
+  'localVolumes',
   'services',
   'revisions',
   'deployments',

@@ -126,6 +126,7 @@ export class Scheduler implements Loop {
       case 'deployments':
         break
       case 'volumes':
+      case 'localVolumes':
       case 'clusters':
         this.#planner.noteChange(change)
         break

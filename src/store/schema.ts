@@ -1,7 +1,9 @@
+import { commonVolumeKeys, dataMountsOf, serviceOfUser, volumeKey } from '../model/local-volumes.js'
 import type {
   Cluster,
   Config,
   Deployment,
+  LocalVolume,
   Network,
   Node,
   Revision,
@@ -43,10 +45,25 @@ const indexes = {
   secrets: { name: byName<Secret>() },
   configs: { name: byName<Config>() },
   volumes: { name: byName<Volume>() },
+  localVolumes: {
+    /** By `volumeKey`. */
+    volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
+    user: indexBy(
+      ({ users }: LocalVolume) => users,
+      (users) => users,
+    ),
+    /** By the name of a service whose slot has left the data behind. */
+    leftBy: indexBy(
+      ({ leftBy }: LocalVolume) => leftBy,
+      (users) => users.map(serviceOfUser),
+    ),
+  },
   services: {
     name: byName<Service>(),
     /** By the ID of a network that its tasks join. */
     network: indexBy(({ spec }: Service) => spec, targets),
+    /** By `volumeKey`. */
+    localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
     /** By a port that it publishes: `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
     /** By the ID of a secret that the current spec refers to. */
@@ -77,6 +94,14 @@ const indexes = {
       ({ networks }: Task) => networks,
       (networks) => networks.map(({ networkId }) => networkId),
     ),
+    /** By the `volumeKey` of each data mount. */
+    localVolume: {
+      isFiledAlike: (a: Task, b: Task) => a.spec === b.spec,
+      keysOf: (task: Task) => {
+        const keys = dataMountsOf(task).map(volumeKey)
+        return keys.length > 1 ? [...new Set(keys)] : keys
+      },
+    },
     /** By the ID of a volume of the cluster that it was given. */
     volume: indexBy(
       ({ volumes }: Task) => volumes,
@@ -96,11 +121,17 @@ export type View = { readonly [K in TableName]: ReadTable<Tables[K], IndexName<K
 
 export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K>> }
 
-type UniquelyNamed = Exclude<TableName, 'nodes' | 'revisions' | 'deployments' | 'tasks'>
+type UniquelyNamed = Exclude<TableName, 'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes'>
 
 /** Whether no two objects of the table may have the same name, whatever the case. */
 export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
-  return table !== 'nodes' && table !== 'revisions' && table !== 'deployments' && table !== 'tasks'
+  return (
+    table !== 'nodes' &&
+    table !== 'revisions' &&
+    table !== 'deployments' &&
+    table !== 'tasks' &&
+    table !== 'localVolumes'
+  )
 }
 
 /**
@@ -123,6 +154,7 @@ export function emptyTables(): TableSet {
     secrets: new Table(indexes.secrets),
     configs: new Table(indexes.configs),
     volumes: new Table(indexes.volumes),
+    localVolumes: new Table(indexes.localVolumes),
     services: new Table(indexes.services),
     revisions: new Table(indexes.revisions),
     deployments: new Table(indexes.deployments),

@@ -58,6 +58,7 @@ export class Draft implements Tx {
   readonly secrets: View['secrets']
   readonly configs: View['configs']
   readonly volumes: View['volumes']
+  readonly localVolumes: View['localVolumes']
   readonly services: View['services']
   readonly revisions: View['revisions']
   readonly deployments: View['deployments']
@@ -79,6 +80,7 @@ export class Draft implements Tx {
     this.secrets = head.secrets
     this.configs = head.configs
     this.volumes = head.volumes
+    this.localVolumes = head.localVolumes
     this.services = head.services
     this.revisions = head.revisions
     this.deployments = head.deployments

@@ -1,0 +1,104 @@
+import type { LocalVolume, Service, Task } from './objects.js'
+import type { Mount, TaskSpec } from './spec/index.js'
+import { expandContainerSpec, taskTemplateContext, TemplateError } from './template.js'
+
+/** A named volume, or the host path of a bind mount. */
+export type VolumeName = Pick<LocalVolume, 'type' | 'source'>
+
+/** A mount that may keep data on the task's node. Only the node knows for sure: see `TaskStatus.localMounts`. */
+export interface DataMount extends VolumeName {
+  /** Its position in the spec's `Mounts`. */
+  readonly index: number
+}
+
+/** Identifies a volume in the store's indexes, and names it in messages: `volume db_data`, `path /srv/db`. */
+export function volumeKey({ type, source }: VolumeName): string {
+  return `${type === 'bind' ? 'path' : 'volume'} ${source}`
+}
+
+/** A task's entry in `LocalVolume.users`: `db.1`. All tasks of a job are one user, named like the job. */
+export function userOf({ serviceAnnotations: { name }, slot, jobIteration }: Task): string {
+  return jobIteration === undefined ? `${name}.${slot}` : name
+}
+
+/** The name of a user's service. */
+export function serviceOfUser(user: string): string {
+  return user.replace(/\.\d+$/, '')
+}
+
+/** Whether the source depends on the task or the node. */
+export function isTemplate({ source }: VolumeName): boolean {
+  return source.includes('{{')
+}
+
+const none: readonly never[] = []
+
+/** The named local volumes and writable bind mounts of a spec. Templates are not expanded. */
+export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMount[] {
+  const mounts = spec?.ContainerSpec?.Mounts
+  if (mounts === undefined) return none
+  return mounts.flatMap((mount, index): readonly DataMount[] => {
+    const { Type: type, Source: source = '' } = mount
+    if (type === 'volume') return source !== '' && isLocalVolume(mount) ? [{ type, source, index }] : none
+    if ((type || 'bind') !== 'bind' || mount.ReadOnly === true || systemPath.test(source)) return none
+    return [{ type: 'bind', source: source.replace(/(?<=[^/])\/+$/, ''), index }]
+  })
+}
+
+/** Keys of the volumes that all tasks of a service mount under the same name. */
+export function commonVolumeKeys(spec: Service['spec']): readonly string[] {
+  return declaredDataMounts(spec.TaskTemplate)
+    .filter((mount) => !isTemplate(mount))
+    .map(volumeKey)
+}
+
+/** Sockets, kernel interfaces and the time zone, which Compose files often mount without `:ro`. */
+const systemPath = /\.sock$|^\/(dev|proc|sys)(\/|$)|^\/etc\/(localtime|timezone)$/
+
+function isLocalVolume({ VolumeOptions: options }: Mount): boolean {
+  const { Name: driver, Options: driverOptions } = options?.DriverConfig ?? {}
+  return (driver || 'local') === 'local' && keepsLocalData(driverOptions?.['type'] ?? '')
+}
+
+const networkFileSystem =
+  /^(nfs4?|cifs|smb3|smbfs|ceph|ceph-fuse|glusterfs|lustre|beegfs|gpfs|afs|gfs2|ocfs2|davfs|sshfs|s3fs|gcsfuse|rclone|juicefs|seaweedfs|mfs|moosefs|lizardfs)$/
+const memoryFileSystem = /^(tmpfs|ramfs|devtmpfs|devpts|proc|sysfs|cgroup2?|mqueue|hugetlbfs|nsfs)$/
+
+/**
+ * Whether files on a file system persist, and only on one node. Unknown types count as local, which is the safe error.
+ * @param type as `mount` shows it: `ext4`, `nfs4`, `fuse.glusterfs`.
+ */
+export function keepsLocalData(type: string): boolean {
+  const name = type.replace(/^fuse\./, '')
+  return !networkFileSystem.test(name) && !memoryFileSystem.test(name)
+}
+
+const anyTaskId = '{{.Task.ID}}'
+const anyNode = {
+  id: '{{.Node.ID}}',
+  hostname: '{{.Node.Hostname}}',
+  platform: { Architecture: '{{.Node.Platform.Architecture}}', OS: '{{.Node.Platform.OS}}' },
+}
+
+/**
+ * The data mounts of a task, with its service and slot filled in. Fields of the node stay templates, so that a volume
+ * has the same name before and after scheduling. A volume named after the task is left out: no later task can use it.
+ */
+export function dataMountsOf(task: Task): readonly DataMount[] {
+  const mounts = declaredDataMounts(task.spec)
+  if (!mounts.some(isTemplate)) return mounts
+  const context = taskTemplateContext({ ...task, id: anyTaskId }, anyNode)
+  try {
+    const { Mounts } = expandContainerSpec(
+      { Mounts: mounts.map(({ source }) => ({ Source: source })) },
+      context,
+    )
+    return mounts
+      .map((mount, at) => ({ ...mount, source: Mounts?.[at]?.Source ?? '' }))
+      .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
+  } catch (error) {
+    // The node rejects such a task, and reports the template's error.
+    if (error instanceof TemplateError) return none
+    throw error
+  }
+}

@@ -1,0 +1,49 @@
+import { createHash } from 'node:crypto'
+import { volumeKey, type VolumeName } from '../model/local-volumes.js'
+import type { LocalVolume, Task } from '../model/objects.js'
+import { TaskState } from '../model/task-state.js'
+import type { View } from './schema.js'
+import type { Tx } from './transaction.js'
+
+/** The records of a volume, one for each node that has a copy. */
+export function copiesOf(view: Pick<View, 'localVolumes'>, volume: VolumeName): readonly LocalVolume[] {
+  return view.localVolumes.by('volume', volumeKey(volume))
+}
+
+/** The record of a volume on one node. */
+export function copyOn(
+  view: Pick<View, 'localVolumes'>,
+  volume: VolumeName,
+  nodeId: string,
+): LocalVolume | undefined {
+  return view.localVolumes.get(copyId(volume, nodeId))
+}
+
+/** Like `copyOn`, but creates a missing record, without users. */
+export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
+  const id = copyId({ type, source }, nodeId)
+  const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
+  return (
+    tx.localVolumes.get(id) ??
+    tx.create('localVolumes', { id, type, source, nodeId, hostname, users: [], leftBy: [] })
+  )
+}
+
+/** The tasks on a node that mount the volume, and whose end the node has not reported. */
+export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId: string): readonly Task[] {
+  return view.tasks
+    .by('localVolume', volumeKey(volume))
+    .filter((task) => task.nodeId === nodeId && mayRun(task))
+}
+
+/** Whether a node has got the task, and has not reported its end. */
+export function mayRun({ status }: Task): boolean {
+  return status.state >= TaskState.Assigned && status.state <= TaskState.Running
+}
+
+function copyId(volume: VolumeName, nodeId: string): string {
+  return createHash('sha256')
+    .update(`${nodeId} ${volumeKey(volume)}`)
+    .digest('hex')
+    .slice(0, 25)
+}
