@@ -3,6 +3,7 @@ import type { Env } from '../env/env.js'
 import { sleep } from '../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
 import { errorText } from '../model/errors.js'
+import { declaredDataMounts, hasDataMounts } from '../model/local-volumes.js'
 import type { ContainerStatus, TaskStatus } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../wire/index.js'
@@ -194,6 +195,7 @@ export class TaskManager {
       if (step.action === 'wait' && this.#status.serving === false) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#noteIsolation()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
+      if (this.#lacksLocalMounts(step)) await this.#noteLocalMounts(signal)
       await this.resolve()?.[step.action](signal)
     } catch (error) {
       // Given up for another step, which comes to its own end.
@@ -226,6 +228,25 @@ export class TaskManager {
       ...(ports === undefined ? {} : { ports }),
       ...(isRunning && this.#listening.isWaiting ? { serving: false } : {}),
     })
+  }
+
+  /** A task that already runs lacks them if an earlier build started it. */
+  #lacksLocalMounts({ action }: Act): boolean {
+    const mayWrite = action === 'start' || action === 'wait'
+    return mayWrite && this.#status.localMounts === undefined && hasDataMounts(this.#task)
+  }
+
+  /** Tells the managers which mounts tie the task's slot to this node. */
+  async #noteLocalMounts(signal: AbortSignal): Promise<void> {
+    const found = await this.#controller?.localMounts?.(signal).catch((error: unknown) => {
+      signal.throwIfAborted()
+      this.#env.log.warn(
+        { task: this.#task.id, err: errorText(error) },
+        'cannot inspect the mounts; counting them as local',
+      )
+    })
+    const localMounts = found ?? declaredDataMounts(this.#task.spec).map(({ index }) => index)
+    this.#amend({ localMounts }, this.#status.timestampMs)
   }
 
   /** Only containers in networks get connections from other nodes. */
@@ -304,6 +325,7 @@ export class TaskManager {
     this.#status = {
       timestampMs,
       ...(this.#status.isolated === true && { isolated: true }),
+      ...(this.#status.localMounts !== undefined && { localMounts: this.#status.localMounts }),
       ...status,
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),

@@ -5,6 +5,7 @@ import { SerialQueue } from '../env/serial-queue.js'
 import { abortable } from '../executor/abort.js'
 import type { AssignedTask, Controller, Dependencies, Executor } from '../executor/interface.js'
 import { errorText } from '../model/errors.js'
+import { hasDataMounts, userOf } from '../model/local-volumes.js'
 import type { TaskStatus } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { AssignmentsMessage } from '../wire/index.js'
@@ -38,7 +39,7 @@ export class Worker implements TaskManagerHost {
   readonly #listener: WorkerListener
   readonly #dependencies: DependencyStore
   readonly #managers = new Map<string, TaskManager>()
-  readonly #removals = new Map<string, Promise<void>>()
+  readonly #removals = new Map<string, { readonly user: string; readonly done: Promise<void> }>()
   readonly #closing = new AbortController()
   /** Tasks from disk that wait for credentials which only the managers have. */
   readonly #lackRegistryAuth = new Set<string>()
@@ -100,7 +101,7 @@ export class Worker implements TaskManagerHost {
     this.#closing.abort(new Error('the agent stops'))
     await this.#sets.idle()
     await Promise.all([...this.#managers.values()].map((manager) => this.#closed(manager)))
-    await Promise.allSettled(this.#removals.values())
+    await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
   }
 
   /** Asks all tasks to stop. Resolves when they have ended, or with `signal`. */
@@ -126,7 +127,7 @@ export class Worker implements TaskManagerHost {
       ),
     )
     this.#closing.abort(new Error('the node leaves'))
-    await Promise.allSettled(this.#removals.values())
+    await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
     await abortable(signal, this.#removeLeftovers()).catch(() => undefined)
     await this.#db.clear()
   }
@@ -149,6 +150,11 @@ export class Worker implements TaskManagerHost {
   async whenReady(task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
+    // After a long partition, the managers have given up the old task, which may still write to the same volume.
+    if (!hasDataMounts(task)) return
+    await this.#sets.idle()
+    const predecessors = [...this.#removals.values()].filter(({ user }) => user === userOf(task))
+    await abortable(signal, Promise.all(predecessors.map(({ done }) => done)))
   }
 
   async #apply({ kind, changes }: AssignmentsMessage): Promise<void> {
@@ -207,8 +213,8 @@ export class Worker implements TaskManagerHost {
   }
 
   #remove(taskId: string, manager: TaskManager): void {
-    const removal = this.#removeUntilDone(taskId, manager).finally(() => this.#removals.delete(taskId))
-    this.#removals.set(taskId, removal)
+    const done = this.#removeUntilDone(taskId, manager).finally(() => this.#removals.delete(taskId))
+    this.#removals.set(taskId, { user: userOf(manager.task), done })
   }
 
   async #removeUntilDone(taskId: string, manager: TaskManager): Promise<void> {

@@ -13,7 +13,7 @@ export function reportedStatus(
   applied: { readonly atMs: number; readonly by: string },
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
-  const { state, timestampMs, message, err, container, ports, serving, isolated } = reported
+  const { state, timestampMs, message, err, container, ports, localMounts, serving, isolated } = reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -22,6 +22,7 @@ export function reportedStatus(
     ...(why === undefined ? {} : { err: why }),
     ...(container === undefined ? {} : { container }),
     ...(ports === undefined || ports.length === 0 ? {} : { ports }),
+    ...(localMounts === undefined ? {} : { localMounts }),
     ...(serving === undefined ? {} : { serving }),
     ...(isolated === undefined ? {} : { isolated }),
   }

@@ -161,6 +161,10 @@ export type ContainerInspect = Spec<typeof containerShape.schema>
 /** A `HostConfig` whose mounts are well-formed. */
 export const mountsShape = new Shape(Type.Object({ Binds: texts, Mounts: mounts }))
 
+/** `GET /volumes/{name}`. */
+export const volumeShape = new Shape(Type.Object({ Driver: Type.String(), Options: labels }))
+export type VolumeInspect = Spec<typeof volumeShape.schema>
+
 /** `POST /containers/create`. */
 export const createdShape = new Shape(Type.Object({ Id: Type.String() }))
 

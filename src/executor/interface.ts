@@ -108,6 +108,8 @@ export interface Controller {
   remove(signal: AbortSignal): Promise<void>
   /** ID, pid and exit code as far as known. */
   containerStatus(): Promise<ContainerStatus | undefined>
+  /** After `prepare`: see `TaskStatus.localMounts`. Absent where the spec alone decides. */
+  localMounts?(signal: AbortSignal): Promise<readonly number[]>
   /** Host-mode ports with their real numbers. */
   portStatus(): Promise<readonly PortConfig[]>
   /**

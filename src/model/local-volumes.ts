@@ -17,8 +17,9 @@ export function volumeKey({ type, source }: VolumeName): string {
 }
 
 /** A task's entry in `LocalVolume.users`: `db.1`. All tasks of a job are one user, named like the job. */
-export function userOf({ serviceAnnotations: { name }, slot, jobIteration }: Task): string {
-  return jobIteration === undefined ? `${name}.${slot}` : name
+export function userOf(task: Pick<Task, 'serviceAnnotations' | 'slot' | 'jobIteration'>): string {
+  const { serviceAnnotations, slot, jobIteration } = task
+  return jobIteration === undefined ? `${serviceAnnotations.name}.${slot}` : serviceAnnotations.name
 }
 
 /** The name of a user's service. */
@@ -29,6 +30,11 @@ export function serviceOfUser(user: string): string {
 /** Whether the source depends on the task or the node. */
 export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')
+}
+
+/** False for a copy that all its users have left behind. */
+export function isCurrent({ users, leftBy }: LocalVolume): boolean {
+  return users.length > 0 || leftBy.length === 0
 }
 
 const none: readonly never[] = []
@@ -43,6 +49,11 @@ export function declaredDataMounts(spec: TaskSpec | undefined): readonly DataMou
     if ((type || 'bind') !== 'bind' || mount.ReadOnly === true || systemPath.test(source)) return none
     return [{ type: 'bind', source: source.replace(/(?<=[^/])\/+$/, ''), index }]
   })
+}
+
+/** Whether a task may keep data on its node. */
+export function hasDataMounts({ spec }: Pick<Task, 'spec'>): boolean {
+  return declaredDataMounts(spec).length > 0
 }
 
 /** Keys of the volumes that all tasks of a service mount under the same name. */

@@ -11,10 +11,12 @@ import {
   networksShape,
   pullProgressShape,
   readAnswer,
+  volumeShape,
   type ContainerInspect,
   type ContainerSummary,
   type EngineInfo,
   type NetworkSummary,
+  type VolumeInspect,
 } from '../../engine/answers.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
 import type { Shape } from '../../model/shape.js'
@@ -150,6 +152,10 @@ export class EngineApi {
     signal: AbortSignal,
   ): Promise<void> {
     await this.#done({ method: 'POST', path: '/volumes/create', body }, signal)
+  }
+
+  inspectVolume(name: string, signal: AbortSignal): Promise<VolumeInspect> {
+    return this.#json(volumeShape, { method: 'GET', path: `/volumes/${encodeURIComponent(name)}` }, signal)
   }
 
   /** @param label those that carry it; else all. */

@@ -4,12 +4,15 @@ import { errorText, SwarmError, hasCode } from '../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../model/objects.js'
 import type { PortConfig } from '../../model/spec/index.js'
+import { expandContainerSpec } from '../../model/template.js'
+import { abortable } from '../abort.js'
 import {
   containerConfig,
   containerSpecOf,
   familiarImage,
   stopTimeoutSeconds,
   taskIdLabel,
+  templateContext,
   type FileMount,
 } from '../container-config.js'
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
@@ -26,6 +29,7 @@ import type { FileStore } from './file-store.js'
 import type { HealthRunner } from './health-runner.js'
 import type { Images } from './images.js'
 import { untilListening } from './listening.js'
+import { findLocalMounts } from './local-mounts.js'
 import { logQuery, readLog } from './log-reader.js'
 import { checkMountOptions } from './old-engines.js'
 
@@ -246,6 +250,18 @@ export class DockerController implements Controller {
     if (container === undefined) return undefined
     const { Pid, ExitCode } = container.State
     return { containerId: container.Id, pid: Pid, exitCode: ExitCode }
+  }
+
+  localMounts(signal: AbortSignal): Promise<readonly number[]> {
+    const spec = expandContainerSpec(
+      containerSpecOf(this.#task),
+      templateContext(this.#task, this.#dependencies),
+    )
+    // A path on a dead file server can block for ever.
+    return abortable(
+      signal,
+      findLocalMounts(spec, (name) => this.#host.api.inspectVolume(name, signal)),
+    )
   }
 
   async portStatus(): Promise<readonly PortConfig[]> {

@@ -764,3 +764,18 @@ test('a task waits for its credentials until a complete set is stored', async ()
   assert.equal(prepared(), 2)
   await node.stop()
 })
+
+test('a task with a volume waits until the abandoned container of its slot is gone', async () => {
+  const node = new Fixture()
+  const controller = node.engine.controller.bind(node.engine)
+  node.engine.controller = (task, dependencies) =>
+    Object.assign(controller(task, dependencies), { remove: () => sleep(node.env, 1000) })
+  const spec = { ContainerSpec: { Image: 'busybox', Mounts: [{ Type: 'volume', Source: 'data' }] } }
+  const manager = await node.open([assignment('old', { spec })])
+  manager.assign('incremental', 1, 2, [assignment('t', { spec }), { op: 'remove', kind: 'task', id: 'old' }])
+  await node.run(900)
+  assert.equal(node.engine.containers.has('t'), false)
+  await node.run(500)
+  assert.equal(manager.reported.at(-1), running)
+  await node.stop()
+})

@@ -448,3 +448,25 @@ test('a task that is closed or removed closes its controller last, and waits for
     assert.equal(env.nextDueMs(), undefined)
   }
 })
+
+test('local mounts are reported before the start, and for a container that already runs', async () => {
+  const Mounts = ['/nfs', '/disk'].map((Source) => ({ Type: 'bind', Source }))
+  const spec = { ContainerSpec: { Image: 'busybox', Mounts } }
+  const fresh = setup({}, { spec }, undefined, { localMounts: () => Promise.resolve([1]) })
+  await runFor(fresh.env, 100)
+  assert.deepEqual(
+    fresh.reports.slice(-2).map(({ message, localMounts }) => [message, localMounts]),
+    [
+      ['starting', [1]],
+      ['started', [1]],
+    ],
+  )
+
+  const status = { state: TaskState.Running, timestampMs: 5, message: 'started' }
+  const adopted = setup({}, { spec, status }, fresh.executor.containers.get('t'), {
+    localMounts: () => Promise.reject(new Error('no such volume')),
+  })
+  await runFor(adopted.env, 100)
+  assert.deepEqual(adopted.reports, [{ ...status, localMounts: [0, 1] }])
+  await Promise.all([fresh.manager.close(), adopted.manager.close()])
+})
