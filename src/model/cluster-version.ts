@@ -24,10 +24,13 @@ export const features = {
 export type Feature = keyof typeof features
 
 /** Tables that the first version lacks. A transaction cannot write them before the cluster has the feature. */
-export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {}
+export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = { localVolumes: 'localData' }
 
 /** Labels of services or of the swarm that the first version lacks. */
-export const labelFeatures: ReadonlyMap<string, Feature> = new Map([['skep.sticky', 'localData']])
+export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
+  ['skep.sticky', 'localData'],
+  ['skep.volume-copies', 'localData'],
+])
 
 /** The part of a store's view that decides about features. */
 export interface VersionView extends ClusterView {

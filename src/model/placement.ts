@@ -8,6 +8,9 @@ export type Strategy = (typeof strategies)[number]
 
 export type RebalanceMode = 'auto' | 'off'
 
+/** What a task does if the node with its data cannot take it: it moves (`prefer`) or waits (`require`). */
+export type Stickiness = 'prefer' | 'require' | 'off'
+
 /** Services, by whole name or by a label of theirs. */
 export type ServiceSelector =
   { readonly name: string } | { readonly label: string; readonly value: string | undefined }
@@ -25,6 +28,9 @@ export interface AffinityTerm {
 export interface PlacementLabels {
   readonly strategy?: Strategy
   readonly rebalance?: RebalanceMode
+  readonly sticky?: Stickiness
+  /** `one`: all tasks that mount a local volume run on one node. `per-node`: replicas spread, as in Docker. */
+  readonly volumeCopies?: 'one' | 'per-node'
   readonly affinity: readonly AffinityTerm[]
   readonly antiAffinity: readonly AffinityTerm[]
 }
@@ -49,13 +55,22 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
     wants: 'auto or off',
     read: (value) => (value === 'auto' || value === 'off' ? { rebalance: value } : undefined),
   },
+  'skep.sticky': {
+    wants: 'prefer, require or off',
+    read: (value) =>
+      value === 'prefer' || value === 'require' || value === 'off' ? { sticky: value } : undefined,
+  },
+  'skep.volume-copies': {
+    wants: 'one or per-node',
+    read: (value) => (value === 'one' || value === 'per-node' ? { volumeCopies: value } : undefined),
+  },
 }
 
 /** Labels of services that say where tasks run. */
 export const placementLabelNames: readonly string[] = Object.keys(readers)
 
 /** Labels of the swarm's spec: what services do that say nothing themselves. */
-export const swarmLabelNames: readonly string[] = ['skep.placement.strategy', 'skep.rebalance']
+export const swarmLabelNames: readonly string[] = ['skep.placement.strategy', 'skep.rebalance', 'skep.sticky']
 
 const nothing: PlacementLabels = { affinity: [], antiAffinity: [] }
 

@@ -1,11 +1,13 @@
 import type { Env } from '../env/env.js'
 import { clusterOf } from '../model/cluster-of.js'
+import { declaredDataMounts } from '../model/local-volumes.js'
 import type { Service, Task } from '../model/objects.js'
 import { placementOf } from '../model/placement.js'
 import { TaskState } from '../model/task-state.js'
 import type { Loop, LoopFactory } from '../store/loop.js'
 import { keepRevision } from '../store/revisions.js'
 import type { View } from '../store/schema.js'
+import { followsData } from '../store/stickiness.js'
 import type { Commit, Store } from '../store/store.js'
 import type { Tx } from '../store/transaction.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
@@ -158,7 +160,9 @@ class ServiceLoop implements Loop {
     const { strategy = placementOf(clusterOf(tx)?.spec.Labels).strategy } = placementOf(service.spec.Labels)
     const slots = this.#slotsOf(tasks)
     this.#slots = undefined
-    const plan = planReplicated(service, slots, { nodeOf: (id) => tx.nodes.get(id), strategy })
+    const hasLocalData =
+      declaredDataMounts(service.spec.TaskTemplate).length > 0 && tasks.some((task) => followsData(tx, task))
+    const plan = planReplicated(service, slots, { nodeOf: (id) => tx.nodes.get(id), strategy, hasLocalData })
     const places = plan.slots.map(({ slot }) => ({ slot }))
     const ifCurrent = (run: (now: Tx, write: TaskWriter) => void): PlanStep => ({
       cost: 1,

@@ -13,8 +13,6 @@ import type { Change } from '../store/apply.js'
 import type { View } from '../store/schema.js'
 import { VolumeSet } from './volume-set.js'
 
-type FactsView = Pick<View, 'networks' | 'services' | 'clusters' | 'volumes'>
-
 interface Selection {
   readonly selector: ServiceSelector
   readonly ids: Set<string>
@@ -25,7 +23,7 @@ interface Selection {
  * store when asked. Remembers only what would need a look at every service, so it must be told of each change.
  */
 export class ClusterFacts {
-  readonly #view: FactsView
+  readonly view: View
   /** Services by selector. */
   readonly #selections = new Map<string, Selection>()
   /** Services that keep others away from their nodes. */
@@ -33,27 +31,27 @@ export class ClusterFacts {
   /** Must be told of tasks that use volumes. */
   readonly volumes: VolumeSet
 
-  constructor(view: FactsView) {
-    this.#view = view
+  constructor(view: View) {
+    this.view = view
     this.volumes = new VolumeSet(view.volumes)
   }
 
   /** A network's driver with its options, or undefined where it has none yet. */
   networkDriver(networkId: string): Network['driverState'] {
-    return this.#view.networks.get(networkId)?.driverState
+    return this.view.networks.get(networkId)?.driverState
   }
 
   hasFeature(feature: Feature): boolean {
-    return hasFeature(this.#view, feature)
+    return hasFeature(this.view, feature)
   }
 
   service(serviceId: string | undefined): Service | undefined {
-    return serviceId === undefined ? undefined : this.#view.services.get(serviceId)
+    return serviceId === undefined ? undefined : this.view.services.get(serviceId)
   }
 
   /** How nodes are ranked for a service that says nothing itself; undefined: as Swarm does. */
   get defaultStrategy(): Strategy | undefined {
-    return placementOf(clusterOf(this.#view)?.spec.Labels).strategy
+    return placementOf(clusterOf(this.view)?.spec.Labels).strategy
   }
 
   /** The services that a selector means, by ID. The set follows later changes. */
@@ -61,7 +59,7 @@ export class ClusterFacts {
     const key = JSON.stringify(selector)
     let selection = this.#selections.get(key)
     if (selection === undefined) {
-      const { services } = this.#view
+      const { services } = this.view
       const candidates =
         'name' in selector ? services.by('name', selector.name.toLowerCase()) : services.list()
       const ids = candidates.filter((service) => isSelected(selector, service)).map(({ id }) => id)
@@ -74,14 +72,14 @@ export class ClusterFacts {
   /** The services whose anti-affinity means this one, by ID. */
   keptAwayBy(service: Service): ReadonlySet<string> {
     this.#keepingAway ??= new Set(
-      this.#view.services
+      this.view.services
         .list()
         .filter(keepsAway)
         .map(({ id }) => id),
     )
     const ids = new Set<string>()
     for (const id of this.#keepingAway) {
-      const terms = placementOf(this.#view.services.get(id)?.spec.Labels).antiAffinity
+      const terms = placementOf(this.view.services.get(id)?.spec.Labels).antiAffinity
       if (terms.some((term) => !term.preferred && isSelected(term.selector, service))) ids.add(id)
     }
     return ids

@@ -1,19 +1,25 @@
 import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
-import { madeAtMs, taskName, type Service, type Task } from '../model/objects.js'
+import { userOf } from '../model/local-volumes.js'
+import { madeAtMs, type Service, type Task } from '../model/objects.js'
 import type { Strategy } from '../model/placement.js'
 import { TaskState, taskStateName } from '../model/task-state.js'
 import type { View } from '../store/schema.js'
+import { dataLeftBy, stickinessOf, type LeftData } from '../store/stickiness.js'
 import { ClusterFacts } from './cluster-facts.js'
+import { homesOf, locationText, missingOn, requiredCopies } from './local-data/homes.js'
 import { NodeSet } from './node-set.js'
 import { requirementsOf } from './requirements.js'
-import { verdictOf, type NodeVerdict } from './verdict.js'
+import { taskNameIn, verdictOf, type NodeVerdict } from './verdict.js'
 
 export interface TaskExplanation {
   /** In one sentence: where the task is, or what keeps it from running. */
   readonly summary: string
   /** How nodes that fit are ranked; `swarm`: as Docker does. */
   readonly strategy: Strategy | 'swarm'
+  /** Where the data is that the task follows: `volume db_data is on node-2`. */
+  readonly localData: readonly string[]
+  readonly dataLeftBehind: readonly LeftData[]
   /** Sorted by hostname and ID; of a global service only the task's own node. */
   readonly nodes: readonly NodeVerdict[]
 }
@@ -44,20 +50,31 @@ export async function explainTask(
     signal,
   )
   const wanted = requirementsOf(task, facts)
-  const nameOf = (taskId: string) => {
-    const other = view.tasks.get(taskId)
-    return other === undefined ? taskId : taskName(other)
+  const nameOf = (taskId: string) => taskNameIn(view, taskId)
+  const stickiness = stickinessOf(view, task)
+  const homes = stickiness === 'off' ? [] : homesOf(view, task)
+  const withData = (verdict: NodeVerdict): NodeVerdict => {
+    const missing = stickiness === 'require' ? missingOn(homes, verdict.nodeId) : []
+    const reasons = [
+      ...verdict.reasons,
+      ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
+    ]
+    return { ...verdict, fits: reasons.length === 0, reasons }
   }
   const verdicts: NodeVerdict[] = []
   await inSlices(
     env,
     isBound(task, service) ? [...nodes.nodes()].filter(({ node }) => node.id === task.nodeId) : nodes.nodes(),
-    (state) => verdicts.push(verdictOf(state, wanted, nameOf)),
+    (state) => verdicts.push(withData(verdictOf(state, wanted, nameOf))),
     signal,
   )
   return {
     summary: summaryOf(task, view, env.nowMs()),
     strategy: wanted.strategy ?? 'swarm',
+    localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
+    dataLeftBehind: dataLeftBy(view, task.serviceAnnotations.name).filter(
+      ({ replica }) => replica === userOf(task),
+    ),
     nodes: verdicts.sort(byName),
   }
 }

@@ -1,3 +1,4 @@
+import { hasDataMounts } from '../model/local-volumes.js'
 import type { Node, Task, TaskVolume } from '../model/objects.js'
 import type { GenericResource } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -8,9 +9,11 @@ import { Failures } from './failures.js'
 import { failingFilter, filterKey } from './filters/index.js'
 import { claimGenerics } from './generic-resources.js'
 import { GroupPlan, type TaskPlacement } from './group-plan.js'
+import { chooseByData } from './local-data/choose.js'
+import { DataTasks } from './local-data/data-tasks.js'
 import { NodeClasses } from './node-class.js'
 import { NodeSet } from './node-set.js'
-import { requirementsOf, type Requirements } from './requirements.js'
+import { hostPortsOf, requirementsOf, type Requirements } from './requirements.js'
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { clusterMountsOf } from './volume-set.js'
 
@@ -55,6 +58,7 @@ export class Planner {
   readonly #failures = new Failures()
   readonly #queue = new TaskQueue()
   readonly #preassigned = new Map<string, Preassigned>()
+  readonly #dataTasks = new DataTasks()
   readonly #unwanted = new Set<string>()
   /** Tasks that have to be told why they are held back, with the reason. */
   readonly #held = new Map<string, string>()
@@ -75,10 +79,12 @@ export class Planner {
   /** Something besides nodes and tasks has changed. */
   noteChange(change: Change): void {
     if (this.#facts.note(change)) this.nodes.improve()
+    this.#dataTasks.retry()
   }
 
   setNode(node: Node): void {
     this.nodes.setNode(node)
+    this.#dataTasks.retry()
   }
 
   removeNode(nodeId: string): void {
@@ -90,10 +96,12 @@ export class Planner {
     this.nodes.setTask(task)
     this.#facts.volumes.setTask(task)
     const isPending = task.status.state === TaskState.Pending
-    const isWanted = task.desiredState <= TaskState.Complete
-    if (isPending && isWanted && task.nodeId === undefined) this.#queue.set(task)
+    const hasData = hasDataMounts(task)
+    if (hasData) this.#dataTasks.set(task)
+    const isQueued = isPending && task.desiredState <= TaskState.Complete && !hasData
+    if (isQueued && task.nodeId === undefined) this.#queue.set(task)
     else this.#queue.delete(task.id)
-    if (isPending && isWanted && task.nodeId !== undefined) this.#setPreassigned(task)
+    if (isQueued && task.nodeId !== undefined) this.#setPreassigned(task)
     else this.#preassigned.delete(task.id)
     if (isPending && task.desiredState === TaskState.Shutdown) this.#unwanted.add(task.id)
     else this.#unwanted.delete(task.id)
@@ -111,6 +119,7 @@ export class Planner {
     this.#facts.volumes.removeTask(taskId)
     this.#queue.delete(taskId)
     this.#preassigned.delete(taskId)
+    this.#dataTasks.delete(taskId)
     this.#unwanted.delete(taskId)
   }
 
@@ -125,16 +134,29 @@ export class Planner {
 
   /** Whether tasks wait for a node, or for their end. `step` may still find nothing to decide about them. */
   get hasWork(): boolean {
-    return this.#queue.size + this.#preassigned.size + this.#unwanted.size + this.#held.size > 0
+    return (
+      this.#queue.size +
+        this.#preassigned.size +
+        this.#dataTasks.waiting +
+        this.#unwanted.size +
+        this.#held.size >
+      0
+    )
   }
 
   /**
-   * Decides about a task that is being created. Undefined where others wait that ask the same, and for volumes of the
-   * cluster, which change with their tasks.
+   * Decides about a task that is being created. Undefined where others wait that ask the same, and for tasks with
+   * volumes, which depend on other tasks.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
-    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0) return undefined
+    if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
+    // A task that returns to its data has the first claim on room that has just become free.
+    if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
+    return this.#placeOne(task, nowMs)
+  }
+
+  #placeOne(task: Task, nowMs: number): Decision {
     const { wanted, plan } = this.#planForNew(task, nowMs)
     const reason = this.#knownReason(wanted)
     const [placement] = reason === undefined ? plan.place([task]) : []
@@ -150,6 +172,7 @@ export class Planner {
     return (
       this.#shutDownStep() ??
       this.#heldStep() ??
+      this.#dataStep(nowMs) ??
       this.#preassignedStep() ??
       this.#groupStep(nowMs) ??
       this.#explainStep(nowMs) ??
@@ -187,6 +210,38 @@ export class Planner {
     return told.map(([taskId, reason]) => ({ kind: 'explain', taskId, reason }))
   }
 
+  #dataStep(nowMs: number): readonly Decision[] | undefined {
+    const decisions: Decision[] = []
+    while (decisions.length < decisionsPerStep) {
+      const task = this.#dataTasks.next(this.nodes.improvements)
+      if (task === undefined) break
+      const decision = this.#decideByData(task, nowMs)
+      if (decision === undefined || (decision.kind === 'explain' && decision.reason === task.status.err))
+        continue
+      decisions.push(decision)
+      if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
+      // It comes back with the outcome of the write.
+      else this.#dataTasks.delete(task.id)
+    }
+    return decisions.length === 0 ? undefined : decisions
+  }
+
+  #decideByData(task: Task, nowMs: number): Decision | undefined {
+    const wanted = requirementsOf(task, this.#facts)
+    for (const { services } of wanted.affinity) this.nodes.lookOutFor(services)
+    const placed = (key: string) => this.#dataTasks.placed(key)
+    const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, wanted, placed })
+    if (choice.kind === 'wait') return { kind: 'explain', taskId: task.id, reason: choice.reason }
+    if (choice.kind === 'node')
+      return this.#confirm({ task, triedAt: undefined, reason: undefined }, choice.nodeId)
+    if (choice.constraints.length > 0) {
+      const forGroup = { ...wanted, constraints: [...wanted.constraints, ...choice.constraints] }
+      const [placement] = this.#newPlan(task, forGroup, nowMs).place([task])
+      if (placement !== undefined) return assignmentOf(placement)
+    }
+    return this.#placeOne(task, nowMs)
+  }
+
   #preassignedStep(): readonly Decision[] | undefined {
     const decisions: Decision[] = []
     for (const [taskId, entry] of this.#preassigned) {
@@ -201,9 +256,8 @@ export class Planner {
     return decisions.length === 0 ? undefined : decisions
   }
 
-  #confirm(entry: Preassigned): Decision | undefined {
+  #confirm(entry: Preassigned, nodeId = entry.task.nodeId ?? ''): Decision | undefined {
     const { task } = entry
-    const nodeId = task.nodeId ?? ''
     const wanted = requirementsOf(task, this.#facts)
     for (const { services } of wanted.affinity) this.nodes.lookOutFor(services)
     const state = this.nodes.get(nodeId)
@@ -217,7 +271,14 @@ export class Planner {
     const generics = claimGenerics(state.freeGenerics, wanted.generics) ?? []
     this.nodes.assume(task, nodeId, generics)
     const volumes = wanted.volumes.claim(task, wanted.mounts, state.node) ?? []
-    return { kind: 'assign', taskId: task.id, nodeId, generics, volumes, preassigned: true }
+    return {
+      kind: 'assign',
+      taskId: task.id,
+      nodeId,
+      generics,
+      volumes,
+      preassigned: task.nodeId !== undefined,
+    }
   }
 
   #groupStep(nowMs: number): readonly Decision[] | undefined {
@@ -267,15 +328,17 @@ export class Planner {
     const key = groupKey(task)
     if (this.#newest?.key === key && this.#newest.plan.isCurrent) return this.#newest
     const wanted = requirementsOf(task, this.#facts)
+    return (this.#newest = { key, wanted, plan: this.#newPlan(task, wanted, nowMs) })
+  }
+
+  #newPlan(task: Task, wanted: Requirements, nowMs: number): GroupPlan {
     const failures = this.#failures.of(failureKey(task), nowMs)
-    const plan = new GroupPlan(this.nodes, this.#classes, wanted, failures, task.id)
-    return (this.#newest = { key, wanted, plan })
+    return new GroupPlan(this.nodes, this.#classes, wanted, failures, task.id)
   }
 
   #planFor(group: Group, first: Task, wanted: Requirements, nowMs: number): GroupPlan {
     if (this.#turn?.group === group && this.#turn.plan.isCurrent) return this.#turn.plan
-    const failures = this.#failures.of(failureKey(first), nowMs)
-    const plan = new GroupPlan(this.nodes, this.#classes, wanted, failures, first.id)
+    const plan = this.#newPlan(first, wanted, nowMs)
     this.#turn = { group, plan, left: this.#turn?.group === group ? this.#turn.left : tasksPerTurn }
     return plan
   }
@@ -327,6 +390,10 @@ export class Planner {
 
 function assignmentOf({ task, nodeId, generics, volumes }: TaskPlacement): Decision {
   return { kind: 'assign', taskId: task.id, nodeId, generics, volumes, preassigned: false }
+}
+
+function takesRoom(task: Task): boolean {
+  return task.spec.Resources?.Reservations !== undefined || hostPortsOf(task).length > 0
 }
 
 function firstTasks(group: Group, count: number): readonly Task[] {

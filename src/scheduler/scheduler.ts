@@ -4,6 +4,7 @@ import type { Node, Task } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { NewObject } from '../store/action.js'
 import type { Change } from '../store/apply.js'
+import { holdOn } from '../store/local-volumes.js'
 import type { Loop, LoopFactory } from '../store/loop.js'
 import type { Commit, Store, Tx, View } from '../store/store.js'
 import { Work } from '../store/work.js'
@@ -221,6 +222,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   const node = tx.nodes.get(nodeId)
   const isStillFree = task.nodeId === (preassigned ? nodeId : undefined)
   if (!isStillFree || task.desiredState > TaskState.Complete || node === undefined || !isReady(node)) return
+  if (holdOn(tx, task, nodeId) !== undefined) return
   if (!volumes.every(({ id }) => tx.volumes.get(id)?.spec.Availability === 'active')) return
   tx.update('tasks', task.id, { nodeId, ...assignment(tx, decision) })
   for (const { id } of volumes) publish(tx, id, nodeId)

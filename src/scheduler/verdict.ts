@@ -1,3 +1,5 @@
+import { taskName } from '../model/objects.js'
+import type { View } from '../store/schema.js'
 import { failingFilters } from './filters/index.js'
 import { genericUse } from './generic-resources.js'
 import type { NodeInfo, Reserved, ResourceUse } from './node-info.js'
@@ -27,15 +29,15 @@ export interface NodeVerdict {
 }
 
 /**
- * @param taskName what a task that is in the way is called.
+ * @param nameOf what a task that is in the way is called.
  */
 export function verdictOf(
   state: NodeInfo,
   wanted: Requirements,
-  taskName: (taskId: string) => string,
+  nameOf: (taskId: string) => string,
 ): NodeVerdict {
   const reasons = failingFilters(state, wanted).flatMap((filter) =>
-    filter.explain(state, wanted, taskName).map((text) => ({ filter: filter.name, text })),
+    filter.explain(state, wanted, nameOf).map((text) => ({ filter: filter.name, text })),
   )
   return {
     nodeId: state.node.id,
@@ -48,6 +50,12 @@ export function verdictOf(
     activeTasks: state.active,
     activeTasksOfService: wanted.serviceId === undefined ? 0 : state.activeOf(wanted.serviceId),
   }
+}
+
+/** The name of a task, or its ID if the store does not have it. */
+export function taskNameIn(view: Pick<View, 'tasks'>, taskId: string): string {
+  const task = view.tasks.get(taskId)
+  return task === undefined ? taskId : taskName(task)
 }
 
 function useOf({ total, reserved }: Reserved): ResourceUse {

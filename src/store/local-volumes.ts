@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { volumeKey, type VolumeName } from '../model/local-volumes.js'
+import { dataMountsOf, volumeKey, type VolumeName } from '../model/local-volumes.js'
 import type { LocalVolume, Task } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { View } from './schema.js'
@@ -34,6 +34,11 @@ export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId
   return view.tasks
     .by('localVolume', volumeKey(volume))
     .filter((task) => task.nodeId === nodeId && mayRun(task))
+}
+
+/** Why the task may not run on the node now, if it would use a held copy there. */
+export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
+  return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
 }
 
 /** Whether a node has got the task, and has not reported its end. */

@@ -26,6 +26,8 @@ export interface ReplicatedPlan {
 export interface ReplicatedView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly strategy: Strategy | undefined
+  /** The slots have local data. The lowest ones stay then, because a new deployment would use their data. */
+  readonly hasLocalData?: boolean
 }
 
 /**
@@ -87,8 +89,9 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 function inOrderOfKeeping(
   slots: readonly Slot[],
   { spec }: Service,
-  { nodeOf, strategy }: ReplicatedView,
+  { nodeOf, strategy, hasLocalData }: ReplicatedView,
 ): readonly Slot[] {
+  if (hasLocalData === true) return slots.toSorted((a, b) => a.slot - b.slot)
   const placed = slots.map((slot) => {
     const nodeId = slot.filling.length === 1 ? slot.filling[0]?.nodeId : undefined
     return { slot, nodeId, node: nodeId === undefined ? undefined : nodeOf(nodeId) }

@@ -1,5 +1,7 @@
+import { declaredDataMounts, type DataMount } from '../../model/local-volumes.js'
 import type { Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
+import type { TaskSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
@@ -29,7 +31,7 @@ export function obstacleOf(
   const { strategy = facts.defaultStrategy } = placementOf(service.spec.Labels)
   if (strategy === 'binpack') return never('is packed on purpose (binpack)')
   if (strategy === 'random') return never('is placed at random on purpose')
-  const volume = keptOnNode(TaskTemplate?.ContainerSpec?.Mounts ?? [])
+  const volume = keptOnNode(TaskTemplate, tasks)
   if (volume !== undefined) return never(`keeps data on its nodes (${volume})`)
   const state = service.updateStatus?.state ?? 'completed'
   if (state !== 'completed' && state !== 'rollback_completed') return notNow(`is not up to date (${state})`)
@@ -41,20 +43,13 @@ export function obstacleOf(
   return undefined
 }
 
-type Mounts = readonly {
-  readonly Type?: string
-  readonly Source?: string
-  readonly Target?: string
-  readonly ReadOnly?: boolean
-  readonly VolumeOptions?: { readonly DriverConfig?: { readonly Name?: string } }
-}[]
-
-/** Where the first mount is whose data stay on the node when a task goes: local volumes, directories to write to. */
-function keptOnNode(mounts: Mounts): string | undefined {
-  const kept = mounts.find(({ Type, ReadOnly, VolumeOptions }) => {
-    if (Type === 'bind') return ReadOnly !== true
-    const driver = VolumeOptions?.DriverConfig?.Name ?? ''
-    return Type === 'volume' && (driver === '' || driver === 'local')
-  })
-  return kept && `${kept.Type} ${kept.Source || kept.Target || ''}`.trim()
+/** The first mount whose data stays on the node when a task goes. Running tasks know better than the spec. */
+function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
+  const running = tasks.filter(({ status }) => status.state === TaskState.Running)
+  const isLocal = ({ index }: DataMount) =>
+    running.length === 0 || running.some(({ status }) => status.localMounts?.includes(index) !== false)
+  const named = declaredDataMounts(spec).find(isLocal)
+  if (named !== undefined) return `${named.type} ${named.source}`
+  const anonymous = spec?.ContainerSpec?.Mounts?.find(({ Type, Source }) => Type === 'volume' && !Source)
+  return anonymous && `volume ${anonymous.Target ?? ''}`
 }

@@ -1,13 +1,20 @@
 import { changeService } from '../../../src/control/services/update.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { nodeMatches, parseConstraints } from '../../../src/model/constraint.js'
-import type { Cluster, Node, Service, Task, TaskStatus } from '../../../src/model/objects.js'
+import {
+  tableNames,
+  type Cluster,
+  type Node,
+  type Service,
+  type Task,
+  type TaskStatus,
+} from '../../../src/model/objects.js'
 import type { NodeSpec, ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { LoopRunner, type LoopFactory } from '../../../src/store/loop.js'
 import type { Proposer } from '../../../src/store/proposer.js'
 import type { View } from '../../../src/store/schema.js'
-import { Store } from '../../../src/store/store.js'
+import { Store, type Tx } from '../../../src/store/store.js'
 import { seededRandom, SimulatedEnv, settle, withWallClock, type WallClock } from '../../lib/simulated-env.js'
 import { Disruptions } from './disruptions.js'
 
@@ -18,6 +25,8 @@ export interface Behaviour {
   readonly startMs?: number
   /** It runs, but takes no connections for so long. */
   readonly listenMs?: number
+  /** What the node reports from STARTING on. Absent: nothing, like a node of cluster version 1. */
+  readonly localMounts?: readonly number[]
   readonly stopMs?: number
   /** Ends by itself after so long, with success or not. */
   readonly endsAfterMs?: number
@@ -111,7 +120,7 @@ export class Harness {
     this.#clock = this.#followerClock
     this.#followerClock = { aheadMs: 0 }
     this.#follower = this.#newStore(this.#followerClock)
-    const objects = (['clusters', 'nodes', 'services', 'revisions', 'tasks'] as const).flatMap((table) =>
+    const objects = tableNames.flatMap((table) =>
       this.store.view[table].list().map((object) => ({ table, object })),
     )
     this.#follower.restore(this.store.appliedIndex, objects)
@@ -246,6 +255,10 @@ export class Harness {
       changeService(tx, { id, version: service.version, registryAuthFrom: 'spec', ...request(service.spec) })
     })
     await this.#wait(done)
+  }
+
+  async write(fn: (tx: Tx) => void): Promise<void> {
+    await this.#wait(this.store.update(fn))
   }
 
   async removeService(id: string): Promise<void> {
@@ -411,8 +424,13 @@ export class Harness {
             this.env.after(500, () => this.#think(this.store.view.tasks.get(task.id) ?? task))
             return
           }
+          const { localMounts } =
+            next.state === TaskState.Starting
+              ? (this.behaviours.get(now.spec.ContainerSpec?.Image ?? '') ?? {})
+              : now.status
           tx.update('tasks', task.id, {
             status: {
+              ...(localMounts !== undefined && { localMounts }),
               ...this.#status(next.state),
               ...(next.serving === false && { serving: false }),
               ...(now.status.isolated === true && { isolated: true }),

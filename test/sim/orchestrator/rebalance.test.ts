@@ -13,7 +13,6 @@ import {
   rebalancerLoop,
   schedulerLoop,
 } from '../../../src/scheduler/index.js'
-import type { Tx } from '../../../src/store/store.js'
 import { firstSeed, seedCount } from '../seeds.js'
 import { Harness, replicated, withImage } from './harness.js'
 
@@ -67,13 +66,6 @@ class World extends Harness {
       .list()
       .map(({ id }) => tasks.filter(({ nodeId }) => nodeId === id).length)
       .sort((a, b) => a - b)
-  }
-
-  async write(fn: (tx: Tx) => void): Promise<void> {
-    const state = { done: false }
-    const write = this.store.update(fn).finally(() => (state.done = true))
-    while (!state.done) await this.run(1)
-    await write
   }
 
   async defaults(Labels: Readonly<Record<string, string>>): Promise<void> {

@@ -46,6 +46,6 @@ test('14.3 labels about placement: grammar and defaults of the swarm', () => {
   })
   assert.throws(() => checkSwarmLabels({ 'skep.affinity': 'web' }), {
     message:
-      /^unknown label skep\.affinity; known labels of the swarm: skep\.allow, skep\.brake\.delay, skep\.remote-access, skep\.placement\.strategy, skep\.rebalance$/,
+      /^unknown label skep\.affinity; known labels of the swarm: skep\.allow, skep\.brake\.delay, skep\.remote-access, skep\.placement\.strategy, skep\.rebalance, skep\.sticky$/,
   })
 })

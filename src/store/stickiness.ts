@@ -1,0 +1,89 @@
+import { clusterOf } from '../model/cluster-of.js'
+import { hasFeature } from '../model/cluster-version.js'
+import { dataMountsOf, serviceOfUser, userOf, volumeKey, type DataMount } from '../model/local-volumes.js'
+import type { LocalVolume, Task } from '../model/objects.js'
+import { placementOf, type Stickiness } from '../model/placement.js'
+import { TaskState } from '../model/task-state.js'
+import { mayRun } from './local-volumes.js'
+import type { View } from './schema.js'
+
+/** How closely a task follows its data, by the current labels of its service and of the swarm. */
+export function stickinessOf(view: View, task: Task): Stickiness {
+  const spec = view.services.get(task.serviceId ?? '')?.spec
+  const job = spec?.Mode?.ReplicatedJob
+  const isGlobal = task.slot === 0 && job === undefined
+  if (isGlobal || !hasFeature(view, 'localData')) return 'off'
+  const { sticky, volumeCopies } = placementOf(
+    spec === undefined ? task.serviceAnnotations.labels : spec.Labels,
+  )
+  const stickiness = sticky ?? placementOf(clusterOf(view)?.spec.Labels).sticky ?? 'prefer'
+  // A parallel job has no lasting slots, and should use all nodes, as in Docker.
+  const spreads = (job?.MaxConcurrent ?? 1) > 1 && stickiness === 'prefer' && volumeCopies !== 'one'
+  return spreads ? 'off' : stickiness
+}
+
+/** Whether the node has reported the start of the task. Nodes of cluster version 1 report no mounts. */
+export function hasStarted({ status: { state, localMounts } }: Task): boolean {
+  return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
+}
+
+/** Whether the task may have written data that no record shows yet. */
+export function isUnrecorded(view: View, task: Task): boolean {
+  return (
+    task.volumesRecorded !== true && (mayRun(task) || hasStarted(task)) && stickinessOf(view, task) !== 'off'
+  )
+}
+
+/** The data mounts that the task's node found to be sockets, in memory, or on a network file system. */
+export function nonLocalMounts(task: Task): readonly DataMount[] {
+  const { localMounts } = task.status
+  return localMounts === undefined
+    ? []
+    : dataMountsOf(task).filter(({ index }) => !localMounts.includes(index))
+}
+
+/** Whether a node has reported that the volume is not local, and none has a local copy. @param key see `volumeKey`. */
+export function isNonLocal(view: View, key: string): boolean {
+  if (view.localVolumes.countBy('volume', key) > 0) return false
+  return view.tasks
+    .by('localVolume', key)
+    .some((task) => nonLocalMounts(task).some((mount) => volumeKey(mount) === key))
+}
+
+/** The copy of a volume that a slot uses. @param user see `userOf`. */
+export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
+  return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
+}
+
+/** Whether the task's slot has recorded data, and returns to it. */
+export function followsData(view: View, task: Task): boolean {
+  return view.localVolumes.countBy('user', userOf(task)) > 0 && stickinessOf(view, task) !== 'off'
+}
+
+/** The current name of the node that has a copy, or its last name. */
+export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): string {
+  return view.nodes.get(nodeId)?.description?.Hostname || hostname
+}
+
+/** Data that stayed on a node when its slot started on another one. */
+export interface LeftData extends Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'> {
+  /** `db.1`. */
+  readonly replica: string
+  readonly text: string
+}
+
+/** All data that the slots of a service have left behind. */
+export function dataLeftBy(view: View, serviceName: string): readonly LeftData[] {
+  return view.localVolumes.by('leftBy', serviceName).flatMap((copy) => {
+    const { type, source, nodeId } = copy
+    const hostname = hostnameOfCopy(view, copy)
+    return copy.leftBy
+      .filter((replica) => serviceOfUser(replica) === serviceName)
+      .map((replica) => {
+        const current = copyUsedBy(view, replica, volumeKey(copy))
+        const target = current === undefined ? 'another node' : hostnameOfCopy(view, current)
+        const text = `${replica} moved to ${target}, but its data in ${volumeKey(copy)} stayed on ${hostname}`
+        return { type, source, nodeId, hostname, replica, text }
+      })
+  })
+}

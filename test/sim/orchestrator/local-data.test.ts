@@ -1,0 +1,383 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { allocatorLoop } from '../../../src/allocator/index.js'
+import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
+import type { Mount, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { maxRemovedUsers, maxUnusedRecords } from '../../../src/orchestrator/local-data/records.js'
+import { schedulerLoop } from '../../../src/scheduler/index.js'
+import { ensureCopy } from '../../../src/store/local-volumes.js'
+import { dataLeftBy } from '../../../src/store/stickiness.js'
+import { seededRandom } from '../../lib/simulated-env.js'
+import { firstSeed, seedCount } from '../seeds.js'
+import { Harness, replicated, withImage } from './harness.js'
+
+const required = { 'skep.sticky': 'require' }
+const composed = { ...required, 'skep.volume-copies': 'one' }
+const data = { type: 'volume', source: 'data' } as const
+const on = (node: string) => ({ Placement: { Constraints: [`node.hostname==${node}`] } })
+
+interface Options extends Partial<ServiceSpec> {
+  readonly replicas?: number
+  /** Volume names, or host paths. */
+  readonly sources?: readonly string[]
+  readonly task?: TaskSpec
+}
+
+/** Three nodes, with the real scheduler. Each action lets the cluster settle. */
+class World extends Harness {
+  #images = 1
+
+  static async create(clusterVersion = 2, seed = 1): Promise<World> {
+    const world = new World({
+      seed,
+      placement: false,
+      loops: [...orchestratorLoops, allocatorLoop, schedulerLoop],
+    })
+    await world.cluster()
+    await world.write((tx) => void tx.update('clusters', 'cluster', { clusterVersion }))
+    for (const id of await world.addNodes(3))
+      await world.updateNode(id, { description: { Hostname: id, Resources: { MemoryBytes: 8 * 2 ** 30 } } })
+    return world
+  }
+
+  async settled<T>(action: Promise<T>): Promise<T> {
+    const result = await action
+    await this.run(20_000)
+    return result
+  }
+
+  deploy(name: string, options: Options = {}): Promise<string> {
+    return this.settled(this.createService(specOf(name, options)))
+  }
+
+  /** Creates services in one transaction. Their names are their IDs. */
+  deployStack(services: Readonly<Record<string, Options>>): Promise<void> {
+    return this.settled(
+      this.write((tx) => {
+        for (const [id, options] of Object.entries(services))
+          tx.create('services', { id, spec: specOf(id, options), specVersion: 0 })
+      }),
+    )
+  }
+
+  async update(id: string): Promise<void> {
+    await this.settled(this.updateService(id, withImage(`app:${++this.#images}`)))
+    assert.equal(this.service(id).updateStatus?.state, 'completed', this.describe())
+  }
+
+  /** Makes a node the last choice for tasks without data. */
+  crowd(node: string): Promise<string> {
+    return this.deploy('crowd', { replicas: 3, sources: [], task: on(node) })
+  }
+
+  /** The nodes of the running tasks, in the order of their slots. */
+  where(id: string): string {
+    return this.running(id)
+      .toSorted((a, b) => a.slot - b.slot)
+      .map(({ nodeId }) => nodeId)
+      .join()
+  }
+
+  reason(id: string): string {
+    return this.live(id)
+      .map(({ status }) => status.err)
+      .join()
+  }
+
+  /** Reports a violation whenever two containers may write to the volume `data`. */
+  watchWriters(): void {
+    const { store } = this
+    store.watch(() => {
+      const states = store.view.tasks.by('localVolume', 'volume data').map(({ status }) => status.state)
+      if (states.filter((state) => state === TaskState.Starting || state === TaskState.Running).length > 1)
+        this.violations.push('two writers')
+    })
+  }
+}
+
+function specOf(name: string, { replicas = 1, sources = ['data'], task, ...more }: Options): ServiceSpec {
+  const Mounts = sources.map((Source, at): Mount => ({
+    Type: Source.startsWith('/') ? 'bind' : 'volume',
+    Source,
+    Target: `/${at}`,
+  }))
+  return replicated(name, replicas, {
+    TaskTemplate: { ContainerSpec: { Image: 'app:1', Mounts }, ...task },
+    ...more,
+  })
+}
+
+/** A service `db` on a node that the scheduler would not choose again. */
+async function database(options: Options = {}, clusterVersion = 2) {
+  const world = await World.create(clusterVersion)
+  const db = await world.deploy('db', options)
+  const home = world.where(db)
+  await world.crowd(home)
+  return { world, db, home }
+}
+
+const shapes: Readonly<Record<string, Options>> = {
+  'a volume': {},
+  'a bind mount': { sources: ['/srv/db'] },
+  'a volume named after the node': { sources: ['data-{{.Node.Hostname}}'] },
+  'a reservation that fills the node': {
+    task: { Resources: { Reservations: { MemoryBytes: 6 * 2 ** 30 } } },
+  },
+  'a host port': { EndpointSpec: { Ports: [{ TargetPort: 1, PublishedPort: 1, PublishMode: 'host' }] } },
+  'one replica per node': { task: { Placement: { MaxReplicas: 1 } } },
+}
+for (const [shape, options] of Object.entries(shapes)) {
+  for (const Order of ['stop-first', 'start-first']) {
+    test(`a ${Order} update returns to the data, with ${shape}`, async () => {
+      const { world, db, home } = await database({ ...options, UpdateConfig: { Order, Parallelism: 1 } })
+      world.behaviours.set('app:1', { stopMs: 3000 })
+      await world.update(db)
+      assert.equal(world.where(db), home)
+    })
+  }
+}
+
+test('nothing is recorded for sticky=off, global services, sockets and volumes named after the task', async () => {
+  const { world, db, home } = await database({ Labels: { 'skep.sticky': 'off' } })
+  const global = await world.deploy('agent', { Mode: { Global: {} }, Labels: composed })
+  await world.deploy('proxy', { sources: ['/var/run/docker.sock', 'scratch-{{.Task.ID}}'] })
+  await world.update(db)
+  assert.notEqual(world.where(db), home)
+  assert.equal(world.running(global).length, 3)
+  assert.deepEqual(world.store.view.localVolumes.list(), [])
+})
+
+test('running tasks are bound when the cluster version or a label turns the feature on', async () => {
+  const { world, db, home } = await database({}, 1)
+  const { localVolumes } = world.store.view
+  assert.equal(localVolumes.size, 0)
+  await world.settled(world.write((tx) => void tx.update('clusters', 'cluster', { clusterVersion: 2 })))
+  assert.deepEqual(
+    localVolumes.by('user', 'db.1').map(({ nodeId }) => nodeId),
+    [home],
+  )
+  await world.update(db)
+  assert.equal(world.where(db), home)
+
+  const late = await world.deploy('late', { sources: ['other'], Labels: { 'skep.sticky': 'off' } })
+  await world.settled(world.updateService(late, (spec) => ({ ...spec, Labels: {} })))
+  assert.equal(localVolumes.by('user', 'late.1')[0]?.nodeId, world.where(late))
+})
+
+test('replicas with one volume name spread, and each slot returns to its own copy', async () => {
+  const world = await World.create()
+  const db = await world.deploy('db', { replicas: 3, Labels: required })
+  const homes = world.where(db)
+  const [first = '', second = ''] = homes.split(',')
+  assert.equal(new Set(homes.split(',')).size, 3)
+  await world.crowd(second)
+  await world.update(db)
+  assert.equal(world.where(db), homes)
+  const scale = (Replicas: number) =>
+    world.settled(world.updateService(db, (spec) => ({ ...spec, Mode: { Replicated: { Replicas } } })))
+  await world.setAvailability(first, 'pause')
+  await scale(1)
+  assert.equal(world.where(db), first)
+  await scale(3)
+  assert.equal(world.where(db), homes)
+})
+
+test('an update keeps its parallelism while a task waits for its predecessor', async () => {
+  for (const Labels of [required, composed]) {
+    const world = await World.create()
+    world.behaviours.set('app:1', { stopMs: 3000 })
+    const db = await world.deploy('db', { replicas: 3, Labels })
+    // With a slot that does not run, the update may stop other slots to make room.
+    await world.report(world.running(db)[0]?.id ?? '', TaskState.Failed)
+    await world.updateService(db, withImage('app:2'))
+    const isDone = () => world.service(db).updateStatus?.state === 'completed'
+    await world.watch('the update', isDone, () => assert.ok(world.running(db).length >= 2, world.describe()))
+  }
+})
+
+test('a new service of the same name finds the data, and waits for the old container', async () => {
+  const { world, db, home } = await database()
+  world.behaviours.set('app:1', { stopMs: 3000 })
+  world.watchWriters()
+  await world.removeService(db)
+  assert.equal(world.where(await world.deploy('db')), home)
+  assert.deepEqual(world.violations, [])
+})
+
+test('with prefer, services that share a volume leave a dead node together, and say what stayed', async () => {
+  const world = await World.create()
+  await world.deployStack({ db: {}, backup: {} })
+  const home = world.where('db')
+  assert.equal(world.where('backup'), home)
+  await world.settled(world.setNodeState(home, 'down'))
+  const next = world.where('db')
+  assert.equal(world.where('backup'), next)
+  assert.deepEqual(
+    dataLeftBy(world.store.view, 'db').map(({ text }) => text),
+    [`db.1 moved to ${next}, but its data in volume data stayed on ${home}`],
+  )
+  await world.setNodeState(home, 'ready')
+  await world.update('db')
+  assert.equal(world.where('db'), next)
+})
+
+test('with prefer, a task waits for a node whose daemon restarts', async () => {
+  const { world, db, home } = await database()
+  await world.setNodeState(home, 'disconnected')
+  await world.settled(world.updateService(db, withImage('app:2')))
+  assert.match(world.reason(db), /has not reconnected yet/)
+  await world.settled(world.setNodeState(home, 'ready'))
+  assert.equal(world.where(db), home)
+})
+
+test('with require, a task says why it waits, until the record is gone', async () => {
+  const { world, db, home } = await database()
+  await world.write(
+    (tx) => void tx.update('clusters', 'cluster', { spec: { Name: 'default', Labels: required } }),
+  )
+  const says = async (action: Promise<void>, text: string) => {
+    await world.settled(action)
+    assert.match(world.reason(db), new RegExp(`^volume data is on ${home}, which ${text}`))
+  }
+  const elsewhere = { Placement: { Constraints: [`node.hostname!=${home}`] } }
+  await says(
+    world.updateService(db, () => specOf('db', { task: elsewhere })),
+    'cannot run the task .*hostname',
+  )
+  await says(world.setAvailability(home, 'drain'), 'is drained: .*skep volume move data NODE')
+  await says(world.setNodeState(home, 'down'), 'is down: .*skep volume forget data')
+  await says(world.removeNode(home), 'was removed from the swarm')
+  await world.settled(world.write((tx) => tx.remove('localVolumes', ensureCopy(tx, data, home).id)))
+  assert.equal(world.running(db).length, 1)
+})
+
+test('with require, a partition before the first report starts no second copy', async () => {
+  const world = await World.create()
+  for (const { id } of world.store.view.nodes.list()) world.silent.add(id)
+  const db = await world.deploy('db', { Labels: required })
+  await world.settled(world.setNodeState(world.live(db)[0]?.nodeId ?? '', 'down'))
+  assert.match(world.reason(db), /which is down/)
+})
+
+test('a node that rejects the first task does not become its home', async () => {
+  const world = await World.create()
+  world.behaviours.set('app:1', { refuses: 'rejected' })
+  await world.deploy('db', { Labels: required })
+  assert.equal(world.store.view.localVolumes.size, 0)
+})
+
+test('tasks spread and fail over if their node finds the path on a network file system', async () => {
+  const world = await World.create()
+  world.behaviours.set('app:1', { localMounts: [] })
+  const web = await world.deploy('web', { replicas: 3, sources: ['/mnt/nfs'], Labels: composed })
+  assert.equal(new Set(world.where(web).split(',')).size, 3)
+  await world.settled(world.setNodeState('node001', 'down'))
+  assert.equal(world.running(web).length, 3)
+})
+
+test('with one copy, all services that volumes connect run on a node that suits them all', async () => {
+  for (const node of ['node001', 'node003']) {
+    const world = await World.create()
+    await world.deployStack({
+      db: { sources: ['a'], Labels: composed },
+      web: { sources: ['/b'], Labels: composed, replicas: 2 },
+      backup: { sources: ['a', '/b'], Labels: composed, task: on(node) },
+      shards: { sources: ['shard-{{.Task.Slot}}'], Labels: composed, replicas: 3 },
+    })
+    assert.deepEqual(
+      ['db', 'web', 'backup'].map((id) => world.where(id)),
+      [node, `${node},${node}`, node],
+    )
+    assert.equal(new Set(world.where('shards').split(',')).size, 3)
+  }
+})
+
+test('a task whose volumes are on two nodes says so', async () => {
+  const world = await World.create()
+  await world.deployStack({
+    a: { sources: ['a'], task: on('node001') },
+    b: { sources: ['b'], task: on('node002') },
+  })
+  const both = await world.deploy('both', { sources: ['a', 'b'], Labels: required })
+  assert.equal(
+    world.reason(both),
+    "volume a is on node001, but volume b is on node002: run 'skep volume move b node001'",
+  )
+})
+
+test('a job follows the data, but a parallel job spreads', async () => {
+  const { world, home } = await database()
+  world.behaviours.set('app:1', { endsAfterMs: 500, endState: TaskState.Complete })
+  const nodesOfJob = async (MaxConcurrent: number) => {
+    const job = await world.deploy(`job${MaxConcurrent}`, {
+      Mode: { ReplicatedJob: { MaxConcurrent, TotalCompletions: 3 } },
+    })
+    return world.tasks(job).map(({ nodeId }) => nodeId)
+  }
+  assert.deepEqual(await nodesOfJob(1), [home, home, home])
+  assert.equal(new Set(await nodesOfJob(3)).size, 3)
+})
+
+test('a hold stops all users of a copy until it ends', async () => {
+  const { world, db, home } = await database()
+  const global = await world.deploy('agent', { Mode: { Global: {} } })
+  const setHold = (hold: string | undefined) =>
+    world.settled(
+      world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { hold })),
+    )
+  await setHold('is being moved')
+  assert.deepEqual(
+    [world.where(db), world.reason(db), world.running(global).length],
+    ['', 'is being moved', 2],
+  )
+  await setHold(undefined)
+  assert.deepEqual([world.where(db), world.running(global).length], [home, 3])
+})
+
+test('the records of removed services are limited, and those unused for the longest time go first', async () => {
+  const { world, db, home } = await database()
+  const { localVolumes } = world.store.view
+  const users = Array.from({ length: 2 * maxRemovedUsers }, (_, at) => `gone${at}.1`)
+  await world.write((tx) => void tx.update('localVolumes', ensureCopy(tx, data, home).id, { users }))
+  await world.update(db)
+  assert.deepEqual(localVolumes.list()[0]?.users, [...users.slice(maxRemovedUsers), 'db.1'])
+
+  for (let first = 0; first < maxUnusedRecords; first += 1000) {
+    await world.write((tx) => {
+      for (let at = first; at < first + 1000; at++)
+        ensureCopy(tx, { type: 'volume', source: `old${at}` }, home)
+    })
+  }
+  await world.settled(world.removeService(db))
+  assert.deepEqual([localVolumes.size, localVolumes.countBy('volume', 'volume data')], [maxUnusedRecords, 1])
+})
+
+for (let seed = firstSeed; seed < firstSeed + seedCount(5); seed++) {
+  test(`with require, random faults never cause a second copy or a second writer (seed ${seed})`, async () => {
+    const world = await World.create(2, seed)
+    const random = seededRandom(seed)
+    const spec = specOf('db', { Labels: composed })
+    for (const image of ['app:0', 'app:1']) world.behaviours.set(image, { stopMs: 400, localMounts: [0] })
+    world.watchWriters()
+    let db = await world.settled(world.createService(spec))
+    const home = world.where(db)
+    const faults = [
+      () => world.updateService(db, withImage(`app:${Math.round(random())}`)),
+      () => world.setNodeState(home, random() < 0.4 ? 'down' : 'ready'),
+      () => world.setAvailability(home, random() < 0.3 ? 'drain' : 'active'),
+      () => world.changeLeader().then(() => world.watchWriters()),
+      async () => {
+        await world.removeService(db)
+        db = await world.createService(spec)
+      },
+    ]
+    for (let step = 0; step < 60; step++) {
+      await faults[Math.floor(random() * faults.length)]?.()
+      await world.run(Math.floor(3000 ** random()))
+    }
+    await world.setAvailability(home, 'active')
+    await world.settled(world.setNodeState(home, 'ready'))
+    assert.deepEqual([world.where(db), world.store.view.localVolumes.size, world.violations], [home, 1, []])
+  })
+}
