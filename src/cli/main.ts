@@ -18,6 +18,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['history', async () => (await import('./history/command.js')).historyCommand],
   ['label', async () => (await import('./label/command.js')).labelCommand],
   ['net', async () => (await import('./net/command.js')).netCommand],
+  ['drain', async () => (await import('./drain/command.js')).drainCommand],
   ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
   ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
   ['restore', async () => (await import('./recovery/restore.js')).restoreCommand],

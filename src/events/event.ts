@@ -1,14 +1,15 @@
 import { heldUntil } from '../model/brake.js'
-import { taskName, type Node, type Service, type Task } from '../model/objects.js'
+import { serviceOfUser } from '../model/local-volumes.js'
+import { taskName, type LocalVolume, type Node, type Service, type Task } from '../model/objects.js'
 import { taskStateName } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
 import type { Change } from '../store/store.js'
 
 /** Something that happened to an object of the cluster, as `docker events` tells it. */
 export interface SwarmEvent {
-  readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task'
-  /** `state` and `health` are of tasks only. */
-  readonly action: 'create' | 'update' | 'remove' | 'state' | 'health'
+  readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task' | 'volume'
+  /** `state` and `health` are of tasks only, `left-behind` of volumes. */
+  readonly action: 'create' | 'update' | 'remove' | 'state' | 'health' | 'left-behind'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
   /** Unix nanoseconds. */
@@ -49,11 +50,12 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
       return made('config', { name: nameOf(change.after ?? change.before) })
     case 'tasks':
       return toTaskEvent(change.before, change.after, nowMs)
+    case 'localVolumes':
+      return toLeftBehindEvent(change.before, change.after)
     case 'clusters':
     case 'volumes':
     case 'revisions':
     case 'deployments':
-    case 'localVolumes':
       return undefined
     default:
       return change satisfies never
@@ -119,6 +121,30 @@ function toTaskEvent(
     id: task.id,
     attributes,
     timeNs: BigInt(Math.round(after === undefined ? nowMs : changedAtMs)) * 1_000_000n,
+  }
+}
+
+/** A slot has started on another node than the one with its data. */
+function toLeftBehindEvent(
+  before: LocalVolume | undefined,
+  after: LocalVolume | undefined,
+): SwarmEvent | undefined {
+  const replica = after?.leftBy.find((user) => before?.users.includes(user))
+  if (after === undefined || replica === undefined) return undefined
+  const { source, nodeId, hostname, type, updatedAtMs } = after
+  return {
+    type: 'volume',
+    action: 'left-behind',
+    id: source,
+    attributes: {
+      name: source,
+      node: nodeId,
+      'node.name': hostname,
+      replica,
+      'service.name': serviceOfUser(replica),
+      type,
+    },
+    timeNs: BigInt(Math.round(updatedAtMs)) * 1_000_000n,
   }
 }
 

@@ -1,8 +1,9 @@
 import type { FastifyInstance } from 'fastify'
 import { findService, findTask } from '../control/lookup.js'
-import { taskName } from '../model/objects.js'
-import { taskStateName } from '../model/task-state.js'
+import { taskName, type Task } from '../model/objects.js'
+import { TaskState, taskStateName } from '../model/task-state.js'
 import { explainTask, previewRebalance } from '../scheduler/index.js'
+import type { View } from '../store/store.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { sendJson } from './http/answer.js'
 import { strictBoolean } from './http/query.js'
@@ -15,7 +16,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
   app.get<WithId>('/skep/v1/tasks/:id/explain', { schema: operations.explain }, async ({ params }, reply) => {
     const { view } = await backend.swarm.manager()
     const task = findTask(view, params.id)
-    const { summary, strategy, nodes } = await explainTask(env, view, task, closing)
+    const explanation = await explainTask(env, view, withCurrentPlacement(view, task), closing)
     return sendJson(reply, {
       taskId: task.id,
       taskName: taskName(task),
@@ -25,9 +26,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
       desiredState: taskStateName(task.desiredState),
       message: task.status.message,
       err: task.status.err ?? '',
-      summary,
-      strategy,
-      nodes,
+      ...explanation,
     })
   })
   app.post<Plain>('/skep/v1/rebalance', { schema: operations.rebalance }, async ({ query }, reply) => {
@@ -44,4 +43,11 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     }
     return sendJson(reply, { dryRun: isDryRun, ...preview })
   })
+}
+
+/** A running task survives a change of its service's placement. The new placement decides where it could go next. */
+function withCurrentPlacement(view: View, task: Task): Task {
+  const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
+  if (template === undefined || task.status.state !== TaskState.Running) return task
+  return { ...task, spec: { ...task.spec, Placement: template.Placement ?? {} } }
 }

@@ -19,6 +19,7 @@ import { strictBoolean, type Query } from './http/query.js'
 import { registryAuths } from './registry-auths.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
+import { volumeNotes } from './stack-volumes.js'
 
 const longestAuthor = 100
 
@@ -70,7 +71,12 @@ export function stackRoutes(app: FastifyInstance, { env, backend, closing }: Rou
         dryRun: true,
       })
       const unplaced = await findUnplaced(env, view, changes, closing)
-      return sendJson(reply, { basis, changes: changes.map(described), unplaced })
+      return sendJson(reply, {
+        basis,
+        changes: changes.map(described),
+        volumeNotes: volumeNotes(view, body.services ?? []),
+        unplaced,
+      })
     },
   )
 

@@ -5,6 +5,7 @@ import type { Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
 import { isSettled, serviceState, serviceStateNames, type ServiceState } from '../orchestrator/index.js'
+import { dataLeftBy } from '../store/stickiness.js'
 import type { View } from '../store/store.js'
 import type { ManagerBackend, SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
@@ -67,12 +68,14 @@ function selectServices(view: View, name: string): readonly Service[] {
 function describe(view: View, service: Service, state: ServiceState) {
   const { Name = '' } = service.spec
   const stack = stackOf(service)
+  const dataLeftBehind = dataLeftBy(view, Name)
   const [last] = isSettled(state) ? [] : revisionEntries(view, service)
   return {
     serviceId: service.id,
     serviceName: Name,
     ...(stack !== undefined && { stack }),
     ...state,
+    ...(dataLeftBehind.length > 0 && { dataLeftBehind }),
     ...(last !== undefined && {
       lastChange: {
         revision: last.number,
@@ -102,6 +105,7 @@ const namedNodes = 3
 
 function summarise(states: readonly Described[], { hasLeader, managers, downNodes }: SwarmFacts): string {
   const settled = states.filter(isSettled).length
+  const leftData = states.filter(({ dataLeftBehind }) => dataLeftBehind !== undefined).length
   const others = serviceStateNames
     .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))
     .filter(({ name, count }) => count > 0 && !isSettled({ state: name }))
@@ -111,6 +115,7 @@ function summarise(states: readonly Described[], { hasLeader, managers, downNode
     ...(hasLeader ? [] : ['the swarm has no leader, and accepts no changes']),
     states.length === 0 ? 'no services' : `${settled} of ${states.length} services converged`,
     ...others.map(({ name, count }) => `${count} ${name}`),
+    ...(leftData > 0 ? [`${leftData} left data behind`] : []),
     ...(names.length > namedNodes
       ? [`${names.length} nodes are down`]
       : names.map((name) => `node ${name} is down`)),

@@ -181,6 +181,24 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     assert.equal((await skepd.request('GET', `/services/${web}`)).status, 404)
   })
 
+  await t.test(
+    'the page warns before a drain leaves data behind, and says afterwards where it is',
+    async () => {
+      const { docker } = cluster.node(2)
+      const db = (await docker.ok('service create -d --name db --mount source=data,target=/d nginx')).trim()
+      await open(`/services/${db}`, 'converged')
+      const home = (await docker.ok('service ps db --format {{.Node}}')).trim()
+      await open('/nodes', home)
+      await page.getByRole('link', { name: home }).click()
+      await page.getByRole('button', { name: 'Drain' }).click()
+      await page.getByText(`without the data: volume data is on ${home}`).waitFor()
+      await page.locator('dialog').getByRole('button', { name: 'Drain' }).click()
+      await stateIs('drained')
+      for (const path of ['/services', `/services/${db}`])
+        await open(path, `its data in volume data stayed on ${home}`)
+    },
+  )
+
   await t.test('the page stays up to date when the leader dies', async () => {
     await open('/services', 'search')
     await cluster.node(1).skepd.kill()

@@ -72,16 +72,19 @@ async function fateOf(
   const name = serviceName(service)
   if (service.Spec.Mode?.Global !== undefined)
     return { note: `${name} will not run on this node: it has one task on each active node.` }
-  const { nodes: verdicts } = await get<Explanation>(`/skep/v1/tasks/${first.ID}/explain`)
+  const { nodes: verdicts, localData } = await get<Explanation>(`/skep/v1/tasks/${first.ID}/explain`)
   const others = verdicts.filter(({ nodeId, fits }) => fits && nodeId !== node.ID)
   const names =
     tasks.length > 3
       ? `${count(tasks.length, 'task')} of ${name}`
       : tasks.map((task) => slotName(name, task)).join(', ')
+  const data = localData.join(', ')
+  if (others.length === 0 && data !== '') return { warning: `${names} will wait: ${data}.` }
   if (others.length === 0)
     return { warning: `${names} will wait: no other node can run ${tasks.length === 1 ? 'it' : 'them'}.` }
   const places =
     others.length > 3 ? `one of ${others.length} nodes` : others.map((one) => one.hostname).join(' or ')
+  if (data !== '') return { warning: `${names} will move to ${places} without the data: ${data}.` }
   return { note: `${names} will move to ${places}.` }
 }
 

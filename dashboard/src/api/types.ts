@@ -110,6 +110,11 @@ export interface ServiceState {
   readonly reason: string
   readonly running: number
   readonly desired: number
+  readonly dataLeftBehind?: readonly {
+    readonly source: string
+    readonly hostname: string
+    readonly text: string
+  }[]
   readonly lastChange?: {
     readonly revision: number
     readonly setAt: string
@@ -160,6 +165,7 @@ export interface Explanation {
   readonly err: string
   readonly message: string
   readonly summary: string
+  readonly localData: readonly string[]
   readonly nodes: readonly NodeVerdict[]
 }
 

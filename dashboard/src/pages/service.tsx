@@ -15,7 +15,7 @@ import { showLogs } from '../parts/drawer.js'
 import { State } from '../parts/mark.js'
 import { Slots } from '../parts/slots.js'
 import { Timeline } from '../parts/timeline.js'
-import { Why } from '../parts/why.js'
+import { DataLeftBehind, Why } from '../parts/why.js'
 import { navigate } from '../router.js'
 import { stackOf } from './services.js'
 
@@ -75,6 +75,7 @@ function Details({ service }: { readonly service: Service }) {
       {state !== undefined && !isSettled(state.state) && (
         <Why service={service} revisions={revisions} state={state} slots={slots} />
       )}
+      {state?.dataLeftBehind !== undefined && <DataLeftBehind data={state.dataLeftBehind} />}
       <section aria-labelledby="tasks">
         <h2 id="tasks">Tasks</h2>
         <Slots name={serviceName(service)} slots={slots} />

@@ -29,7 +29,8 @@ const columns: readonly Column<Service>[] = [
     title: 'Reason',
     kind: 'wide',
     cell: ({ ID }) => {
-      const reason = stateOf.value.get(ID)?.reason ?? ''
+      const state = stateOf.value.get(ID)
+      const reason = state?.reason || (state?.dataLeftBehind?.[0]?.text ?? '')
       return <span title={reason}>{reason}</span>
     },
   },

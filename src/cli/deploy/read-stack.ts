@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import type { Environment } from '../../compose/env-file.js'
 import { loadProject } from '../../compose/project.js'
+import { withLocalDataLabels } from '../../compose/stack/local-data.js'
 import { toStack, type Stack } from '../../compose/stack/stack.js'
 import { composeFiles, readIfThere } from './files.js'
 
@@ -27,5 +28,6 @@ export function readStack(name: string, source: Source): Stack {
     readFile: readIfThere,
   })
   for (const warning of project.warnings) console.error(`! ${warning}`)
-  return toStack(project, readIfThere)
+  const stack = toStack(project, readIfThere)
+  return { ...stack, services: stack.services.map(withLocalDataLabels) }
 }

@@ -8,6 +8,8 @@ import { table } from '../table.js'
 export interface DeployPlan {
   readonly basis: string
   readonly changes: readonly PlannedChange[]
+  /** Absent if the daemon is older. */
+  readonly volumeNotes?: readonly string[]
   readonly unplaced: readonly {
     readonly serviceName: string
     readonly nodes: readonly { readonly hostname: string; readonly reasons: readonly string[] }[]
@@ -29,12 +31,12 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 }
 
 /** A line for each object, and below it what changes. */
-export function planText({ changes, unplaced }: DeployPlan): string {
+export function planText({ changes, volumeNotes = [], unplaced }: DeployPlan): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),
   ])
-  return [...table(changeRows(changes)), ...waiting].join('\n')
+  return [...table(changeRows(changes)), ...volumeNotes.map((note) => `* ${note}`), ...waiting].join('\n')
 }
 
 /** Sign, kind, name, and what changes, which may take several rows. */

@@ -2,8 +2,12 @@ import { byteText, cpuText } from '../../scheduler/index.js'
 import type { NodeVerdict, TaskExplanation } from '../../scheduler/index.js'
 import { table } from '../table.js'
 
+/** An older daemon does not send them. */
+type DataFields = 'localData' | 'dataLeftBehind'
+
 /** What `/skep/v1/tasks/{id}/explain` answers. */
-export interface Explanation extends TaskExplanation {
+export interface Explanation
+  extends Omit<TaskExplanation, DataFields>, Partial<Pick<TaskExplanation, DataFields>> {
   readonly taskId: string
   readonly taskName: string
   readonly nodeId?: string
@@ -15,7 +19,7 @@ export interface Explanation extends TaskExplanation {
 
 /** An explanation for people. */
 export function explanationText(explanation: Explanation): string {
-  const { taskName, summary, strategy, nodes, nodeId } = explanation
+  const { taskName, summary, strategy, nodes, nodeId, localData = [], dataLeftBehind = [] } = explanation
   const rows = nodes.map((node) => [
     nodeName(node, nodes),
     verdictText(node, nodeId),
@@ -36,7 +40,12 @@ export function explanationText(explanation: Explanation): string {
     'WHY NOT',
   ]
   const ranking = strategy === 'swarm' ? 'fewest tasks of the service, then fewest tasks' : strategy
-  const lines = [`${taskName} ${summary}.`, `Nodes are ranked by: ${ranking}.`]
+  const lines = [
+    `${taskName} ${summary}.`,
+    ...localData.map((text) => `Its ${text}.`),
+    ...dataLeftBehind.map(({ text }) => `${text}.`),
+    `Nodes are ranked by: ${ranking}.`,
+  ]
   return nodes.length === 0
     ? `${lines.join('\n')}\nThere are no nodes.`
     : [...lines, '', ...table([header, ...rows])].join('\n')

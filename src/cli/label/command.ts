@@ -10,6 +10,7 @@ Skep reads these labels:
   skep.brake.delay         How long tasks stay on their nodes after many nodes vanished at once, such as 5m
   skep.placement.strategy  Default of all services: spread, binpack or random
   skep.rebalance           Default of all services: auto or off
+  skep.sticky              Default of all services: prefer, require or off
   skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off
 
 Options:

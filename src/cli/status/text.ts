@@ -1,3 +1,4 @@
+import type { LeftData } from '../../store/stickiness.js'
 import { changeText, timeText, type FieldChange } from '../history/text.js'
 import { table } from '../table.js'
 
@@ -11,6 +12,7 @@ export interface SwarmState {
     readonly reason: string
     readonly running: number
     readonly desired: number
+    readonly dataLeftBehind?: readonly LeftData[]
     readonly lastChange?: {
       readonly revision: number
       readonly setAt: string
@@ -26,7 +28,8 @@ export interface SwarmState {
  */
 export function statusText({ summary, services }: SwarmState, all: boolean): string {
   const shown = services.filter(({ lastChange }) => all || lastChange !== undefined)
-  if (shown.length === 0) return summary
+  const leftData = services.flatMap(({ dataLeftBehind = [] }) => dataLeftBehind.flatMap(leftDataLines))
+  if (shown.length === 0) return [summary, ...leftData].join('\n')
   const rows = shown.flatMap(({ serviceName, state, reason, running, desired, lastChange }) => {
     const first = [serviceName, state, `${running} of ${desired}`, reason]
     return lastChange === undefined ? [first] : [first, ['', '', '', lastChangeText(lastChange)]]
@@ -35,7 +38,12 @@ export function statusText({ summary, services }: SwarmState, all: boolean): str
     summary,
     '',
     ...table([['SERVICE', 'STATE', 'RUNNING', 'REASON, AND THE LAST CHANGE'], ...rows]),
+    ...leftData,
   ].join('\n')
+}
+
+function leftDataLines({ text, source, hostname }: LeftData): readonly string[] {
+  return ['', `! ${text}`, `  If you do not need it, run 'skep volume forget ${source} --node ${hostname}'`]
 }
 
 const verbs: Readonly<Record<string, string>> = {

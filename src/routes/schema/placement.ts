@@ -4,6 +4,7 @@ import { example, flag, int64, list, text } from '../../model/spec/schema.js'
 import { answer, oneOf, optional } from './answer.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
+import { LeftDataSchema } from './status.js'
 
 const use = {
   total: int64('Amount that the node has.'),
@@ -67,6 +68,11 @@ export const TaskExplanationSchema = answer(
       ['swarm', ...strategies],
       'How the scheduler chooses among nodes that can run the task. `swarm` is Docker’s way: the fewest tasks of the service, then the fewest tasks.',
     ),
+    localData: list(
+      text('For example `volume db_data is on node-2`.'),
+      'Where the data is that the task follows.',
+    ),
+    dataLeftBehind: list(LeftDataSchema, 'Data that its replica left on other nodes.'),
     nodes: list(
       NodeVerdictSchema,
       'All nodes, sorted by host name. For tasks of global services, only their own node.',

@@ -146,6 +146,10 @@ export const stackOperations = {
           {
             basis,
             changes,
+            volumeNotes: list(
+              text('A sentence about one volume.'),
+              'How local volumes decide where the services run.',
+            ),
             unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
           },
           'What a deployment would do.',

@@ -20,6 +20,19 @@ const LastChangeSchema = answer(
   'The update that gave a service its current spec.',
 )
 
+export const LeftDataSchema = answer(
+  'LeftData',
+  {
+    type: oneOf(['volume', 'bind'], 'The type of the mount.'),
+    source: text('Name of the volume, or path on the host.'),
+    nodeId: text('ID of the node that has the data.'),
+    hostname: text('Hostname of that node.'),
+    replica: text('Service and slot, such as `db.1`.'),
+    text: text('The same in a sentence.'),
+  },
+  'Local data that stayed on a node when its replica started on another one.',
+)
+
 const ServiceStateSchema = answer(
   'ServiceState',
   {
@@ -36,6 +49,9 @@ const ServiceStateSchema = answer(
     reason: text('Why the service is in this state. Empty for `converged`, `complete` and `stopped`.'),
     running: int64('Number of running replicas. For a job, number of completed tasks.'),
     desired: int64('Number of replicas that should run. For a job, number of tasks to complete.'),
+    dataLeftBehind: optional(
+      list(LeftDataSchema, 'Data that replicas left on other nodes. Absent if there is none.'),
+    ),
     lastChange: optional(LastChangeSchema),
   },
   'State of a service.',

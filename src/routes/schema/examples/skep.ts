@@ -30,6 +30,7 @@ export const skepExamples: Examples = {
     answer: {
       basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
       changes: shopChanges,
+      volumeNotes: [],
       unplaced: [],
     },
   },
@@ -145,6 +146,8 @@ export const skepExamples: Examples = {
       err: '',
       summary: 'runs on node-1',
       strategy: 'swarm',
+      localData: [],
+      dataLeftBehind: [],
       nodes: [
         {
           nodeId: ids.node,

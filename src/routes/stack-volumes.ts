@@ -1,0 +1,52 @@
+import { groupBy } from '../env/group-by.js'
+import { declaredDataMounts, isCurrent, isTemplate, volumeKey } from '../model/local-volumes.js'
+import { placementOf } from '../model/placement.js'
+import type { ServiceSpec } from '../model/spec/index.js'
+import { hostnameOfCopy, isNonLocal } from '../store/stickiness.js'
+import type { View } from '../store/store.js'
+
+/** For the plan of a deployment: how the stack's local volumes decide where its services run, in sentences. */
+export function volumeNotes(view: View, services: readonly ServiceSpec[]): readonly string[] {
+  const uses = services.flatMap((spec) =>
+    declaredDataMounts(spec.TaskTemplate)
+      .filter((mount) => !isNonLocal(view, volumeKey(mount)))
+      .map((mount) => ({ spec, mount })),
+  )
+  const sticky = uses.filter(({ spec }) => (placementOf(spec.Labels).sticky ?? 'off') !== 'off')
+  const single = sticky.filter(
+    ({ spec, mount }) => placementOf(spec.Labels).volumeCopies === 'one' && !isTemplate(mount),
+  )
+  const overlapping = sticky.filter(
+    ({ spec, mount }) =>
+      spec.UpdateConfig?.Order === 'start-first' &&
+      spec.TaskTemplate?.ContainerSpec?.Mounts?.[mount.index]?.ReadOnly !== true,
+  )
+  return [
+    ...Array.from(
+      groupBy(single, ({ mount }) => volumeKey(mount)),
+      ([key, users]) => singleCopyNote(view, key, new Set(users.map(({ spec }) => spec.Name ?? ''))),
+    ),
+    ...sticky
+      .filter((use) => !single.includes(use))
+      .map(
+        ({ spec, mount }) =>
+          `${volumeKey(mount)}: each replica of ${spec.Name} stays on the node that has its files`,
+      ),
+    ...overlapping.map(
+      ({ spec, mount }) =>
+        `${volumeKey(mount)}: ${spec.Name} updates start-first, so its old and new task write to it at the same time`,
+    ),
+  ]
+}
+
+function singleCopyNote(view: View, key: string, services: ReadonlySet<string>): string {
+  const hostnames = view.localVolumes
+    .by('volume', key)
+    .filter(isCurrent)
+    .map((copy) => hostnameOfCopy(view, copy))
+    .sort()
+  const names = [...services].join(', ')
+  if (hostnames.length > 1)
+    return `${key} already has separate files on ${hostnames.join(', ')}: each replica of ${names} stays with its own`
+  return `${key} is one set of files: all tasks of ${names} stay on ${hostnames[0] ?? 'one node'}`
+}

@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { withLocalDataLabels } from '../../../src/compose/stack/local-data.js'
+import type { Mount, ServiceSpec } from '../../../src/model/spec/index.js'
+import { volumeNotes } from '../../../src/routes/stack-volumes.js'
+import { emptyTables } from '../../../src/store/schema.js'
+
+function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): ServiceSpec {
+  const Mounts = [{ Type: 'volume', Source: 'data', ...mount }]
+  return withLocalDataLabels({
+    TaskTemplate: { ContainerSpec: { Mounts }, Placement: { MaxReplicas } },
+    ...more,
+  })
+}
+
+test('a deployment labels replicated services with local data, unless the file decides', () => {
+  assert.deepEqual(service({}).Labels, { 'skep.sticky': 'require', 'skep.volume-copies': 'one' })
+  assert.equal(service({ Labels: { 'skep.sticky': 'prefer' } }).Labels?.['skep.sticky'], 'prefer')
+  assert.equal(service({ Mode: { Global: {} } }).Labels, undefined)
+  assert.equal(
+    service({}, { VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }).Labels,
+    undefined,
+  )
+})
+
+test('the plan says what each volume means', () => {
+  const services = [
+    service({ Name: 'db' }),
+    service({ Name: 'web', UpdateConfig: { Order: 'start-first' } }),
+    service({ Name: 'shards' }, { Source: 's{{.Task.Slot}}' }),
+    service({ Name: 'etcd', Mode: { Replicated: { Replicas: 3 } } }, { Source: 'raft' }, 1),
+  ]
+  assert.deepEqual(volumeNotes(emptyTables(), services), [
+    'volume data is one set of files: all tasks of db, web stay on one node',
+    'volume s{{.Task.Slot}}: each replica of shards stays on the node that has its files',
+    'volume raft: each replica of etcd stays on the node that has its files',
+    'volume data: web updates start-first, so its old and new task write to it at the same time',
+  ])
+})
