@@ -6,6 +6,7 @@ import { SerialQueue } from '../env/serial-queue.js'
 import type { Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../model/data-path.js'
 import { errorText, isPassing, SwarmError } from '../model/errors.js'
+import type { StopScope } from '../model/node-absence.js'
 import type { NodeFacts } from '../model/node-facts.js'
 import type { NodeDescription } from '../model/spec/index.js'
 import { taskStateName } from '../model/task-state.js'
@@ -21,6 +22,7 @@ import { LogPublisher } from './log-publisher.js'
 import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
+import { StopNotice } from './stop-notice.js'
 import { TaskDatabase, type TaskStorage } from './task-database.js'
 import { Worker } from './worker.js'
 
@@ -95,6 +97,7 @@ export class Agent {
   #starting: Promise<void> | undefined
   /** The agent was stopped before the engine answered. */
   #isAbandoned = false
+  #stopNotice: StopNotice | undefined
   #stopped: Promise<void> | undefined
 
   constructor(env: Env, options: AgentOptions) {
@@ -163,10 +166,17 @@ export class Agent {
     })
   }
 
-  /** Ends the agent in order. Containers go on, and are taken up again by the next `start`. */
-  stop(): Promise<void> {
+  /**
+   * Ends the agent in order. Containers go on, and are taken up again by the next `start`.
+   * @param scope what the managers are told. Absent if the daemon itself keeps running.
+   */
+  stop(scope?: StopScope): Promise<void> {
     this.#stopped ??= this.#end(
-      () => Promise.resolve(),
+      async ({ worker, session }) => {
+        if (scope === undefined || (!session.isOpen && worker.managers.size === 0)) return
+        this.#stopNotice = new StopNotice(session, scope)
+        await this.#stopNotice.deliver(this.#env)
+      },
       ({ worker }) => worker.close(),
     )
     return this.#stopped
@@ -224,6 +234,7 @@ export class Agent {
       onSession: (message) => this.#options.onSession?.(message),
       onOpen: () => {
         if (this.#engineGone !== undefined) session.send({ type: 'leave', reason: this.#engineGone })
+        this.#stopNotice?.send()
         this.#reporter.connected((message) => session.send(message))
       },
       onAssignments: (message) => this.#apply(worker, session, message),
@@ -337,6 +348,9 @@ export class Agent {
         break
       case 'network-tables':
         if (this.#parts?.tables?.take(message) === false) this.#parts.session.resync()
+        break
+      case 'stopping-ack':
+        this.#stopNotice?.acknowledged()
         break
       case 'tunnel':
         this.#options.onTunnel?.(message)

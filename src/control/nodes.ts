@@ -58,7 +58,7 @@ export async function removeNode(
         `node ${id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
       )
     }
-    if (!force && node.status.state === 'ready') {
+    if (!force && (node.status.state === 'ready' || node.status.state === 'disconnected')) {
       throw clusterError('FailedPrecondition', `node ${id} is not down and can't be removed`)
     }
     const cluster = clusterOf(tx)

@@ -35,6 +35,7 @@ import { serveMetrics } from './metrics-server.js'
 import { OptionError } from './options.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
+import { stopScope } from './stop-scope.js'
 import { tellSystemd } from './systemd.js'
 
 /** Undoes what was started, last first; a step that fails does not keep the others from running. */
@@ -169,7 +170,7 @@ async function openSocketMounts(
 async function createNode(
   env: Env,
   config: DaemonConfig,
-  { engine: wanted, network: opened, socketMounts }: Prepared,
+  { engine: wanted, network: opened, socketMounts, spawned }: Prepared,
   cleanup: Cleanup,
 ) {
   const engine = await openEngine(env, {
@@ -207,7 +208,7 @@ async function createNode(
     interfaces: systemInterfaces,
     defaultAdvertiseAddr: config.defaultAdvertiseAddr,
   })
-  cleanup.add('the node', () => node.stop())
+  cleanup.add('the node', async () => node.stop(await stopScope(spawned)))
   const doctor = createDoctor(env, { config, engine, network, node })
   return { engine, network, node, doctor }
 }

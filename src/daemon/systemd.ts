@@ -15,3 +15,13 @@ export function tellSystemd(env: Env, what: '--ready' | '--stopping'): Promise<v
     })
   })
 }
+
+/** Whether systemd is shutting the host down or rebooting it. False on hosts without systemd. */
+export function isSystemStopping(): Promise<boolean> {
+  return new Promise((resolve) => {
+    // The exit code is 0 only for the state `running`.
+    execFile('systemctl', ['is-system-running'], { timeout: 3000 }, (_error, state) =>
+      resolve(state.trim() === 'stopping'),
+    )
+  })
+}

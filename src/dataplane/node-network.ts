@@ -3,11 +3,13 @@ import { join } from 'node:path'
 import type { Env } from '../env/env.js'
 import type { DataPathDescription, NetworkTables } from '../model/data-path.js'
 import { errorText, SwarmError } from '../model/errors.js'
+import { HostPrograms } from './apply/programs.js'
 import { NetworkPlugin } from './attach/index.js'
 import { DnsSupervisor } from './dns/supervisor.js'
 import type { DataPath } from './interface.js'
 import { NoDataPath } from './no-data-path.js'
 import { openDataPath } from './open.js'
+import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probeNode } from './peers/probe.js'
 
@@ -16,11 +18,14 @@ export class NodeNetwork {
   readonly dataPath: DataPath
   readonly #plugin: NetworkPlugin | undefined
   readonly #probes: PeerProbes
+  /** Undefined on a host without a data path. */
+  readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
 
   private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
     this.dataPath = dataPath
     this.#plugin = plugin
+    if (plugin !== undefined) this.#responder = new ProbeResponder(env, new HostPrograms())
     this.#probes = new PeerProbes(env, probeNode, (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
@@ -78,19 +83,20 @@ export class NodeNetwork {
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
     this.#probes.update(tables)
-    await this.dataPath.setTables(tables)
+    await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
   }
 
   /** The node has left its swarm: nothing of the swarm's networks stays on the host. */
   async remove(): Promise<void> {
     this.#tables = undefined
     this.#probes.update(undefined)
-    await this.dataPath.remove()
+    await Promise.all([this.dataPath.remove(), this.#responder?.remove()])
   }
 
   /** Ends this process's part; containers keep their network. */
   async close(): Promise<void> {
     this.#probes.close()
+    await this.#responder?.close()
     await this.#plugin?.stop()
     await this.dataPath.close()
   }

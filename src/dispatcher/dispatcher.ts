@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
 import { clusterError, errorText, hasCode } from '../model/errors.js'
 import type { LogBatch, LogRequest } from '../model/logs.js'
+import type { StopScope } from '../model/node-absence.js'
 import { madeAtMs, type TaskStatus } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import type { TableChange } from '../store/apply.js'
@@ -17,6 +18,7 @@ import {
   type TunnelMessage,
   type SessionMessage,
 } from '../wire/index.js'
+import type { HostProbe } from './absence.js'
 import { concernsNode } from './assignment-set.js'
 import { DirectSessions } from './direct-sessions.js'
 import { LogBroker } from './logs/log-broker.js'
@@ -48,6 +50,8 @@ export interface DispatcherOptions {
    * to guess. Default: not known.
    */
   readonly isOwnAgentAlive?: () => boolean
+  /** Returns undefined if the node's host cannot be probed, which is the default. */
+  readonly probeOf?: (nodeId: string) => HostProbe | undefined
 }
 
 type StatusReport = Extract<AgentMessage, { readonly type: 'status' }>
@@ -189,7 +193,8 @@ class Term implements SessionHost {
     this.#facts = new SessionFacts(store.view, options.managerId)
     this.#liveness = new NodeLiveness(env, store, this.#writer, {
       isAlive: (nodeId) => nodeId === options.managerId && options.isOwnAgentAlive?.() === true,
-      graceFactor: () => this.#facts.graceFactor,
+      configuredPeriodMs: () => this.#facts.configuredPeriodMs,
+      probeOf: (nodeId) => options.probeOf?.(nodeId),
       onSilent: (nodeId) => this.#sessions.get(nodeId)?.close(CloseCode.Silent, 'heartbeat failure'),
     })
     this.logs = new LogBroker(env, store.view, (nodeId) => this.#openSession(nodeId))
@@ -277,8 +282,10 @@ class Term implements SessionHost {
         this.#logged(session, 'status report', this.#takeReport(session, message))
         break
       case 'leave':
-        session.isLeaving = true
         this.#liveness.left(session.nodeId, message.reason ?? 'the node left the swarm')
+        break
+      case 'stopping':
+        this.#logged(session, 'notice of a stop', this.#takeStop(session, message.scope))
         break
       case 'log-end':
         this.logs.onEnd(session.nodeId, message.subscriptionId, message.errors)
@@ -304,7 +311,7 @@ class Term implements SessionHost {
     if (this.#sessions.get(session.nodeId) !== session) return
     this.#sessions.delete(session.nodeId)
     this.logs.onNodeLost(session.nodeId)
-    if (!session.isLeaving) this.#liveness.lost(session.nodeId, session.closeCode)
+    this.#liveness.lost(session.nodeId, session.closeCode)
   }
 
   #serve(connection: Connection, nodeId: string, addr: string): Session | undefined {
@@ -351,6 +358,13 @@ class Term implements SessionHost {
     await this.#liveness.opened(nodeId, session.addr, hello, this.#facts.heartbeatPeriodMs)
     if (session.isClosed || this.#sessions.get(nodeId) !== session) return
     this.#queue.tell(session)
+  }
+
+  /** Responds after the commit, so that the next leader knows of the stop. The node may be this leader itself. */
+  async #takeStop(session: Session, scope: StopScope): Promise<void> {
+    this.#liveness.stopping(session.nodeId, scope)
+    await this.#writer.committed()
+    session.send({ type: 'stopping-ack' })
   }
 
   /** Answers only once all is committed: what is acknowledged is never lost. */
@@ -418,7 +432,7 @@ class Term implements SessionHost {
   #removeNode(nodeId: string): void {
     const session = this.#sessions.get(nodeId)
     this.#sessions.delete(nodeId)
-    this.#liveness.removed(nodeId)
+    this.#liveness.forget(nodeId)
     this.#rateLimit.forget(nodeId)
     this.logs.onNodeLost(nodeId)
     session?.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)

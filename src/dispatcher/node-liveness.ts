@@ -1,39 +1,38 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
+import type { StopScope } from '../model/node-absence.js'
 import type { NodeFacts } from '../model/node-facts.js'
 import { statusAddress } from '../model/node-address.js'
-import type { Node } from '../model/objects.js'
-import { TaskState } from '../model/task-state.js'
+import type { Evidence, Node } from '../model/objects.js'
 import type { Store, View } from '../store/store.js'
 import { CloseCode, type LostNode } from '../wire/index.js'
+import { Absence, probeIntervalMs, type AbsenceFacts, type HostProbe } from './absence.js'
 import { Brake } from './brake.js'
 import { claimsOf } from './networks/claims.js'
 import { dataPathAddress } from './networks/rows.js'
+import { Orphans } from './orphans.js'
 import type { StoreWriter } from './store-writer.js'
+import { verdictTimer } from './verdict-timer.js'
 
-/** A node whose connection died has so long to come back. */
-const reconnectGraceMs = 3000
-/**
- * The same if it was the manager between that died. The node may learn of that only when its next heartbeat has no answer,
- * and must then find another manager.
- */
+/** Time that a healthy agent needs to connect to another manager. */
+const reconnectMs = 3000
+/** The same if its manager died. The agent may notice that only when its next heartbeat gets no response. */
 const relayGoneGraceMs = 12_000
-/** What is left of that where others saw it die: managers that have not told of their nodes yet may have it. */
-const leastGraceMs = 2000
-/** A daemon that stops in order usually restarts, while its containers keep serving. Docker waits as long. */
-const restartGraceMs = 15_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
 /** A node that is so many periods late with a heartbeat may have vanished. Periods differ by a tenth. */
 const missedBeats = 1.3
 /** A new leader gives the nodes so many periods to find it. */
 const unknownGracePeriods = 4
-/** A timer that fires so late shows that this process itself stood still: the nodes then get time to say something. */
-const lateMs = 1000
-const resumeGraceMs = 2000
-/** After so long the tasks of a node that is down are given up. */
-const orphanAfterMs = 24 * 60 * 60 * 1000
+
+/** `Status.Message` of a disconnected node. */
+const awayMessages: Readonly<Record<Evidence | 'none', string>> = {
+  none: 'the connection to skepd was lost',
+  'daemon-stopped': 'skepd has stopped; its tasks stay for up to 2 minutes',
+  'engine-stopped': 'skepd has stopped, together with its containers',
+  'host-responds': 'skepd is away, but its host is up; its tasks stay for up to 2 minutes',
+}
 
 interface Watched {
   periodMs: number
@@ -44,17 +43,13 @@ interface Watched {
   cancelTimer: () => void
 }
 
-interface Wait {
-  /** Known before the term; lost during it; down. */
-  readonly for: 'unknown' | 'lost' | 'down'
-  readonly cancel: () => void
-}
-
 export interface NodeLivenessHost {
   /** Whether a node is known to live although nothing is heard of it: a slow start costs it no tasks. */
   isAlive(nodeId: string): boolean
-  /** Multiplies the time that a node without a session has to come back. */
-  graceFactor(): number
+  /** The heartbeat period in the cluster's spec. */
+  configuredPeriodMs(): number
+  /** Undefined if the node's host cannot be probed. */
+  probeOf(nodeId: string): HostProbe | undefined
   /** A node with a session has fallen silent. */
   onSilent(nodeId: string): void
 }
@@ -71,8 +66,9 @@ export class NodeLiveness {
   readonly #host: NodeLivenessHost
   /** Nodes with a session. */
   readonly #watched = new Map<string, Watched>()
-  /** Timers of nodes without one: until they count as down, or until their tasks are orphans. */
-  readonly #waits = new Map<string, Wait>()
+  /** Nodes without one that are not down yet. */
+  readonly #absences = new Map<string, Absence>()
+  readonly #orphans: Orphans
   readonly #brake: Brake
   #periodMs = 0
   #stopped = false
@@ -88,41 +84,43 @@ export class NodeLiveness {
     this.#view = store.view
     this.#writer = writer
     this.#host = host
+    this.#orphans = new Orphans(env, store, writer)
     this.#brake = new Brake(env, store, () => this.#release())
   }
 
   /** Takes over from another leader: nobody knows yet who lives. */
   start(heartbeatPeriodMs: number): void {
     this.#periodMs = heartbeatPeriodMs
+    const nowMs = this.#store.clock.nowMs()
+    const graceMs = unknownGracePeriods * heartbeatPeriodMs
     for (const node of this.#view.nodes.list()) {
-      if (node.status.state === 'down') {
-        if (node.status.tasksHeldUntilMs !== undefined) this.#brake.hold(node.status.tasksHeldUntilMs)
-        this.#awaitOrphaning(node)
-        continue
-      }
-      if (node.status.state !== 'unknown') {
+      const { state, evidence, tasksHeldUntilMs, sinceMs = nowMs } = node.status
+      if (state === 'down') {
+        if (tasksHeldUntilMs !== undefined) this.#brake.hold(tasksHeldUntilMs)
+        this.#orphans.schedule(node)
+      } else if (state === 'disconnected') {
+        this.#awaitReturn(node.id, { cause: 'unknown', graceMs, evidence, elapsedMs: nowMs - sinceMs })
+      } else {
         const message = `Node moved to "unknown" state due to leadership change in cluster`
-        this.#write(node.id, { state: 'unknown', message })
+        if (state !== 'unknown') this.#write(node.id, { state: 'unknown', message })
+        this.#awaitReturn(node.id, { cause: 'unknown', graceMs, quietMs: Math.min(reconnectMs, graceMs / 2) })
       }
-      this.#wait(node.id, 'unknown', unknownGracePeriods * heartbeatPeriodMs, () => {
-        this.#vanished(node.id, 'unknown', 'heartbeat failure for node in "unknown" state')
-      })
     }
   }
 
   stop(): void {
     this.#stopped = true
     for (const { cancelTimer } of this.#watched.values()) cancelTimer()
-    for (const { cancel } of this.#waits.values()) cancel()
+    for (const absence of this.#absences.values()) absence.cancel()
+    this.#orphans.stop()
     this.#brake.stop()
     this.#watched.clear()
-    this.#waits.clear()
+    this.#absences.clear()
   }
 
   /** The node has a session. Resolves once that is committed. */
   async opened(nodeId: string, peerAddr: string, facts: NodeFacts, periodMs: number): Promise<void> {
-    this.#endWait(nodeId)
-    this.#watched.get(nodeId)?.cancelTimer()
+    this.forget(nodeId)
     this.#brake.returned(nodeId)
     this.#periodMs = periodMs
     const watched: Watched = {
@@ -163,36 +161,58 @@ export class NodeLiveness {
     this.#guard(nodeId, watched, watched.allowedSilenceMs)
   }
 
-  /**
-   * The session ended without word of the node's end.
-   * @param closeCode decides how long the node has to come back.
-   */
+  /** The session ended. This changes nothing if the node has already said why. */
   lost(nodeId: string, closeCode: number | undefined): void {
-    this.#unwatch(nodeId)
-    const graceMs = graceMsAfter(closeCode) * this.#host.graceFactor()
-    this.#wait(nodeId, 'lost', graceMs, () => this.#vanished(nodeId, 'lost', 'heartbeat failure'))
+    if (!this.#watched.has(nodeId)) return
+    const node = this.#view.nodes.get(nodeId)
+    const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
+    if (closeCode === CloseCode.GoingAway) {
+      // Agents of cluster version 1 send no `stopping`. A witness has no tasks to keep.
+      if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
+      else this.stopping(nodeId, 'daemon')
+    } else if (closeCode === CloseCode.Broken) {
+      this.#awaitReturn(nodeId, lost)
+    } else if (closeCode !== CloseCode.RelayGone) {
+      this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
+    } else if (node?.managerAddr !== undefined && node.witness !== true) {
+      // A manager relays its own session, so it is the one that is gone.
+      this.#awaitReturn(nodeId, lost)
+    } else {
+      const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
+      this.#awaitReturn(nodeId, { ...lost, graceMs, quietMs: reconnectMs })
+    }
   }
 
   /** Other managers saw these nodes' connections break; they may have come to this one since. */
   lostBefore(nodes: readonly LostNode[]): void {
     for (const { nodeId, agoMs } of nodes) {
-      if (this.#waits.get(nodeId)?.for !== 'unknown') continue
-      const leftMs = Math.max(leastGraceMs, reconnectGraceMs * this.#host.graceFactor() - agoMs)
-      this.#wait(nodeId, 'lost', leftMs, () => this.#vanished(nodeId, 'lost', 'heartbeat failure'))
+      const absence = this.#absences.get(nodeId)
+      if (absence?.cause !== 'unknown' || absence.evidence !== undefined) continue
+      const graceMs = Math.max(reconnectMs, this.#timeoutMs - agoMs)
+      this.#awaitReturn(nodeId, { cause: 'lost', graceMs, elapsedMs: agoMs })
     }
+  }
+
+  /** The node's daemon stops in order. A node that is down stays down. */
+  stopping(nodeId: string, scope: StopScope): void {
+    if (!this.#watched.has(nodeId)) return
+    if (scope === 'host') this.left(nodeId, 'the host has shut down')
+    else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
   /** The node said that it goes, or that it can run nothing. It may still report on its tasks. */
   left(nodeId: string, reason: string): void {
-    this.#unwatch(nodeId)
-    this.#endWait(nodeId)
+    this.forget(nodeId)
     this.#down(nodeId, reason)
   }
 
-  /** The node is no more. */
-  removed(nodeId: string): void {
-    this.#unwatch(nodeId)
-    this.#endWait(nodeId)
+  /** Cancels all timers and probes of the node. */
+  forget(nodeId: string): void {
+    this.#watched.get(nodeId)?.cancelTimer()
+    this.#watched.delete(nodeId)
+    this.#absences.get(nodeId)?.cancel()
+    this.#absences.delete(nodeId)
+    this.#orphans.cancel(nodeId)
   }
 
   describe(nodeId: string, facts: NodeFacts): Promise<void> {
@@ -216,70 +236,65 @@ export class NodeLiveness {
   /** One timer per node: it looks again when a heartbeat has come since. */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
-    watched.cancelTimer = this.#after(delayMs, () => {
+    watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {
       const silentMs = this.#env.monotonicMs() - watched.lastHeardMs
       if (silentMs < watched.allowedSilenceMs) {
         this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
         return
       }
-      this.#unwatch(nodeId)
-      this.#vanished(nodeId, 'lost', 'heartbeat failure')
+      // The daemon may hang on a host that is up. There is time for two probes.
+      if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
+      else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
       this.#host.onSilent(nodeId)
     })
   }
 
-  /**
-   * As `Env.after`, but a process that was suspended, or a machine that slept, does not take everybody for
-   * dead: what the nodes sent meanwhile is read first.
-   */
-  #after(delayMs: number, fn: () => void): () => void {
-    const dueMs = this.#env.monotonicMs() + delayMs
-    let cancel = this.#env.after(delayMs, () => {
-      if (this.#env.monotonicMs() - dueMs < lateMs) fn()
-      else cancel = this.#env.after(resumeGraceMs, fn)
-    })
-    return () => cancel()
+  /** Docker's heartbeat rule, for a node without a session. */
+  get #timeoutMs(): number {
+    return Math.max(reconnectMs, missedHeartbeats * this.#host.configuredPeriodMs())
   }
 
-  #unwatch(nodeId: string): void {
-    this.#watched.get(nodeId)?.cancelTimer()
-    this.#watched.delete(nodeId)
-  }
-
-  #wait(nodeId: string, what: Wait['for'], delayMs: number, fn: () => void): void {
-    this.#endWait(nodeId)
+  #awaitReturn(nodeId: string, facts: AbsenceFacts): void {
+    this.forget(nodeId)
     if (this.#stopped) return
-    const cancel = this.#after(delayMs, () => {
-      this.#waits.delete(nodeId)
-      fn()
+    const absence: Absence = new Absence(this.#env, facts, {
+      probe: this.#host.probeOf(nodeId),
+      timeoutMs: this.#timeoutMs,
+      onAway: (evidence) => {
+        const message = awayMessages[evidence ?? 'none']
+        this.#env.log.info({ node: nodeId, reason: message }, 'node is disconnected')
+        this.#write(nodeId, { state: 'disconnected', message, ...(evidence !== undefined && { evidence }) })
+      },
+      onExpired: () => this.#vanished(nodeId, facts.cause, absence.evidence),
     })
-    this.#waits.set(nodeId, { for: what, cancel })
+    this.#absences.set(nodeId, absence)
   }
 
-  #endWait(nodeId: string): void {
-    this.#waits.get(nodeId)?.cancel()
-    this.#waits.delete(nodeId)
-  }
-
-  /** The node is down without a word. With many others, its tasks stay where they are for a while. */
-  #vanished(nodeId: string, why: 'lost' | 'unknown', message: string): void {
+  /** The node's time is up. If many others vanished with it, its tasks stay where they are for a while. */
+  #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId)) {
-      this.#wait(nodeId, why, reconnectGraceMs, () => this.#vanished(nodeId, why, message))
+      this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
       return
     }
-    const suspects = this.#suspects(why)
-    const present = this.#watched.size - suspects.filter((id) => this.#watched.has(id)).length
-    const heldUntilMs = this.#brake.vanished(nodeId, suspects, present, this.#periodMs)
-    this.#down(nodeId, message, heldUntilMs)
+    this.forget(nodeId)
+    const suspects = this.#suspects(cause, evidence)
+    const restarting = [...this.#absences].filter(([, absence]) => absence.evidence !== undefined)
+    const present = new Set([...this.#watched, ...restarting].map(([id]) => id))
+    for (const id of suspects) present.delete(id)
+    const heldUntilMs = this.#brake.vanished(nodeId, suspects, present.size, this.#periodMs)
+    const isUnknown = this.#view.nodes.get(nodeId)?.status.state === 'unknown'
+    this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`, heldUntilMs)
   }
 
   /**
-   * Nodes whose time is not up yet, but of which nothing is heard: their connections broke, or a heartbeat is
-   * missing. After a change of leader those count that have not come, once their time is up.
+   * Nodes that may share the fate of one that vanished: they miss a heartbeat, or are away with the same evidence. Nodes
+   * that a new leader has not seen yet count only for each other.
    */
-  #suspects(why: 'lost' | 'unknown'): readonly string[] {
+  #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()
-    const waiting = [...this.#waits].filter(([, wait]) => wait.for === why || wait.for === 'lost')
+    const waiting = [...this.#absences].filter(
+      ([, other]) => other.evidence === evidence && (other.cause === cause || other.cause === 'lost'),
+    )
     const silent = [...this.#watched].filter(
       ([, { lastHeardMs, periodMs }]) => nowMs - lastHeardMs > missedBeats * periodMs,
     )
@@ -312,71 +327,29 @@ export class NodeLiveness {
     })
   }
 
-  #write(
-    nodeId: string,
-    { state, message, tasksHeldUntilMs }: Pick<Node['status'], 'state' | 'message' | 'tasksHeldUntilMs'>,
-  ): void {
+  #write(nodeId: string, status: Omit<Node['status'], 'addr' | 'sinceMs'>): void {
+    const { state } = status
     this.#writer
       .write((tx) => {
-        const node = tx.nodes.get(nodeId)
-        // A session that came meanwhile knows better.
-        if (node === undefined || node.status.state === state || this.#watched.has(nodeId)) return
-        const { tasksHeldUntilMs: _former, ...status } = node.status
-        tx.update('nodes', nodeId, {
-          status: {
-            ...status,
-            state,
-            message,
-            sinceMs: tx.clusterMs,
-            ...(tasksHeldUntilMs !== undefined && { tasksHeldUntilMs }),
-          },
-        })
+        const before = tx.nodes.get(nodeId)?.status
+        // A session that came meanwhile knows better. Only a session ends the state `down`.
+        if (before === undefined || before.state === 'down' || this.#watched.has(nodeId)) return
+        if (before.state === state && before.evidence === status.evidence) return
+        const sinceMs = before.state === state ? (before.sinceMs ?? tx.clusterMs) : tx.clusterMs
+        tx.update('nodes', nodeId, { status: { ...status, addr: before.addr, sinceMs } })
       })
       .then(() => {
         const node = this.#view.nodes.get(nodeId)
-        if (node?.status.state === 'down' && !this.#watched.has(nodeId)) this.#awaitOrphaning(node)
+        if (node?.status.state === 'down' && !this.#watched.has(nodeId) && !this.#stopped)
+          this.#orphans.schedule(node)
       })
       .catch((error: unknown) => {
         // Only lost leadership does this; the next leader finds out by itself.
         this.#env.log.debug({ node: nodeId, err: errorText(error) }, `could not mark the node as ${state}`)
       })
   }
-
-  /** The clock runs from when the node went down, whoever led since then. */
-  #awaitOrphaning(node: Node): void {
-    const nowMs = this.#store.clock.nowMs()
-    const downMs = nowMs - (node.status.sinceMs ?? nowMs)
-    this.#wait(node.id, 'down', Math.max(0, orphanAfterMs - downMs), () => this.#orphan(node.id))
-  }
-
-  #orphan(nodeId: string): void {
-    for (const { id, status } of this.#view.tasks.by('node', nodeId)) {
-      if (!canBeOrphan(status.state)) continue
-      this.#writer
-        .write((tx) => {
-          const task = tx.tasks.get(id)
-          if (task === undefined || !canBeOrphan(task.status.state) || this.#watched.has(nodeId)) return
-          const message = 'Task belonged to a node that was down for 24 hours'
-          tx.update('tasks', id, {
-            status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
-          })
-        })
-        .catch((error: unknown) => {
-          this.#env.log.warn({ task: id, err: errorText(error) }, 'could not orphan the task')
-        })
-    }
-  }
 }
 
 function isKnown(node: Node, { description, dataPath }: NodeFacts): boolean {
   return isDeepStrictEqual(node.description, description) && isDeepStrictEqual(node.dataPath, dataPath)
-}
-
-function canBeOrphan(state: TaskState): boolean {
-  return state >= TaskState.Assigned && state <= TaskState.Running
-}
-
-function graceMsAfter(closeCode: number | undefined): number {
-  if (closeCode === CloseCode.GoingAway) return restartGraceMs
-  return closeCode === CloseCode.RelayGone ? relayGoneGraceMs : reconnectGraceMs
 }

@@ -40,9 +40,9 @@ export class SessionFacts {
     return Math.max(this.#heartbeatPeriodMs, this.#view.nodes.size / heartbeatsPerMs)
   }
 
-  /** At least 1. Operators raise the heartbeat period to give slow nodes more time, so grace periods grow with it. */
-  get graceFactor(): number {
-    return Math.max(1, this.#heartbeatPeriodMs / defaultHeartbeatMs)
+  /** The heartbeat period in the cluster's spec. */
+  get configuredPeriodMs(): number {
+    return this.#heartbeatPeriodMs
   }
 
   /** @returns whether nodes need a new message. */

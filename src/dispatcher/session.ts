@@ -42,8 +42,6 @@ export class Session {
   readonly addr: string
   /** Greeted and registered: it gets assignments. */
   isOpen = false
-  /** The node said that it goes. */
-  isLeaving = false
   /** The `CloseCode` with which the connection ended. */
   closeCode: number | undefined
   readonly #env: Env

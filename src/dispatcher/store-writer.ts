@@ -44,6 +44,11 @@ export class StoreWriter {
     })
   }
 
+  /** Resolves when the earlier writes of this turn are committed. Rejects as `write` does. */
+  committed(): Promise<void> {
+    return this.write(() => undefined, 0)
+  }
+
   /** Ends all writes. */
   stop(): void {
     this.#stopped = true

@@ -5,7 +5,7 @@ import { Attachments } from '../control/attachments.js'
 import type { ControlContext } from '../control/context.js'
 import type { Control } from '../control/interface.js'
 import { localNetworksIn } from '../control/services/resolve-networks.js'
-import { Dispatcher } from '../dispatcher/index.js'
+import { Dispatcher, type HostProbe } from '../dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { ChangeFeed } from '../events/change-feed.js'
@@ -116,6 +116,8 @@ export class Manager {
       readonly credentials: () => NodeCredentials
       /** As `DispatcherOptions.isOwnAgentAlive`. */
       readonly isOwnAgentAlive: () => boolean
+      /** As `DispatcherOptions.probeOf`. */
+      readonly probeOf: (nodeId: string) => HostProbe | undefined
     },
   ) {
     this.#env = env
@@ -155,6 +157,7 @@ export class Manager {
       dialLeader: () => options.leader.dialSessions(),
       hasRelays: () => this.members.hasOtherManagers(options.node.id),
       isOwnAgentAlive: options.isOwnAgentAlive,
+      probeOf: options.probeOf,
     })
   }
 

@@ -175,6 +175,14 @@ export interface TaskNetwork {
 export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
+/**
+ * What the managers know about a node without a session.
+ * - `daemon-stopped`: skepd said that it stops, and that its containers keep running.
+ * - `engine-stopped`: skepd said that its containers stop with it.
+ * - `host-responds`: the host has responded to a probe since the session ended.
+ */
+export type Evidence = 'daemon-stopped' | 'engine-stopped' | 'host-responds'
+
 export interface Node extends Meta {
   readonly spec: NodeSpec
   /** The observed role; the wanted one is `spec.Role`. */
@@ -188,6 +196,8 @@ export interface Node extends Meta {
     readonly sinceMs?: number
     /** It went down together with many others: until then, cluster time, its tasks are not moved. */
     readonly tasksHeldUntilMs?: number
+    /** Only in the state `disconnected`. */
+    readonly evidence?: Evidence
   }
   readonly certificate?: NodeCertificate
   /** Where the node's manager listens for the cluster: `10.0.0.1:2377`. Managers only. */

@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import { certificateIdentity, KeyReadWriter, parseUnlockKey } from '../ca/index.js'
 import type { Env } from '../env/env.js'
 import { SwarmError, errorText } from '../model/errors.js'
+import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { Manager } from '../manager/manager.js'
 import { defaultClusterPort, parseHostPort, resolveAddresses, type HostNames } from './addresses.js'
@@ -56,8 +57,8 @@ export class LocalNode {
   }
 
   /** An orderly end of the daemon: containers go on running. */
-  stop(): Promise<void> {
-    return this.#runner.exclusive(() => this.#runner.stop())
+  stop(scope?: StopScope): Promise<void> {
+    return this.#runner.exclusive(() => this.#runner.stop(scope))
   }
 
   status() {

@@ -9,6 +9,7 @@ import { bind } from './cluster-port/bind.js'
 import { certificateCall } from './certificates.js'
 import { ClusterServer } from './cluster-port/cluster-server.js'
 import type { Founding } from './founding.js'
+import { hostProbeOf } from './host-probes.js'
 import { LeaderCalls } from './leader-calls.js'
 import { managerCalls, reachabilityCall, tunnelCall, writeCall } from './manager-calls.js'
 import { managerSockets } from './manager-sockets.js'
@@ -173,6 +174,7 @@ function newManager(
     leader,
     credentials: () => keys.credentials,
     isOwnAgentAlive: isAgentAlive,
+    probeOf: (nodeId) => hostProbeOf(replica.store.view, nodeId),
   })
 }
 

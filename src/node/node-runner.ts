@@ -4,6 +4,7 @@ import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { SwarmError, errorText, hasCode } from '../model/errors.js'
+import type { StopScope } from '../model/node-absence.js'
 import { presentAddresses, type NetworkInterface } from './addresses.js'
 import { joinCluster } from './certificates.js'
 import { damagedFiles, missingFile } from './damage.js'
@@ -80,10 +81,10 @@ export class NodeRunner {
   }
 
   /** Containers go on running. */
-  async stop(): Promise<void> {
+  async stop(scope?: StopScope): Promise<void> {
     this.#cancelRetry()
     await this.#endJoining()
-    await this.#run?.stop()
+    await this.#run?.stop(scope)
     this.#run = undefined
   }
 

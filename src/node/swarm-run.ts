@@ -20,6 +20,7 @@ import type { Executor } from '../executor/interface.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { IssuedCertificate } from '../manager/ca-server.js'
 import type { Manager } from '../manager/manager.js'
+import type { StopScope } from '../model/node-absence.js'
 import { tunnelStream, type SessionMessage, type TunnelMessage } from '../wire/index.js'
 import { defaultClusterPort, parseHostPort, type NetworkInterface } from './addresses.js'
 import { createBackup, type Backup } from './backup/backup.js'
@@ -306,11 +307,11 @@ export class SwarmRun {
   }
 
   /** Ends the run; containers go on. */
-  async stop(): Promise<void> {
+  async stop(scope?: StopScope): Promise<void> {
     this.#stopping.abort(new Error('this node stops'))
     this.attachments.stop()
     await this.#renewer.stop()
-    await this.#agent.stop()
+    await this.#agent.stop(scope)
     await this.#roleChanges.idle()
     await this.#stopManager()
   }

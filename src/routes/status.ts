@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { findService } from '../control/lookup.js'
 import { hasCode } from '../model/errors.js'
-import type { Service } from '../model/objects.js'
+import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
 import { isSettled, serviceState, serviceStateNames, type ServiceState } from '../orchestrator/index.js'
@@ -27,18 +27,18 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
       .map((service) => describe(view, service, serviceState(view, service, nowMs)))
       .sort(worstFirst)
     const managers = countManagers(manager)
-    const downNodes = view.nodes
-      .list()
-      .filter(({ status }) => status.state === 'down')
-      .map(({ id, description }) => ({ nodeId: id, hostname: description?.Hostname ?? '' }))
+    const downNodes = nodesIn(view, 'down')
+    const disconnectedNodes = nodesIn(view, 'disconnected')
     return sendJson(reply, {
       converged: hasLeader && states.every(isSettled),
-      summary: [summarise(states, { hasLeader, managers, downNodes }), ...mixedVersionsText(versions)].join(
-        ' · ',
-      ),
+      summary: [
+        summarise(states, { hasLeader, managers, downNodes, disconnectedNodes }),
+        ...mixedVersionsText(versions),
+      ].join(' · '),
       hasLeader,
       managers,
       downNodes,
+      disconnectedNodes,
       services: states,
       versions,
     })
@@ -94,33 +94,49 @@ function worstFirst(a: Described, b: Described): number {
   return rank(b) - rank(a) || (a.serviceName < b.serviceName ? -1 : 1)
 }
 
+function nodesIn(view: View, state: NodeState) {
+  return view.nodes
+    .list()
+    .filter(({ status }) => status.state === state)
+    .map(({ id, description }) => ({ nodeId: id, hostname: description?.Hostname ?? '' }))
+}
+
+type NamedNodes = ReturnType<typeof nodesIn>
+
 interface SwarmFacts {
   readonly hasLeader: boolean
   readonly managers: ManagerCount
-  readonly downNodes: readonly { readonly nodeId: string; readonly hostname: string }[]
+  readonly downNodes: NamedNodes
+  readonly disconnectedNodes: NamedNodes
 }
 
 /** Nodes that are named in the sentence; more are counted. */
 const namedNodes = 3
 
-function summarise(states: readonly Described[], { hasLeader, managers, downNodes }: SwarmFacts): string {
+function summarise(
+  states: readonly Described[],
+  { hasLeader, managers, downNodes, disconnectedNodes }: SwarmFacts,
+): string {
   const settled = states.filter(isSettled).length
   const leftData = states.filter(({ dataLeftBehind }) => dataLeftBehind !== undefined).length
   const others = serviceStateNames
     .map((name) => ({ name, count: states.filter(({ state }) => state === name).length }))
     .filter(({ name, count }) => count > 0 && !isSettled({ state: name }))
     .reverse()
-  const names = downNodes.map(({ hostname, nodeId }) => (hostname === '' ? nodeId : hostname))
   return [
     ...(hasLeader ? [] : ['the swarm has no leader, and accepts no changes']),
     states.length === 0 ? 'no services' : `${settled} of ${states.length} services converged`,
     ...others.map(({ name, count }) => `${count} ${name}`),
     ...(leftData > 0 ? [`${leftData} left data behind`] : []),
-    ...(names.length > namedNodes
-      ? [`${names.length} nodes are down`]
-      : names.map((name) => `node ${name} is down`)),
+    ...nodeTexts(downNodes, 'down'),
+    ...nodeTexts(disconnectedNodes, 'disconnected'),
     `managers ${managers.reachable} of ${managers.total}${hasLeader ? `, ${spareText(managers.spare)}` : ''}`,
   ].join(' · ')
+}
+
+function nodeTexts(nodes: NamedNodes, state: NodeState): readonly string[] {
+  if (nodes.length > namedNodes) return [`${nodes.length} nodes are ${state}`]
+  return nodes.map(({ hostname, nodeId }) => `node ${hostname === '' ? nodeId : hostname} is ${state}`)
 }
 
 const spareText = (spare: number) => (spare <= 0 ? 'can lose none' : `can lose ${spare}`)

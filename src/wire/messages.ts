@@ -1,5 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { AssignedTask } from '../model/assigned-task.js'
+import type { StopScope } from '../model/node-absence.js'
 import type { Node, TaskStatus } from '../model/objects.js'
 import { NodeDescriptionSchema, PortConfigSchema, type NodeDescription } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -175,6 +176,8 @@ export const managerMessageSchemas = {
     subscriptionId: Type.String(),
     bytes: Type.Integer(),
   }),
+  /** Sent once the node's new state is committed. */
+  'stopping-ack': Type.Object({ type: Type.Literal('stopping-ack') }),
   tunnel: TunnelSchema,
   ...networkManagerSchemas,
 }
@@ -219,6 +222,11 @@ export const agentMessageSchemas = {
     type: Type.Literal('leave'),
     /** What users read of the node; without it, that it left the swarm. */
     reason: Type.Optional(Lines(maxStatusTextLength)),
+  }),
+  /** The daemon stops in order. */
+  stopping: Type.Object({
+    type: Type.Literal('stopping'),
+    scope: Type.Unsafe<StopScope>({ enum: ['daemon', 'engine', 'host'] }),
   }),
   /** This node has no more log messages for the subscription. */
   'log-end': Type.Object({

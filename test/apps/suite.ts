@@ -82,12 +82,8 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
       for (const number of all) {
         testFault('a restart', [number])
         testFault('8 s of SIGSTOP', [number])
+        testFault('SIGKILL', [number])
       }
-      // By default, a running leader waits 3 s for a crashed daemon. Hosts that share their cores need longer.
-      describe('and a longer heartbeat period', () => {
-        before(() => swarm.manager.ok('swarm update --dispatcher-heartbeat 25s'))
-        for (const number of all) testFault('SIGKILL', [number])
-      })
     })
 
     if (form === 'long') testScenes('changes')

@@ -45,10 +45,7 @@ test(
     assert.match(refused, /remote CA does not match fingerprint\. Expected: [0-9a-f]{64}/)
     await cluster.join(4, 'worker', 2)
 
-    await three.skepd.kill()
-    await eventually('node-3 to be down', async () =>
-      (await cluster.list()).some((line) => line.startsWith('node-3 down')),
-    )
+    await cluster.takeDown(3)
     await one.docker.ok('swarm ca --rotate --detach')
     const warnings = async () => (await one.docker.run(['info', '--format', '{{json .Warnings}}'])).stdout
     const { CertIssuerPublicKey: wanted } = (await swarmOf(one)).TLSInfo

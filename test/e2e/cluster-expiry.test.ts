@@ -53,10 +53,7 @@ test(
       async () => (await cluster.list()).filter((line) => line.includes(' ready ')).length === 3,
     )
 
-    await cluster.node(3).skepd.kill()
-    await eventually('node-3 to be down', async () =>
-      (await cluster.list()).some((line) => line.startsWith('node-3 down')),
-    )
+    await cluster.takeDown(3)
     letExpire(cluster.node(3), signer)
     await one.docker.ok('node rm node-3')
     await cluster.node(3).skepd.restart()

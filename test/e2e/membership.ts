@@ -187,7 +187,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
     const lines = await cluster.list(3)
     const [number, from] = lines.some((line) => /^node-1 .* leader$/.test(line)) ? [2, 3] : [1, 2]
     const { name, skepd } = cluster.node(number)
-    await skepd.kill()
+    await cluster.takeDown(number, from)
     await eventually(`${name} to be unreachable`, async () =>
       (await cluster.list(from)).includes(`${name} down active unreachable`),
     )

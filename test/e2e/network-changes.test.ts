@@ -188,12 +188,12 @@ suite(
       await losesNothing(t, async () => {
         await bed.skepd(first).kill()
         await eventually('another leader', () => isListed('_Leader'))
-        await eventually('the node to be down', () => isListed('node-1_Down'))
-        await eventually('its task to run elsewhere', async () => (await tasksOn(bed.hosts.host(3))) === 2)
+        await eventually('the node to be disconnected', () => isListed('node-1_Disconnected'))
         await bed.skepd(first).restart()
         await eventually('the node to be ready', () => isListed('node-1_Ready'))
         await settles(2)
       })
+      assert.equal(await tasksOn(first), 1)
     })
 
     test('a host whose link is cut', async (t) => {

@@ -187,6 +187,17 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     await assertContainerReachesSkep()
   })
 
+  test('a restart of skepd keeps the tasks, and a shutdown of the host hands them over', async () => {
+    const log = () => debian.run('journalctl --unit skepd --output cat')
+    await debian.run('systemctl restart skepd')
+    assert.match(await log(), /node is disconnected.*skepd has stopped; its tasks stay/)
+    assert.doesNotMatch(await log(), /the host has shut down/)
+    await asAdmin('until docker node ls | grep -q Ready; do sleep 0.1; done')
+    await debian.powerOff()
+    await debian.reboot()
+    assert.match(await log(), /node is down.*the host has shut down/)
+  })
+
   test('skepd refuses data of a newer version in one line', async () => {
     await debian.run(`mkdir /tmp/newer; echo '{ "format": 99, "release": "9.0.0" }' >/tmp/newer/format.json`)
     assert.match(

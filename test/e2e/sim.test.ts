@@ -82,9 +82,11 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
       const nodes = await running()
       return nodes.length === 200 && new Set(nodes).size === 50
     })
+    const restore = await cluster.shortenHeartbeats()
     const crashed = await befall('crash', 4)
     assert.equal(crashed.length, 4)
     gone = sorted([...crashed, ...(await befall('disconnect', ['sim-7', 'sim-8']))])
+    await restore()
     await eventually('these nodes to be down, and 200 tasks on the others', async () => {
       const down = await namesOf('down')
       const nodes = await running()
@@ -118,7 +120,9 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
       const { SystemTime: since } = (await skepd.request('GET', '/info')).json() as {
         readonly SystemTime: string
       }
+      const restore = await cluster.shortenHeartbeats()
       const vanished = await befall('crash', 20)
+      await restore()
       assert.equal(vanished.length, 20)
       await eventually('200 tasks on the other nodes', async () => {
         const nodes = await running()

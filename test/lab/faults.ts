@@ -66,9 +66,10 @@ const killWorker: Fault = {
   needsNamespaces: false,
   async strike(lab) {
     const worker = await lab.busyWorker()
+    const restore = await lab.cluster.shortenHeartbeats()
     const atMs = performance.now()
     await worker.skepd.kill()
-    return { atMs, broken: [], deadWorker: worker, mend: () => start(worker) }
+    return { atMs, broken: [], deadWorker: worker, mend: () => restore().then(() => start(worker)) }
   },
 }
 
@@ -79,6 +80,7 @@ const killLeaderAndWorker: Fault = {
   async strike(lab) {
     const { leader } = lab
     const worker = await lab.busyWorker()
+    const restore = await lab.cluster.shortenHeartbeats(lab.managers.indexOf(lab.someFollower()) + 1)
     const atMs = performance.now()
     await Promise.all([leader, worker].map(({ skepd }) => skepd.kill()))
     return {
@@ -86,6 +88,7 @@ const killLeaderAndWorker: Fault = {
       broken: [leader],
       deadWorker: worker,
       mend: async () => {
+        await restore()
         await Promise.all([start(leader), start(worker)])
         return undefined
       },

@@ -4,6 +4,7 @@ import type { Round } from './lab.js'
 /** What users may expect of three managers. */
 const writableP50Ms = 1500
 const writableP99Ms = 3000
+/** With heartbeats of 1 s, which the lab sets before it kills a worker. */
 const tasksElsewhereMs = 6000
 
 /** Nearest rank. */

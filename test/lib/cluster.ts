@@ -1,4 +1,5 @@
 import { DockerCli } from './docker-cli.js'
+import { eventually } from './eventually.js'
 import { Skepd, type SkepdOptions } from './skepd.js'
 
 /** Where a node of a cluster lives. */
@@ -105,6 +106,27 @@ export class TestCluster {
       .sort()
   }
 
+  /**
+   * Makes a node whose connection breaks down after 3 s instead of 15 s.
+   * @returns a function that restores the default, which is safer on a busy machine.
+   */
+  async shortenHeartbeats(via = 1): Promise<() => Promise<unknown>> {
+    const set = (period: string) => this.node(via).docker.ok(`swarm update --dispatcher-heartbeat ${period}`)
+    await set('1s')
+    return () => set('5s')
+  }
+
+  /** Kills a daemon with a simulated engine, and waits until its node is down. */
+  async takeDown(number: number, via = 1): Promise<void> {
+    const { name, skepd } = this.node(number)
+    const restore = await this.shortenHeartbeats(via)
+    await skepd.kill()
+    await eventually(`${name} to be down`, async () =>
+      (await this.list(via)).some((line) => line.startsWith(`${name} down`)),
+    )
+    await restore()
+  }
+
   #addressFlags(number: number): readonly string[] {
     if (this.#detectAddresses) return []
     const { address, clusterAddr } = this.node(number)
@@ -113,6 +135,8 @@ export class TestCluster {
 
   async stop(): Promise<void> {
     for (const { docker } of this.nodes) docker.dispose()
+    // In an orderly stop, the last daemons would wait for a leader to tell.
+    await Promise.all(this.nodes.map(({ skepd }) => skepd.kill()))
     await Promise.all(this.nodes.map(({ skepd }) => skepd.stop()))
   }
 }

@@ -110,6 +110,12 @@ export class Debian {
     await this.#booted()
   }
 
+  /** Lets systemd stop all services in order. */
+  async powerOff(): Promise<void> {
+    await this.run('systemctl --no-block start poweroff.target')
+    await this.#process.exit()
+  }
+
   async #booted(): Promise<void> {
     await eventually('Debian to boot', async () => {
       this.#process.assertRunning()

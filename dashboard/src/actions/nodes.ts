@@ -143,7 +143,7 @@ function quorumAfter(difference: number): Omit<Preview, 'changes'> {
 
 export function removeNode(node: Node, whenDone: () => void): Action {
   const name = hostname(node)
-  const isUp = node.Status.State === 'ready'
+  const isUp = node.Status.State === 'ready' || node.Status.State === 'disconnected'
   return {
     title: `Remove ${name}`,
     verb: 'Remove',

@@ -128,6 +128,7 @@ export interface SwarmState {
   readonly summary: string
   readonly hasLeader: boolean
   readonly managers: { readonly total: number; readonly reachable: number; readonly spare: number }
+  readonly disconnectedNodes: SwarmState['downNodes']
   readonly downNodes: readonly { readonly nodeId: string; readonly hostname: string }[]
   readonly services: readonly ServiceState[]
 }

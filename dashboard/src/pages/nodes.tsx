@@ -8,6 +8,7 @@ import { Table, type Column } from '../parts/table.js'
 
 /** Whether it takes tasks, and if not, why. */
 export function nodeState({ Status, Spec }: Node): { readonly mark: Mark; readonly text: string } {
+  if (Status.State === 'disconnected') return { mark: 'wait', text: Status.State }
   if (Status.State !== 'ready') return { mark: 'fail', text: Status.State }
   if (Spec.Availability === 'drain') return { mark: 'off', text: 'drained' }
   if (Spec.Availability === 'pause') return { mark: 'pause', text: 'paused' }

@@ -11,7 +11,7 @@ const namedNodes = 3
 export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
-  const { services, hasLeader, managers, downNodes } = state
+  const { services, hasLeader, managers, downNodes, disconnectedNodes } = state
   const settled = services.filter((service) => isSettled(service.state)).length
   return (
     <p class="sentence" role="status">
@@ -25,13 +25,8 @@ export function Sentence() {
       {unsettled(state).map(([name, number]) => (
         <Part key={name} href={`/ui/services?filter=${name}`}>{`${number} ${name}`}</Part>
       ))}
-      {downNodes.length > namedNodes ? (
-        <Part href="/ui/nodes?filter=down">{`${downNodes.length} nodes are down`}</Part>
-      ) : (
-        downNodes.map(({ nodeId, hostname }) => (
-          <Part key={nodeId} href={`/ui/nodes/${nodeId}`}>{`node ${hostname} is down`}</Part>
-        ))
-      )}
+      {nodeParts(downNodes, 'down')}
+      {nodeParts(disconnectedNodes, 'disconnected')}
       <Part href="/ui/swarm">{`managers ${managers.reachable} of ${managers.total}, ${spareText(managers.spare)}`}</Part>
     </p>
   )
@@ -40,6 +35,14 @@ export function Sentence() {
 const Part = ({ href, children }: { readonly href: string; readonly children: ComponentChildren }) => (
   <a href={href}>{children}</a>
 )
+
+function nodeParts(nodes: SwarmState['downNodes'], state: string) {
+  if (nodes.length > namedNodes)
+    return <Part href={`/ui/nodes?filter=${state}`}>{`${nodes.length} nodes are ${state}`}</Part>
+  return nodes.map(({ nodeId, hostname }) => (
+    <Part key={nodeId} href={`/ui/nodes/${nodeId}`}>{`node ${hostname} is ${state}`}</Part>
+  ))
+}
 
 const spareText = (spare: number) => (spare <= 0 ? 'can lose none' : `can lose ${spare}`)
 
@@ -55,5 +58,5 @@ function worstMark(state: SwarmState) {
   const [worst] = unsettled(state)
   if (!state.hasLeader || worst?.[0] === 'failing' || state.downNodes.length > 0) return 'fail'
   if (worst !== undefined) return markOfState[worst[0]]
-  return state.managers.reachable < state.managers.total ? 'wait' : 'ok'
+  return state.managers.reachable < state.managers.total || state.disconnectedNodes.length > 0 ? 'wait' : 'ok'
 }

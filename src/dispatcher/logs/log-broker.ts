@@ -28,7 +28,7 @@ export class LogBroker {
     this.#view = view
     this.#nodes = {
       session,
-      isDown: (nodeId) => (view.nodes.get(nodeId)?.status.state ?? 'down') === 'down',
+      isAway: (nodeId) => ['down', 'disconnected'].includes(view.nodes.get(nodeId)?.status.state ?? 'down'),
       tasks: (nodeId) => view.tasks.by('node', nodeId),
       hasTask: (taskId) => view.tasks.get(taskId) !== undefined,
     }

@@ -16,8 +16,8 @@ import { LogCursors } from './log-cursors.js'
 export interface LogNodes {
   /** The open session of a node. */
   session(nodeId: string): { send(message: ManagerMessage): void } | undefined
-  /** Its return is not expected soon. */
-  isDown(nodeId: string): boolean
+  /** The node is known to be disconnected or down. */
+  isAway(nodeId: string): boolean
   tasks(nodeId: string): readonly Task[]
   hasTask(taskId: string): boolean
 }
@@ -267,7 +267,7 @@ export class LogSubscription {
   /** A follower is told that a node is away, and waits on; another reader has to do without it. */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
-    stream.cancelTimer = this.#env.after(this.#host.isDown(nodeId) ? 0 : patienceMs, () => {
+    stream.cancelTimer = this.#env.after(this.#host.isAway(nodeId) ? 0 : patienceMs, () => {
       if (!this.request.options.follow) {
         this.#end(stream, [`node ${nodeId} ${how}`])
         return

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { clusterOf } from '../../model/cluster-of.js'
 import { defaultDataPathPort } from '../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../model/data-path.js'
+import { isOutOfService } from '../../model/node-absence.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Commit, View } from '../../store/store.js'
@@ -124,7 +125,7 @@ export class NetworkIndex {
           break
         case 'nodes':
           this.setNode(change.id, change.after)
-          if ((change.before?.status.state === 'down') !== (change.after?.status.state === 'down'))
+          if (isOutOfService(change.before) !== isOutOfService(change.after))
             for (const task of this.#view.tasks.by('node', change.id)) this.setTask(task.id, task)
           break
         case 'clusters':

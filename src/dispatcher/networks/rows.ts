@@ -8,6 +8,7 @@ import type {
 import { dataPathNetwork } from '../../model/data-path-network.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import { networkLabelsOf } from '../../model/network-labels.js'
+import { isOutOfService } from '../../model/node-absence.js'
 import {
   predefinedNetworkLabel,
   taskName,
@@ -72,8 +73,7 @@ export function endpointRow(
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status, desiredState } = task
   if (nodeId === undefined || addresses.length === 0 || !usesAddresses(task)) return undefined
-  const isWanted =
-    desiredState <= TaskState.Complete && status.isolated !== true && node?.status.state !== 'down'
+  const isWanted = desiredState <= TaskState.Complete && status.isolated !== true && !isOutOfService(node)
   const isRunning = status.state === TaskState.Running
   const serving = isWanted && isRunning && status.serving !== false
   return {

@@ -13,6 +13,8 @@ export interface SpawnedEngine {
   readonly url: string
   /** Hands changed directives of `daemon.json` to the engine, which takes those over that it can. */
   reload(settings: SpawnSettings): void
+  /** Whether its containers keep running after `stop`. */
+  hasLiveRestore(): boolean
   /** The engine's own page of metrics, in Prometheus' text format. Undefined if there is none. */
   metrics(): Promise<string | undefined>
   stop(): Promise<void>
@@ -46,9 +48,15 @@ export async function openSpawnedEngine(
     await supervisor.stop()
     throw error
   }
+  let { directives } = settings
   return {
     url: `unix://${command.socketPath}`,
-    reload: (changed) => supervisor.reload(engineCommand(binary, changed).config),
+    reload: (changed) => {
+      supervisor.reload(engineCommand(binary, changed).config)
+      directives = changed.directives
+    },
+    hasLiveRestore: () =>
+      settings.args.includes('--live-restore=true') || directives['live-restore'] === true,
     metrics: () => host.metrics(),
     stop: () => supervisor.stop(),
   }

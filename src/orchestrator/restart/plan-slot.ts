@@ -157,8 +157,19 @@ export function promotionDelayMs(
 ): number {
   const waits = tasks
     .filter((other) => isStopping(other, nodeOf))
-    .map((other) => remainingMs(madeAtMs(task) + stopTimeoutMs(other), nowMs))
+    .map((other) =>
+      remainingMs(stopBeginsMs(task, nodeOf(other.nodeId ?? ''), nowMs) + stopTimeoutMs(other), nowMs),
+    )
   return Math.max(remainingMs(task.notBeforeMs, nowMs), ...waits)
+}
+
+/**
+ * When the predecessor of `task` begins to stop on `node`. A node without a session cannot know that it must. It soon
+ * returns or is down, so the wait ends.
+ */
+function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number {
+  if (node?.status.state === 'disconnected') return nowMs
+  return Math.max(madeAtMs(task), node?.status.state === 'ready' ? (node.status.sinceMs ?? 0) : 0)
 }
 
 function stopTimeoutMs(task: Task): number {

@@ -1,3 +1,4 @@
+import { isOutOfService } from '../../model/node-absence.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import { TaskState, taskStateName } from '../../model/task-state.js'
 import { isUnstable } from '../restart/policy.js'
@@ -49,7 +50,7 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
 
 /** Nothing is known of what runs on a node that is down. */
 export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean {
-  return task.status.state === TaskState.Running && nodeOf(task.nodeId ?? '')?.status.state !== 'down'
+  return task.status.state === TaskState.Running && !isOutOfService(nodeOf(task.nodeId ?? ''))
 }
 
 /** Is meant to run, or to run to its end. */
@@ -79,7 +80,8 @@ function waitingReason(task: Task, { nodeOf }: SlotFacts): string {
   const { state, err = '' } = task.status
   if (err !== '') return `${nameOf(task)}: ${err}`
   const node = nodeOf(task.nodeId ?? '')
-  if (node?.status.state === 'down') return `${nameOf(task)}: node ${hostnameOf(node)} is down`
+  if (node?.status.state === 'down' || node?.status.state === 'disconnected')
+    return `${nameOf(task)}: node ${hostnameOf(node)} is ${node.status.state}`
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   return `${nameOf(task)} is ${taskStateName(state)}${place}`
 }

@@ -43,7 +43,10 @@ export function ipamStatusOf(view: View, network: Network): object {
 
 /** Every node takes part in the routing mesh; in other networks those that have containers there. */
 function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonly Node[] {
-  if (spec.Ingress === true) return view.nodes.list().filter(({ status }) => status.state === 'ready')
+  if (spec.Ingress === true)
+    return view.nodes
+      .list()
+      .filter(({ status }) => status.state === 'ready' || status.state === 'disconnected')
   const ids = new Set(tasks.map(({ nodeId = '' }) => nodeId))
   return [...ids].sort().flatMap((id) => view.nodes.get(id) ?? [])
 }

@@ -111,6 +111,10 @@ export const SwarmStateSchema = answer(
     ),
     managers: ManagerCountSchema,
     downNodes: list(DownNodeSchema, 'Nodes that the managers cannot reach.'),
+    disconnectedNodes: list(
+      DownNodeSchema,
+      'Nodes whose daemon is away, for example for a restart. They keep their tasks for now, and get no new ones.',
+    ),
     services: list(ServiceStateSchema, 'The worst states first, then by name.'),
     versions: VersionsSchema,
   },

@@ -59,7 +59,7 @@ test('a task runs, is stopped, and its container goes with its object', async ()
   await runFor(env, 100)
   assert.equal(executor.containers.size, 0)
 
-  const stopping = agent.stop()
+  const stopping = agent.stop('host')
   await runFor(env, 2000)
   await stopping
   await runFor(env, 5000)

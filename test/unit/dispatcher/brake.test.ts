@@ -48,7 +48,7 @@ async function nine(labels?: Readonly<Record<string, string>>) {
 test('the brake does not act if a third of the nodes vanish', async () => {
   const nodes = await nine()
   nodes.cut('n1', 'n2', 'n3')
-  await nodes.beatFor(4000, 'n1', 'n2', 'n3')
+  await nodes.beatFor(16_000, 'n1', 'n2', 'n3')
   assert.deepEqual(nodes.down(), ['n1', 'n2', 'n3'])
   assert.deepEqual(nodes.held(), [])
   assert.deepEqual(nodes.warnings(), [])
@@ -59,7 +59,7 @@ test('if more than a third of the nodes vanish at once, their tasks stay for a m
   const nodes = await nine()
   const gone = ['n1', 'n2', 'n3', 'n4']
   nodes.cut(...gone)
-  await nodes.beatFor(4000, ...gone)
+  await nodes.beatFor(16_000, ...gone)
   assert.deepEqual(nodes.down(), gone)
   assert.deepEqual(nodes.held(), gone, 'also the first one')
   const [warning = ''] = nodes.warnings()
@@ -71,9 +71,9 @@ test('if more than a third of the nodes vanish at once, their tasks stay for a m
   await nodes.comeBack('n1')
   nodes.cut('n5')
   const stillGone = ['n2', 'n3', 'n4', 'n5']
-  await nodes.beatFor(4000, ...stillGone)
+  await nodes.beatFor(16_000, ...stillGone)
   assert.deepEqual(nodes.held(), stillGone)
-  await nodes.beatFor(48_000, ...stillGone)
+  await nodes.beatFor(36_000, ...stillGone)
   assert.deepEqual(nodes.held(), stillGone)
   await nodes.beatFor(8000, ...stillGone)
   assert.deepEqual(nodes.held(), [])
@@ -98,7 +98,7 @@ test('the brake does not act if nodes vanish one after the other', async () => {
   for (const id of ['n1', 'n2', 'n3', 'n4', 'n5']) {
     gone.push(id)
     nodes.cut(id)
-    await nodes.beatFor(9000, ...gone)
+    await nodes.beatFor(16_000, ...gone)
   }
   assert.deepEqual(nodes.down(), gone)
   assert.deepEqual(nodes.held(), [])
@@ -117,11 +117,24 @@ test('nodes that leave do not count as vanished', async () => {
   await nodes.cluster.dispatcher.stop()
 })
 
+test('daemons that restart do not delay the tasks of a node that vanishes', async () => {
+  const nodes = await nine()
+  for (const id of nodes.ids.slice(1, 5)) {
+    const agent = await nodes.cluster.open(id)
+    agent.say({ type: 'stopping', scope: 'daemon' })
+  }
+  nodes.cut('n1')
+  await nodes.beatFor(16_000)
+  assert.deepEqual(nodes.down(), ['n1'])
+  assert.deepEqual(nodes.held(), [])
+  await nodes.cluster.dispatcher.stop()
+})
+
 test('a label of the swarm sets the delay of the brake, and 0s turns it off', async () => {
   const gone = ['n1', 'n2', 'n3', 'n4']
   const short = await nine({ 'skep.brake.delay': '10s' })
   short.cut(...gone)
-  await short.beatFor(4000, ...gone)
+  await short.beatFor(16_000, ...gone)
   assert.deepEqual(short.held(), gone)
   await short.beatFor(10_000, ...gone)
   assert.deepEqual(short.held(), [])
@@ -129,7 +142,7 @@ test('a label of the swarm sets the delay of the brake, and 0s turns it off', as
 
   const none = await nine({ 'skep.brake.delay': '0s' })
   none.cut(...gone)
-  await none.beatFor(4000, ...gone)
+  await none.beatFor(16_000, ...gone)
   assert.deepEqual(none.down(), gone)
   assert.deepEqual(none.held(), [])
   await none.cluster.dispatcher.stop()
@@ -145,7 +158,7 @@ test('the next leader keeps the delay of the brake, whatever its clock says', as
   const nodes = await nine()
   const gone = ['n1', 'n2', 'n3', 'n4']
   nodes.cut(...gone)
-  await nodes.beatFor(4000, ...gone)
+  await nodes.beatFor(16_000, ...gone)
   nodes.cluster.env.stepClock(-3_600_000)
   await nodes.cluster.changeLeader()
   for (const id of nodes.ids.slice(4)) await nodes.cluster.open(id)

@@ -51,11 +51,13 @@ export const description: NodeDescription = { Hostname: 'h', Resources: { NanoCP
 export class Fixture {
   readonly env: SimulatedEnv
   readonly store: Store
+  readonly #options: Partial<DispatcherOptions>
   dispatcher: Dispatcher
 
   private constructor(env: SimulatedEnv, store: Store, options: Partial<DispatcherOptions>) {
     this.env = env
     this.store = store
+    this.#options = options
     this.dispatcher = new Dispatcher(env, store, { managerId: 'm1', ...options })
   }
 
@@ -115,9 +117,9 @@ export class Fixture {
     }
   }
 
-  async changeLeader(): Promise<void> {
+  async changeLeader(formerLeaderId?: string): Promise<void> {
     await this.dispatcher.stop()
-    this.dispatcher = new Dispatcher(this.env, this.store, { managerId: 'm2' })
-    this.dispatcher.start()
+    this.dispatcher = new Dispatcher(this.env, this.store, { ...this.#options, managerId: 'm2' })
+    this.dispatcher.start(formerLeaderId)
   }
 }

@@ -290,7 +290,7 @@ test('a follower is told of a node that stays away, and waits on', async () => {
   assert.equal(reader.ended, false)
   const late = read(cluster, web, follow)
   await cluster.run(10)
-  assert.deepEqual(late.lines, ['n1 a is away'], 'at once where the node is known to be down')
+  assert.deepEqual(late.lines, ['n1 a is away'], 'at once where the node is known to be away')
   reader.stop()
   late.stop()
   await cluster.dispatcher.stop()
@@ -301,7 +301,7 @@ test('a node that sends far more than it was asked for is cut off', async () => 
   const request = { selector: web, options: once, starts: new Map() }
   const host = {
     session: () => ({ send: ({ type }: ManagerMessage) => void sent.push(type) }),
-    isDown: () => false,
+    isAway: () => false,
     tasks: () => [],
     hasTask: () => true,
   }

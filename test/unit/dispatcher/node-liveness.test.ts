@@ -17,26 +17,17 @@ test('a session makes its node READY, with address and description', async () =>
   await cluster.dispatcher.stop()
 })
 
-test('2.10 a node whose connection died is DOWN 3 s later', async () => {
+test('2.10 a node whose connection died is DISCONNECTED at once, and DOWN after three periods', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   agent.link.cut()
-  await cluster.run(2900)
-  assert.equal(cluster.node()?.status.state, 'ready')
+  await cluster.run(10)
+  assert.equal(cluster.node()?.status.state, 'disconnected')
+  await cluster.run(14_900)
+  assert.equal(cluster.node()?.status.state, 'disconnected')
   await cluster.run(200)
   assert.equal(cluster.node()?.status.state, 'down')
   assert.equal(cluster.node()?.status.message, 'heartbeat failure')
-  await cluster.dispatcher.stop()
-})
-
-test('a daemon that stops in order has 15 s to restart', async () => {
-  const cluster = await Fixture.start()
-  const agent = await cluster.open()
-  agent.near.close(CloseCode.GoingAway, 'the agent stops')
-  await cluster.run(14_900)
-  assert.equal(cluster.node()?.status.state, 'ready')
-  await cluster.run(200)
-  assert.equal(cluster.node()?.status.state, 'down')
   await cluster.dispatcher.stop()
 })
 
@@ -56,18 +47,18 @@ test('a longer heartbeat period gives a crashed daemon more time', async () => {
   })
   const agent = await cluster.open()
   agent.link.cut()
-  await cluster.run(11_900)
-  assert.equal(cluster.node()?.status.state, 'ready')
+  await cluster.run(59_900)
+  assert.equal(cluster.node()?.status.state, 'disconnected')
   await cluster.run(200)
   assert.equal(cluster.node()?.status.state, 'down')
   await cluster.dispatcher.stop()
 })
 
-test('a node that comes back within 3 s stays READY, and nothing is written', async () => {
+test('a node that changes its manager within 3 s stays READY, and nothing is written', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   const { version } = cluster.node() ?? {}
-  agent.link.cut()
+  agent.near.close(CloseCode.Silent, 'the manager is silent')
   await cluster.run(2500)
   const next = await cluster.open()
   await cluster.run(3000)
@@ -237,7 +228,7 @@ test('a manager that was suspended does not count its nodes as down', async () =
   await cluster.dispatcher.stop()
 })
 
-test("the leader's own node stays READY without a session while its agent works", async () => {
+test("the leader's own node is not DOWN without a session while its agent works", async () => {
   let isAlive = true
   const dispatcher = { managerId: 'n1', isOwnAgentAlive: () => isAlive }
   const cluster = await Fixture.start({ dispatcher })
@@ -245,8 +236,8 @@ test("the leader's own node stays READY without a session while its agent works"
   const other = await cluster.open('n2')
   own.link.cut()
   other.link.cut()
-  await cluster.run(20_000)
-  assert.equal(cluster.node('n1')?.status.state, 'ready')
+  await cluster.run(200_000)
+  assert.equal(cluster.node('n1')?.status.state, 'disconnected')
   assert.equal(cluster.node('n2')?.status.state, 'down')
   isAlive = false
   await cluster.run(3000)

@@ -49,6 +49,7 @@ async function restarted(t: TestContext) {
     events: new EventLog(env, { read: () => Promise.resolve([]) }, sealer),
     credentials: () => credentials,
     isOwnAgentAlive: () => agent.isAlive,
+    probeOf: () => undefined,
   })
   t.after(() => manager.stop())
   // As raft tells it: elected, then ready to lead.

@@ -237,6 +237,22 @@ test('7.6 a replacement waits longer if the grace period is longer', async () =>
   await h.stop()
 })
 
+for (const state of ['ready', 'down'] as const)
+  test(`a replacement does not start beside a task on a disconnected node, until the node is ${state}`, async () => {
+    const { h, id } = await running({ Delay: 0 })
+    const node = h.running(id)[0]?.nodeId ?? ''
+    h.silent.add(node)
+    await h.setNodeState(node, 'disconnected')
+    await h.setAvailability(node, 'drain')
+    await h.run(110_000)
+    assert.equal(h.live(id)[0]?.desiredState, Ready)
+    h.silent.delete(node)
+    await h.setNodeState(node, state)
+    await h.run(2000)
+    assert.equal(h.live(id)[0]?.status.state, Running)
+    await h.stop()
+  })
+
 test('7.6 a replacement does not wait for a node that is down or removed', async () => {
   const { h, id } = await running({ Delay: 0 })
   h.behaviours.set('app:1', { stopMs: 500_000 })

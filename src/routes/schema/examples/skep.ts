@@ -68,6 +68,7 @@ export const skepExamples: Examples = {
       hasLeader: true,
       managers: { total: 1, reachable: 1, spare: 0 },
       downNodes: [],
+      disconnectedNodes: [],
       services: [
         {
           serviceId: ids.service,

@@ -36,7 +36,7 @@ test('a node cannot take the address of another one', async () => {
   const liar = await fixture.open('n1', { addr: '10.1.2.4' })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
   // While its owner restarts, it gains nothing for later.
-  owner.link.cut()
+  owner.say({ type: 'stopping', scope: 'host' })
   await fixture.run(4000)
   assert.equal(fixture.node('n2')?.status.state, 'down')
   liar.say({ type: 'heartbeat' })
@@ -76,6 +76,7 @@ test('a host that was set up again has its address as soon as its former node is
   await fixture.store.update((tx) => void tx.create('nodes', newObject(carrier('a2', 4))))
   former.link.cut()
   // The fixture gives both the same address.
+  await fixture.run(12_000)
   await fixture.open('a2', { addr: '' })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
   await fixture.run(4000)

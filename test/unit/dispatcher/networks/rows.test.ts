@@ -68,6 +68,9 @@ test('a container serves while it runs, listens and is wanted, and its node is u
   assert.equal(serving({ status: { ...running, state: TaskState.Starting } }), false)
   assert.equal(serving({}, carrier('n1', 1, { status: { state: 'unknown', message: '', addr: '' } })), true)
   assert.equal(serving({}, carrier('n1', 1, { status: { state: 'down', message: '', addr: '' } })), false)
+  const away = { state: 'disconnected', message: '', addr: '' } as const
+  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'daemon-stopped' } })), true)
+  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'engine-stopped' } })), false)
   assert.equal(serving({ status: { ...running, state: TaskState.Failed } }), undefined)
   assert.equal(serving({ status: { ...running, state: TaskState.Pending } }), undefined)
 })

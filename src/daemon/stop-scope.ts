@@ -1,0 +1,11 @@
+import type { SpawnedEngine } from '../engine/index.js'
+import type { StopScope } from '../model/node-absence.js'
+import { isSystemStopping } from './systemd.js'
+
+/** Finds out what stops together with this daemon. */
+export async function stopScope(
+  spawned: Pick<SpawnedEngine, 'hasLiveRestore'> | undefined,
+): Promise<StopScope> {
+  if (await isSystemStopping()) return 'host'
+  return spawned === undefined || spawned.hasLiveRestore() ? 'daemon' : 'engine'
+}

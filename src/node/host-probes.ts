@@ -1,0 +1,14 @@
+import { probeHost } from '../dataplane/peers/host-probe.js'
+import { dataPathAddress, type HostProbe } from '../dispatcher/index.js'
+import { isOnDataPath } from '../model/data-path.js'
+import type { View } from '../store/store.js'
+
+/** Returns undefined for a node without a real data path: its kernel has no rule that responds. */
+export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
+  const node = view.nodes.get(nodeId)
+  if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined
+  const addr = dataPathAddress(node)
+  const port = view.clusters.list()[0]?.dataPathPort
+  if (addr === undefined || port === undefined) return undefined
+  return (signal) => probeHost({ nodeId, port }, addr, signal)
+}

@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+import { skep } from '../lib/skep-cli.js'
+import { isSoak } from '../sim/seeds.js'
+
+/** Longer than the three heartbeats after which a dead host is down. */
+const awayMs = isSoak ? 30_000 : 4000
+
+test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftables') }, async (t) => {
+  const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
+  t.after(() => hosts.stop())
+  await hosts.startEngines()
+  const engines = ['auto', 'auto']
+  const cluster = await TestCluster.start(2, [], {
+    sites: hosts.all,
+    engines,
+    port: 2377,
+    detectAddresses: true,
+  })
+  t.after(() => cluster.stop())
+  const [{ docker }, { skepd }, host] = [cluster.node(1), cluster.node(2), hosts.host(2)]
+  await cluster.init()
+  await cluster.shortenHeartbeats()
+  await cluster.join(2, 'worker')
+  // Only the documented port is open.
+  host.run('iptables -A INPUT -i eth0 -m conntrack --ctstate NEW -p udp --dport 4789 -j ACCEPT')
+  host.run('iptables -A INPUT -i eth0 -m conntrack --ctstate NEW -j DROP')
+  await docker.ok('network create -d overlay app')
+  await docker.ok('service create -d --no-resolve-image --name web --replicas 2 --network app whoami')
+
+  const becomes = (state: string) =>
+    eventually(`node-2 to be ${state}`, async () => (await cluster.list()).includes(`node-2 ${state} active`))
+  const isProbed = () =>
+    eventually('the host to respond', async () =>
+      (await docker.ok('node inspect --format {{.Status.Message}} node-2')).includes('its host is up'),
+    )
+  const tasks = () => docker.ok('service ps --format {{.ID}}_{{.Node}}_{{.DesiredState}} web')
+  await eventually('both tasks to run', async () => (await docker.ok('service ls')).includes('2/2'))
+  const before = await tasks()
+  const container = await host.docker.ok('ps -q')
+  assert.notEqual(container, '')
+
+  for (const signal of ['SIGKILL', 'SIGSTOP', ...(isSoak ? (['SIGTERM'] as const) : [])] as const)
+    await t.test(`${signal} moves no task`, async () => {
+      skepd.signal(signal)
+      await isProbed()
+      const away = sleep(awayMs)
+      assert.match((await skep(cluster.node(1), ['status'])).stdout, /node node-2 is disconnected/)
+      assert.match(await docker.fails('node rm node-2'), /is not down/)
+      await away
+      if (signal === 'SIGSTOP') skepd.signal('SIGCONT')
+      else await skepd.restart()
+      await becomes('ready')
+      assert.equal(await tasks(), before)
+      assert.equal(await host.docker.ok('ps -q'), container)
+    })
+
+  await t.test('the task of a stopped daemon gets connections, also if no port is published', async () => {
+    await skepd.terminate()
+    await isProbed()
+    const own = (await docker.ok('ps -q')).trim()
+    const script = 'for i in 1 2 3 4; do nc -w 20 web 80 </dev/null; done'
+    const { stdout } = await docker.run(['exec', own, 'sh', '-c', script])
+    assert.ok(stdout.includes(own) && stdout.includes(container.trim()), stdout)
+  })
+
+  await t.test('a reboot ends the two minutes', async () => {
+    await host.reboot()
+    const rebootedMs = performance.now()
+    await becomes('down')
+    assert.ok(performance.now() - rebootedMs < 60_000)
+  })
+})

@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { assignment, Fixture } from './fixture.js'
+
+test('an agent that stops tells each leader, until one acknowledges it', async () => {
+  const node = new Fixture()
+  const first = await node.open([assignment('t1')])
+  const stopped = node.agent.stop('host')
+  await node.run(100)
+  first.link.cut()
+  const second = await node.reconnect()
+  second.open()
+  await node.run(100)
+  for (const manager of [first, second])
+    assert.deepEqual(manager.of('stopping'), [{ type: 'stopping', scope: 'host' }])
+  const isClosed = () => second.near.closed !== undefined
+  assert.equal(isClosed(), false)
+  second.say({ type: 'stopping-ack' })
+  await node.run(100)
+  assert.equal(isClosed(), true)
+  await stopped
+})
+
+test('an agent stops after 2 s if no leader acknowledges it', async () => {
+  const node = new Fixture()
+  const manager = await node.open([assignment('t1')])
+  const stopped = node.agent.stop('daemon')
+  await node.run(2100)
+  assert.notEqual(manager.near.closed, undefined)
+  await stopped
+})
