@@ -82,7 +82,9 @@ export class NodeNetwork {
   /** Takes the managers' tables. Resolves when they are in force. */
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
-    this.#probes.update(tables)
+    // Probes travel through the ingress network. If the user has removed it, all peers would look dead.
+    const hasIngress = [...tables.networks.values()].some(({ network }) => network.ingress)
+    this.#probes.update(hasIngress ? tables : undefined)
     await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
   }
 

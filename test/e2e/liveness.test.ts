@@ -25,7 +25,6 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
   t.after(() => cluster.stop())
   const [{ docker }, { skepd }, host] = [cluster.node(1), cluster.node(2), hosts.host(2)]
   await cluster.init()
-  await cluster.shortenHeartbeats()
   await cluster.join(2, 'worker')
   // Only the documented port is open.
   host.run('iptables -A INPUT -i eth0 -m conntrack --ctstate NEW -p udp --dport 4789 -j ACCEPT')
@@ -44,6 +43,7 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
   const before = await tasks()
   const container = await host.docker.ok('ps -q')
   assert.notEqual(container, '')
+  await cluster.shortenHeartbeats()
 
   for (const signal of ['SIGKILL', 'SIGSTOP', ...(isSoak ? (['SIGTERM'] as const) : [])] as const)
     await t.test(`${signal} moves no task`, async () => {
@@ -65,8 +65,10 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
     await isProbed()
     const own = (await docker.ok('ps -q')).trim()
     const script = 'for i in 1 2 3 4; do nc -w 20 web 80 </dev/null; done'
-    const { stdout } = await docker.run(['exec', own, 'sh', '-c', script])
-    assert.ok(stdout.includes(own) && stdout.includes(container.trim()), stdout)
+    await eventually('both tasks to respond', async () => {
+      const { stdout } = await docker.run(['exec', own, 'sh', '-c', script])
+      return stdout.includes(own) && stdout.includes(container.trim())
+    })
   })
 
   await t.test('a reboot ends the two minutes', async () => {

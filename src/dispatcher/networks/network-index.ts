@@ -79,11 +79,14 @@ export class NetworkIndex {
     return this.#tables.get(networkId)
   }
 
-  /** The networks of which a node has the table. */
+  /**
+   * The networks of which a node has the table. Nodes probe each other through the ingress network, so a node with any
+   * network needs that one too, even if no port is published.
+   */
   tablesOf(nodeId: string): ReadonlySet<string> {
     const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
-    if (this.#ingressId === undefined || own.has(this.#ingressId) || !this.#isPublishing) return own
-    return new Set([...own, this.#ingressId])
+    if (this.#ingressId === undefined || own.has(this.#ingressId)) return own
+    return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
   }
 
   /** A node that runs published containers gets connections from every other node. */
@@ -147,6 +150,7 @@ export class NetworkIndex {
     if (known !== undefined) this.#dropTable(known)
     if (row === undefined) return
     this.#addTable(row)
+    this.#concern(id)
     // No spec names the ingress network; but there is one, which comes once.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
@@ -264,8 +268,9 @@ export class NetworkIndex {
   #addAudience(networkId: string, nodeIds: Set<string>): void {
     const table = this.#tables.get(networkId)
     if (table === undefined) return
-    const isEverywhere = networkId === this.#ingressId && table.hasServices
-    for (const nodeId of isEverywhere ? this.#nodes.keys() : table.members.keys()) nodeIds.add(nodeId)
+    const ofIngress = table.hasServices ? this.#nodes : this.#networksOfNode
+    for (const nodeId of (networkId === this.#ingressId ? ofIngress : table.members).keys())
+      nodeIds.add(nodeId)
   }
 }
 

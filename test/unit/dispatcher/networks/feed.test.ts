@@ -61,7 +61,7 @@ test('a node gets the tables of its own networks, and the nodes in them', async 
   assert.equal(first?.kind, 'complete')
   assert.deepEqual(
     first.networks.map(({ id }) => id),
-    ['front'],
+    ['front', 'ingress'],
   )
   assert.deepEqual(
     first.networks[0]?.endpoints.map(({ id }) => id),
@@ -121,6 +121,8 @@ test('an update of a service sends nothing to nodes outside its networks', async
 
 test('all nodes learn about published ports, and the nodes that serve them learn about all others', async () => {
   const { fixture, n1, n3 } = await cluster()
+  await fixture.store.update((tx) => tx.remove('tasks', 't3'))
+  await fixture.run(500)
   await fixture.store.update((tx) => {
     tx.create('services', newObject(balanced('public', ['ingress'])))
     tx.create('tasks', newObject(runs('t5', 'n1', ['ingress'], { serviceId: 'public' })))
