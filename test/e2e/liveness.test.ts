@@ -78,3 +78,44 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
     assert.ok(performance.now() - rebootedMs < 60_000)
   })
 })
+
+test(
+  'managers that restart keep their tasks, and get no new ones meanwhile',
+  { skip: needs('cli') },
+  async (t) => {
+    const cluster = await TestCluster.start(3)
+    t.after(() => cluster.stop())
+    await cluster.init()
+    for (const number of [2, 3]) await cluster.join(number, 'manager')
+    const allAreReady = () =>
+      eventually('three ready managers', async () =>
+        (await cluster.list(3)).every((line) => / ready active (leader|reachable)$/.test(line)),
+      )
+    const { docker } = cluster.node(3)
+    const create = async (name: string) => {
+      await docker.ok(`service create -d --name ${name} --replicas 3 busybox sleep 1000000`)
+      await eventually(`${name} to run`, async () =>
+        (await docker.ok(`service ls -f name=${name}`)).includes('3/3'),
+      )
+    }
+    const tasksOf = (name: string) => docker.ok(`service ps --format {{.ID}}_{{.Node}} ${name}`)
+    await allAreReady()
+    await create('web')
+    const before = await tasksOf('web')
+
+    // The first one leads.
+    for (const { name, skepd } of cluster.nodes.slice(0, isSoak ? 2 : 1)) {
+      await skepd.terminate()
+      await create(`without-${name}`)
+      assert.ok(!(await tasksOf(`without-${name}`)).includes(name))
+      if (isSoak) await sleep(awayMs)
+      assert.equal(
+        await docker.ok(`node inspect --format {{.Status.Message}} ${name}`),
+        'skepd has stopped; its tasks stay for up to 2 minutes\n',
+      )
+      await skepd.restart()
+      await allAreReady()
+    }
+    assert.equal(await tasksOf('web'), before)
+  },
+)
