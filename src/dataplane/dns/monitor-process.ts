@@ -14,6 +14,7 @@ const pingEveryMs = 2000
 /** Pings are counted, not timed, so that a pause of skepd itself does not count against the monitor. */
 const maxOpenPings = 3
 const maxOpenPingsAtStart = 30
+const killAfterMs = 60_000
 
 /** A monitor that this skepd has started. */
 export class MonitorProcess {
@@ -107,8 +108,8 @@ export class MonitorProcess {
   #fail(reason: string): void {
     if (!this.isAlive) return
     this.#failure = /^\w*Error.*/m.exec(this.#stderr)?.[0] ?? reason
-    // The server is in the monitor's process group.
-    if (this.#child.pid !== undefined) signal(-this.#child.pid, 'SIGKILL')
+    // It may only be slow, so it serves until its successor retires it. This timer ends one that really hangs.
+    this.#env.after(killAfterMs, () => this.#child.kill('SIGKILL'))
     this.release()
     this.#onFailure?.(this.#failure)
   }
