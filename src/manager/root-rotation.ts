@@ -27,6 +27,8 @@ export class RootRotator {
   /** Certificate of the issuer that the nodes were asked for. */
   #wantedPem = ''
   #cancelTimer: (() => void) | undefined
+  /** When that timer fires. */
+  #lookAtMs = Infinity
   readonly #looks = new SerialQueue()
   #waitsFor = ''
   #isStopped = false
@@ -55,9 +57,12 @@ export class RootRotator {
   }
 
   #lookAfter(delayMs: number): void {
-    if (this.#isStopped) return
-    this.#cancelTimer ??= this.#env.after(delayMs, () => {
-      this.#cancelTimer = undefined
+    const atMs = this.#env.monotonicMs() + delayMs
+    if (this.#isStopped || this.#lookAtMs <= atMs) return
+    this.#cancelTimer?.()
+    this.#lookAtMs = atMs
+    this.#cancelTimer = this.#env.after(delayMs, () => {
+      this.#lookAtMs = Infinity
       this.#looks
         .run(() => this.#look())
         .catch((error: unknown) => {

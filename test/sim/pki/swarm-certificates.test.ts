@@ -273,6 +273,23 @@ test('a new root reaches all nodes, and the rotation ends when the last of them 
   await Promise.all(nodes.map((node) => node.stop()))
 })
 
+test('one rotation after the other waits for no retry timer', async () => {
+  const { env, store, nodes, cluster, update } = await newSwarm(seed, 3)
+  const rotation = new RootRotator(env, store)
+  const [slow] = nodes
+  assert.ok(slow)
+  for (const ForceRotate of [1, 2]) {
+    slow.isOnline = false
+    await update({ ...defaultSwarmSpec, CAConfig: { ...defaultSwarmSpec.CAConfig, ForceRotate } })
+    await env.advanceAsync(500)
+    slow.isOnline = true
+    slow.listen()
+    await env.advanceAsync(500)
+    assert.equal(cluster().rootCa.rotation, undefined, `rotation ${ForceRotate}`)
+  }
+  await rotation.stop()
+})
+
 test('a cancelled rotation returns the nodes to the former root', async () => {
   const { env, store, nodes, cluster, update } = await newSwarm(seed, 4)
   const rotation = new RootRotator(env, store)
