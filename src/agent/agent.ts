@@ -132,7 +132,9 @@ export class Agent {
       this.#awaits = 'the container engine is slow to answer'
     } catch (error) {
       if (!isPassing(error)) throw error
-      if (mustBeThere) throw new SwarmError('Unavailable', error.message, { cause: error })
+      // An engine that is only slow is there: Podman needs seconds for its first `/info`.
+      if (mustBeThere && error.code !== 'DeadlineExceeded')
+        throw new SwarmError('Unavailable', error.message, { cause: error })
       this.#awaits = errorText(error)
     }
     // Not an error: at boot, systemd starts the engine only after skepd.
