@@ -1,5 +1,6 @@
 export { copyDatabase } from './copy.js'
 export { DatabaseThread, type DatabaseOptions } from './database-thread.js'
+export { manifestSchema, putManifest, readManifest, sealedManifests, type Manifest } from './manifest.js'
 export { reseal, type SealedColumn } from './reseal.js'
 export { Sealer, SealError, sealOverheadBytes } from './seal.js'
 export {

@@ -1,8 +1,12 @@
+import { crc32 } from 'node:zlib'
 import {
   blobColumn,
+  manifestSchema,
   numberColumn,
+  putManifest,
   textColumn,
   type DatabaseThread,
+  type Manifest,
   type SealedColumn,
   type Sealer,
   type SqlOp,
@@ -29,6 +33,7 @@ export const eventSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS events (
     seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, count INTEGER NOT NULL,
     first_ms INTEGER NOT NULL, last_ms INTEGER NOT NULL, data BLOB NOT NULL)`,
+  manifestSchema,
 ]
 
 const sealedEvents: SealedColumn = {
@@ -51,13 +56,18 @@ export interface EventQuery extends TimeRange {
 
 export type EventListener = (event: SwarmEvent) => void
 
+/** The unsealed columns of a row, in the table's order. */
+type EventColumns = readonly [seq: number, kind: string, count: number, firstMs: number, lastMs: number]
+
 interface KeptRow {
   readonly seq: number
   readonly count: number
+  /** Of the unsealed columns. */
+  readonly checksum: number
 }
 
-interface NewRow {
-  readonly seq: number
+interface NewRow extends KeptRow {
+  readonly columns: EventColumns
   readonly kind: Kind
   readonly events: readonly SwarmEvent[]
 }
@@ -97,19 +107,26 @@ export class EventLog implements Companion {
     }
   }
 
-  /** @param db with `eventSchema`. */
+  /**
+   * @param db with `eventSchema`.
+   * @throws {SealError} if a row is damaged.
+   */
   static async open(env: Env, db: Pick<DatabaseThread, 'read'>, sealer: Sealer): Promise<EventLog> {
-    const rows = await db.read('SELECT seq, kind, count FROM events ORDER BY seq')
-    return new EventLog(
-      env,
-      db,
-      sealer,
-      rows.map((row) => ({
-        seq: numberColumn(row, 'seq'),
-        kind: textColumn(row, 'kind'),
-        count: numberColumn(row, 'count'),
-      })),
-    )
+    const rows = (await db.read('SELECT * FROM events ORDER BY seq')).map((row) => {
+      const number = (column: string) => numberColumn(row, column)
+      const kind = textColumn(row, 'kind')
+      sealer.open(blobColumn(row, 'data'), sealedEvents.context(row))
+      return {
+        kind,
+        ...keptRow([number('seq'), kind, number('count'), number('first_ms'), number('last_ms')]),
+      }
+    })
+    return new EventLog(env, db, sealer, rows)
+  }
+
+  /** Describes the rows on disk. */
+  get manifest(): Manifest {
+    return manifestOf(kinds.flatMap((kind) => this.#kept[kind]))
   }
 
   /** To be called with each commit, in order. */
@@ -157,7 +174,7 @@ export class EventLog implements Companion {
       const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
       // Older ones would go at once.
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
-      return chunksOf(events, rowEvents).map((piece) => ({ seq: this.#nextSeq++, kind, events: piece }))
+      return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {
@@ -165,22 +182,24 @@ export class EventLog implements Companion {
       const last = taken[takenCount - 1]
       this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
       for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)
-      for (const { seq, kind, events } of rows) this.#kept[kind].push({ seq, count: events.length })
+      for (const { kind, columns } of rows) this.#kept[kind].push(keptRow(columns))
       this.#durableSeq = rows.at(-1)?.seq ?? this.#durableSeq
     }
     return {
       ops: this.#write(
         rows,
         outdated.flatMap(({ seqs }) => seqs),
+        manifestOf([...outdated.flatMap(({ kind, seqs }) => this.#kept[kind].slice(seqs.length)), ...rows]),
       ),
       done,
     }
   }
 
   /** To seal thousands of events takes long: whoever reads the statements can do something else in between. */
-  *#write(rows: readonly NewRow[], outdated: readonly number[]): Generator<SqlOp> {
+  *#write(rows: readonly NewRow[], outdated: readonly number[], manifest: Manifest): Generator<SqlOp> {
     for (const row of rows) yield this.#put(row)
     for (const seq of outdated) yield { sql: 'DELETE FROM events WHERE seq = ?', params: [seq] }
+    if (rows.length + outdated.length > 0) yield putManifest(this.#sealer, manifest)
   }
 
   /** The oldest rows that are not needed once `added` events have come. */
@@ -196,19 +215,11 @@ export class EventLog implements Companion {
     return seqs
   }
 
-  #put({ seq, kind, events }: NewRow): SqlOp {
-    const timesMs = events.map(({ timeNs }) => Number(timeNs / 1_000_000n))
+  #put({ seq, columns, events }: NewRow): SqlOp {
     const plain = JSON.stringify(events.map((event) => ({ ...event, timeNs: event.timeNs.toString() })))
     return {
       sql: 'INSERT INTO events (seq, kind, count, first_ms, last_ms, data) VALUES (?, ?, ?, ?, ?, ?)',
-      params: [
-        seq,
-        kind,
-        events.length,
-        timesMs.reduce((least, time) => Math.min(least, time)),
-        timesMs.reduce((most, time) => Math.max(most, time)),
-        this.#sealer.seal(Buffer.from(plain), rowContext(seq)),
-      ],
+      params: [...columns, this.#sealer.seal(Buffer.from(plain), rowContext(seq))],
     }
   }
 
@@ -219,6 +230,21 @@ export class EventLog implements Companion {
     })[]
     return events.map((event) => ({ ...event, timeNs: BigInt(event.timeNs) }))
   }
+}
+
+function newRow(seq: number, kind: Kind, events: readonly SwarmEvent[]): NewRow {
+  const timesMs = events.map(({ timeNs }) => Number(timeNs / 1_000_000n))
+  const columns = [seq, kind, events.length, Math.min(...timesMs), Math.max(...timesMs)] as const
+  return { kind, events, columns, ...keptRow(columns) }
+}
+
+function keptRow(columns: EventColumns): KeptRow {
+  return { seq: columns[0], count: columns[2], checksum: crc32(columns.join()) }
+}
+
+function manifestOf(rows: readonly KeptRow[]): Manifest {
+  const checksum = rows.reduce((sum, row) => sum + row.checksum, 0)
+  return { name: 'event log', summary: { rows: rows.length, checksum } }
 }
 
 function countOf(rows: readonly NewRow[], kind: Kind): number {

@@ -1,9 +1,8 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
-import { copyDatabase, DatabaseThread, type Sealer } from '../db/index.js'
+import { copyDatabase, type DatabaseThread, type Sealer } from '../db/index.js'
 import type { Env } from '../env/env.js'
-import { EventLog, eventSchema } from '../events/event-log.js'
+import type { EventLog } from '../events/event-log.js'
 import { noLeaderText } from '../manager/manager.js'
-import { formatProblem } from '../model/data-format.js'
 import { clusterError, errorText, SwarmError } from '../model/errors.js'
 import {
   NotLeaderError,
@@ -12,16 +11,16 @@ import {
   decodeMemberContext,
   encodeMemberContext,
   formNewCluster,
-  raftLogSchema,
   type MemberContext,
   type StateMachine,
 } from '../raft/index.js'
 import { PeerTransport } from '../raft/transport/index.js'
-import { ObjectPersistence, encodeSnapshot, loadObjects, objectSchema } from '../store/persistence.js'
+import { ObjectPersistence, encodeSnapshot } from '../store/persistence.js'
 import { Store } from '../store/store.js'
 import { checkSupported, UnsupportedStateError } from '../store/unsupported.js'
 import { databaseFailure } from './damage.js'
 import { DataKeyRotation, dataSealer } from './data-key-rotation.js'
+import { openManagerDatabase, type ManagerDatabase } from './manager-database.js'
 import { dialMember } from './raft-dial.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 
@@ -77,22 +76,22 @@ export class Replica {
    * @throws {SwarmError} Internal if the database is damaged or does not fit the key.
    */
   static async open(env: Env, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
-    const { dataKey, pendingDataKey } = options.keys
-    if (dataKey === undefined)
-      throw new SwarmError('Internal', 'the key file of this manager holds no data key')
     const path = directory.managerDatabase
+    const sealer = sealerOf(options.keys)
+    const database = await openManagerDatabase(env, path, sealer, options.isFounder)
     try {
-      const schema = [...raftLogSchema, ...objectSchema, ...eventSchema]
-      const db = await DatabaseThread.open(path, { schema, log: env.log })
-      try {
-        return new Replica(env, await openParts(env, db, dataSealer(dataKey, pendingDataKey), options))
-      } catch (error) {
-        await db.close()
-        throw error
-      }
+      return new Replica(env, await openParts(env, database, sealer, options))
     } catch (error) {
+      await database.db.close()
       throw databaseFailure(path, error)
     }
+  }
+
+  /** Creates the database of a new member. From then on, a missing or empty file means lost data. */
+  static async create(env: Env, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
+    directory.create()
+    const { db } = await openManagerDatabase(env, directory.managerDatabase, sealerOf(keys), true)
+    await db.close()
   }
 
   /** From here on, messages of other members arrive. */
@@ -102,6 +101,12 @@ export class Replica {
 
   get hasLog(): boolean {
     return this.raft.status().lastIndex > 0
+  }
+
+  /** Whether this member knows that it has a vote. A new one is a learner first. */
+  get hasVote(): boolean {
+    const { id, members } = this.raft.status()
+    return members.some((member) => member.id === id && member.kind === 'voter')
   }
 
   /** The leader's node and its address, as far as this member knows. */
@@ -142,12 +147,10 @@ export class Replica {
 
 async function openParts(
   env: Env,
-  db: DatabaseThread,
+  { db, stored, events }: ManagerDatabase,
   sealer: Sealer,
   { state, identity, keys, isFounder, onRemoved, onUnsupported }: ReplicaOptions,
 ): Promise<Parts> {
-  await refuseFormat1(db)
-  const stored = await loadObjects(db, sealer)
   // The store proposes to the log and the log applies to the store: the log comes second.
   const log: { raft?: RaftDriver } = {}
   const store = new Store(env, {
@@ -167,7 +170,6 @@ async function openParts(
     nodeIdOf: (other) => decodeMemberContext(other)?.nodeId,
     onRemoved,
   })
-  const events = await EventLog.open(env, db, sealer)
   store.watch((commit) => events.onCommit(commit))
   const onPersisted = (index: number) => {
     log.raft?.compactTo(index).catch((error: unknown) => {
@@ -194,11 +196,10 @@ async function openParts(
   return { store, raft, transport, events, db, persistence, keyRotation }
 }
 
-/** A swarm folder that was copied or unpacked by hand comes without the data root's mark of its format. */
-async function refuseFormat1(db: DatabaseThread): Promise<void> {
-  const tables = await db.read("SELECT name FROM sqlite_schema WHERE name = 'stored_objects'")
-  if (tables.length > 0)
-    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
+function sealerOf({ dataKey, pendingDataKey }: KeyReadWriter): Sealer {
+  if (dataKey === undefined)
+    throw new SwarmError('Internal', 'the key file of this manager holds no data key')
+  return dataSealer(dataKey, pendingDataKey)
 }
 
 function memberId({ raftMemberId }: SavedNodeState): string {

@@ -94,13 +94,6 @@ export class SwarmDirectory {
     )
   }
 
-  /** Creates the empty database of a new raft member. From then on, a missing database means lost data. */
-  createManagerDatabase(): void {
-    this.create()
-    closeSync(openSync(this.managerDatabase, 'a', 0o600))
-    syncFile(dirname(this.managerDatabase))
-  }
-
   /** Marks the init, join or restore as complete. */
   complete(): void {
     rmSync(this.#incompletePath, { force: true })

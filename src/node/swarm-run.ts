@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import type { Duplex } from 'node:stream'
 import { Agent, EngineGate, type NetworkConsumer } from '../agent/index.js'
 import {
@@ -27,7 +26,7 @@ import { createBackup, type Backup } from './backup/backup.js'
 import { CertificateRenewer } from './certificate-renewer.js'
 import { certificateCall, certificateTimeoutMs, readIssued } from './certificates.js'
 import { addressedDataPath } from './data-path.js'
-import { missingFile, taskDatabaseFailure } from './damage.js'
+import { taskDatabaseFailure } from './damage.js'
 import type { Founding } from './founding.js'
 import { attachmentClient } from './attachments/calls.js'
 import { ContainerAttachments } from './attachments/container-attachments.js'
@@ -36,6 +35,7 @@ import { ManagerAccess } from './manager-access.js'
 import { joinRaft, leaveRaft } from './raft-membership.js'
 import { noManagerText } from './refusals.js'
 import { Remotes, type RemoteManager } from './remotes.js'
+import { Replica } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 import { tunnelPath } from './tunnels.js'
 
@@ -246,6 +246,11 @@ export class SwarmRun {
     return this.#managerRun?.replica.hasLog === true
   }
 
+  /** Whether this node runs a manager that has no vote yet. */
+  get awaitsVote(): boolean {
+    return this.#managerRun?.replica.hasVote === false
+  }
+
   /**
    * Everything needed to create another manager.
    * @throws {SwarmError} InvalidArgument without a key where one is needed.
@@ -442,9 +447,7 @@ export class SwarmRun {
     this.#directory.create()
     if (this.#keys.dataKey === undefined) await this.#keys.createDataKey(this.#env)
     const founding = this.#founding
-    if (this.#state.raftMemberId === undefined) this.#becomeNewMember()
-    else if (founding === undefined && !existsSync(this.#directory.managerDatabase))
-      throw missingFile(this.#directory.managerDatabase)
+    if (this.#state.raftMemberId === undefined) await this.#becomeNewMember()
     const { raftMemberId } = this.#state
     this.#managerRun = await ManagerRun.start(this.#env, this.#directory, {
       keys: this.#keys,
@@ -506,14 +509,14 @@ export class SwarmRun {
   async #startAnew(): Promise<void> {
     await this.#stopManager()
     this.#directory.removeManagerFiles()
-    this.#becomeNewMember()
+    await this.#becomeNewMember()
     this.#isEvicted = false
     await this.#becomeManager()
   }
 
   /** Takes a new member ID for raft, with an empty log. */
-  #becomeNewMember(): void {
-    this.#directory.createManagerDatabase()
+  async #becomeNewMember(): Promise<void> {
+    await Replica.create(this.#env, this.#directory, this.#keys)
     this.#saveState({ raftMemberId: newId(this.#env) })
   }
 

@@ -1,4 +1,4 @@
-import { reseal, type SealedColumn, type Sealer, type SqlOp } from '../db/index.js'
+import { reseal, sealedManifests, type SealedColumn, type Sealer, type SqlOp } from '../db/index.js'
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { inSlices, ownTurn } from '../env/turns.js'
@@ -157,6 +157,7 @@ export class ObjectPersistence {
     try {
       await reseal(this.#db, this.#sealer, sealedObjects, signal)
       if (this.#companion !== undefined) await reseal(this.#db, this.#sealer, this.#companion.sealed, signal)
+      await reseal(this.#db, this.#sealer, sealedManifests, signal)
     } finally {
       release()
     }
@@ -197,7 +198,7 @@ export class ObjectPersistence {
 
   /** The present state, without segments that do not count: a flush or snapshot may have been broken off. */
   async #cleanState(): Promise<SegmentState> {
-    this.#state ??= await readSegmentState(this.#db)
+    this.#state ??= await readSegmentState(this.#db, this.#sealer)
     await deleteStraySegments(this.#db, this.#state)
     return this.#state
   }
@@ -212,19 +213,13 @@ export class ObjectPersistence {
     const changes = isComplete ? this.#allObjects() : this.#changesOf(dirty)
     this.#dirty = new Map()
     const companion = this.#companion?.take()
-    const flush = state.flush + 1
-    const segments = new FlushSegments(this.#sealer, flush)
+    const segments = new FlushSegments(this.#sealer, state, isComplete)
     try {
       const last = await this.#writeAllButLast(putAll(segments, changes))
       const along: SqlOp[] = []
       await inSlices(this.#env, companion?.ops ?? [], (op) => along.push(op))
-      const next = {
-        appliedIndex: index,
-        base: isComplete ? flush : state.base,
-        flush,
-        entries: segments.entries + (isComplete ? 0 : state.entries),
-      }
-      await this.#db.write([...last, ...along, putSegmentState(next)])
+      const next = segments.stateAt(index)
+      await this.#db.write([...last, ...along, ...putSegmentState(this.#sealer, next)])
       this.#state = next
     } catch (error) {
       for (const [table, ids] of dirty) for (const id of ids) this.#markDirty(table, id)
@@ -266,9 +261,7 @@ export class ObjectPersistence {
   }
 
   async #writeStaged(content: AsyncIterable<Uint8Array>, index: number): Promise<Staged> {
-    const { flush: lastFlush } = await this.#cleanState()
-    const flush = lastFlush + 1
-    const segments = new FlushSegments(this.#sealer, flush)
+    const segments = new FlushSegments(this.#sealer, await this.#cleanState(), true)
     const objects: StoredObject[] = []
     let chunk: StoredObject[] = []
     const write = async () => {
@@ -289,11 +282,11 @@ export class ObjectPersistence {
       if (chunk.length === snapshotChunk) await write()
     }
     await write()
-    return { state: { appliedIndex: index, base: flush, flush, entries: segments.entries }, objects }
+    return { state: segments.stateAt(index), objects }
   }
 
   async #install({ state, objects }: Staged): Promise<void> {
-    await this.#db.write([putSegmentState(state)])
+    await this.#db.write(putSegmentState(this.#sealer, state))
     this.#state = state
     this.#store.restore(state.appliedIndex, objects)
     this.#dirty = new Map()

@@ -1,7 +1,12 @@
+import { createHash } from 'node:crypto'
 import {
   blobColumn,
+  manifestSchema,
   numberColumn,
+  putManifest,
+  readManifest,
   type DatabaseThread,
+  type Manifest,
   type SealedColumn,
   type Sealer,
   type SqlOp,
@@ -23,6 +28,7 @@ export const objectSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS segment_state (
     id INTEGER PRIMARY KEY CHECK (id = 1), applied_index INTEGER NOT NULL, base INTEGER NOT NULL,
     flush INTEGER NOT NULL, entries INTEGER NOT NULL)`,
+  manifestSchema,
 ]
 
 /** What is needed of the node's database. */
@@ -35,7 +41,12 @@ export interface SegmentState {
   readonly flush: number
   /** Objects in all segments that count, with outdated and deleted ones. */
   readonly entries: number
+  /** Hash chain over the text of those segments. Only the manifest stores it. */
+  readonly digest: string
 }
+
+const emptyState: SegmentState = { appliedIndex: 0, base: 0, flush: 0, entries: 0, digest: '' }
+const manifestName = 'object tables'
 
 /** Changes of one table. */
 export interface ChangedObjects {
@@ -59,6 +70,8 @@ export interface StoredState {
   /** The objects are as of this index of the log; what comes after it has to be applied again. */
   readonly appliedIndex: number
   readonly objects: readonly StoredObject[]
+  /** Describes what was read. It equals the stored manifest unless the database is damaged. */
+  readonly manifest: Manifest
 }
 
 /** Length of a segment's JSON: encoding and sealing it takes less than a millisecond. */
@@ -70,17 +83,30 @@ export const segmentsAtOnce = 8
 export class FlushSegments {
   readonly #sealer: Sealer
   readonly #flush: number
+  readonly #base: number
   #count = 0
-  #entries = 0
+  #entries: number
+  #digest: string
 
-  constructor(sealer: Sealer, flush: number) {
+  /** @param isComplete the flush has all objects, so that earlier segments no longer count. */
+  constructor(sealer: Sealer, previous: SegmentState, isComplete: boolean) {
+    const kept = isComplete ? emptyState : previous
     this.#sealer = sealer
-    this.#flush = flush
+    this.#flush = previous.flush + 1
+    this.#base = isComplete ? this.#flush : previous.base
+    this.#entries = kept.entries
+    this.#digest = kept.digest
   }
 
-  /** Objects in the segments so far, deleted ones included. */
-  get entries(): number {
-    return this.#entries
+  /** The state in which the segments so far count. */
+  stateAt(appliedIndex: number): SegmentState {
+    return {
+      appliedIndex,
+      base: this.#base,
+      flush: this.#flush,
+      entries: this.#entries,
+      digest: this.#digest,
+    }
   }
 
   /** Each statement is made when it is asked for. */
@@ -99,7 +125,9 @@ export class FlushSegments {
   #insert(segment: SegmentText): SqlOp {
     this.#entries += segment.entries
     const number = this.#count++
-    const data = this.#sealer.seal(Buffer.from(segment.toString()), segmentContext(this.#flush, number))
+    const text = Buffer.from(segment.toString())
+    this.#digest = extendDigest(this.#digest, text)
+    const data = this.#sealer.seal(text, segmentContext(this.#flush, number))
     return {
       sql: 'INSERT INTO segments (flush, number, data) VALUES (?, ?, ?)',
       params: [this.#flush, number, data],
@@ -154,26 +182,41 @@ interface LoadedTask extends Meta {
 }
 
 /**
- * Reads all objects, after deleting what a crash left half done: only for the start, before anything else writes.
+ * Reads all objects. Writes nothing.
  * @throws {SealError} when a segment does not open: another key, or a damaged file.
+ * @throws {Error} when objects are missing.
  */
 export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<StoredState> {
-  const state = await readSegmentState(db)
-  await deleteStraySegments(db, state)
+  const state = await readStateRow(db)
+  let { entries, digest } = emptyState
   const tables = new Map(tableNames.map((table) => [table, new Map<string, AnyObject>()]))
-  for await (const { table, objects, gone, specs } of readSegments(db, sealer, state)) {
+  for await (const text of readSegments(db, sealer, state)) {
+    const { table, objects, gone, specs } = JSON.parse(text.toString()) as Segment
+    entries += objects.length + gone.length
+    digest = extendDigest(digest, text)
     if (table === 'tasks')
       for (const task of objects as readonly LoadedTask[]) task.spec = specs[Number(task.spec)]
-    const found = tables.get(table)
-    for (const object of objects) found?.set(object.id, object)
-    for (const id of gone) found?.delete(id)
+    // The table of a newer build is passed on, so that the caller refuses it.
+    const found = tables.get(table) ?? new Map<string, AnyObject>()
+    tables.set(table, found)
+    for (const object of objects) found.set(object.id, object)
+    for (const id of gone) found.delete(id)
   }
+  if (entries !== state.entries) throw new Error(`it has ${entries} of ${state.entries} stored objects`)
   const listOf = (table: TableName) => [...(tables.get(table)?.values() ?? [])]
   shareSpecs(listOf('services') as readonly Service[], listOf('tasks') as readonly LoadedTask[])
-  const objects = tableNames.flatMap((table) =>
+  const objects = [...tables.keys()].flatMap((table) =>
     listOf(table).map((object) => ({ table, object }) as StoredObject),
   )
-  return { appliedIndex: state.appliedIndex, objects }
+  return {
+    appliedIndex: state.appliedIndex,
+    objects,
+    manifest: { name: manifestName, summary: { ...state, digest } },
+  }
+}
+
+function extendDigest(digest: string, text: Buffer): string {
+  return createHash('sha256').update(digest).update(text).digest('base64')
 }
 
 function shareSpecs(services: readonly Service[], tasks: readonly LoadedTask[]): void {
@@ -193,8 +236,8 @@ function shareSpecs(services: readonly Service[], tasks: readonly LoadedTask[]):
 async function* readSegments(
   db: ObjectDatabase,
   sealer: Sealer,
-  { base, flush }: SegmentState,
-): AsyncGenerator<Segment> {
+  { base, flush }: Pick<SegmentState, 'base' | 'flush'>,
+): AsyncGenerator<Buffer> {
   const readAfter = (row: SqlRow | undefined) =>
     db.read(
       `SELECT flush, number, data FROM segments WHERE (flush, number) > (?, ?) AND flush <= ?
@@ -207,15 +250,20 @@ async function* readSegments(
     next.catch(() => undefined)
     for (const row of rows) {
       const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...placeOf(row)))
-      yield JSON.parse(Buffer.from(opened.buffer, opened.byteOffset, opened.byteLength).toString()) as Segment
+      yield Buffer.from(opened.buffer, opened.byteOffset, opened.byteLength)
     }
     rows = await next
   }
 }
 
-export async function readSegmentState(db: ObjectDatabase): Promise<SegmentState> {
+/** From the manifest, so that a damaged number never decides which segments are deleted. */
+export async function readSegmentState(db: ObjectDatabase, sealer: Sealer): Promise<SegmentState> {
+  return ((await readManifest(db, sealer, manifestName)) as SegmentState | undefined) ?? emptyState
+}
+
+async function readStateRow(db: ObjectDatabase): Promise<Omit<SegmentState, 'digest'>> {
   const [row] = await db.read('SELECT * FROM segment_state')
-  if (row === undefined) return { appliedIndex: 0, base: 0, flush: 0, entries: 0 }
+  if (row === undefined) return emptyState
   return {
     appliedIndex: numberColumn(row, 'applied_index'),
     base: numberColumn(row, 'base'),
@@ -224,11 +272,13 @@ export async function readSegmentState(db: ObjectDatabase): Promise<SegmentState
   }
 }
 
-export function putSegmentState({ appliedIndex, base, flush, entries }: SegmentState): SqlOp {
-  return {
+export function putSegmentState(sealer: Sealer, state: SegmentState): readonly SqlOp[] {
+  const { appliedIndex, base, flush, entries } = state
+  const row = {
     sql: 'INSERT OR REPLACE INTO segment_state (id, applied_index, base, flush, entries) VALUES (1, ?, ?, ?, ?)',
     params: [appliedIndex, base, flush, entries],
   }
+  return [row, putManifest(sealer, { name: manifestName, summary: state })]
 }
 
 /** Deletes all segments that do not count, in steps that let the log get its turn. */

@@ -1,112 +1,146 @@
 import assert from 'node:assert/strict'
-import { copyFileSync, openSync, closeSync, statSync, writeSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { DatabaseThread, Sealer } from '../../src/db/index.js'
-import { raftLogSchema, SqliteLog } from '../../src/raft/index.js'
-import { loadObjects, ObjectPersistence, objectSchema } from '../../src/store/persistence.js'
-import { aService, newObject } from '../lib/builders.js'
-import { memoryStore } from '../lib/memory-log.js'
-import { seededRandom, SimulatedEnv } from '../lib/simulated-env.js'
+import Database from 'better-sqlite3'
+import { KeyReadWriter } from '../../src/ca/index.js'
+import { silentLog } from '../../src/env/log.js'
+import { systemEnv } from '../../src/env/system.js'
+import { errorText } from '../../src/model/errors.js'
+import { dataSealer } from '../../src/node/data-key-rotation.js'
+import { openManagerDatabase } from '../../src/node/manager-database.js'
+import { SwarmDirectory } from '../../src/node/state-file.js'
+import { SqliteLog } from '../../src/raft/index.js'
+import { SimulatedEnv } from '../lib/simulated-env.js'
+import { Skepd } from '../lib/skepd.js'
+import { firstSeed, seedCount } from '../sim/seeds.js'
 
-const sealer = Sealer.of(new Uint8Array(32).fill(7))
-const schema = [...raftLogSchema, ...objectSchema]
 const pageBytes = 4096
-const entryCount = 120
+const clearRefusal =
+  /manager\.db of this manager is damaged: .*restore a backup$|manager\.db: attempt to write a readonly/s
+const toFormat2 = 'DROP TABLE manifests; PRAGMA user_version = 0'
+const lostFlush = 'UPDATE segment_state SET flush = flush & (flush - 1)'
 
-const entry = (index: number) => ({
-  index,
-  term: 1,
-  kind: 'data' as const,
-  data: Buffer.alloc(index % 40 === 0 ? 9000 : 200, index),
-})
-
-/** Writes a log and objects as a manager has them. */
-async function fill(path: string): Promise<void> {
-  const db = await DatabaseThread.open(path, { schema })
-  const log = new SqliteLog(db, sealer)
-  await log.load()
-  const hardState = { term: 1, votedFor: 'a', commit: entryCount }
-  for (let index = 1; index <= entryCount; index++) await log.save({ hardState, entries: [entry(index)] })
-  const env = new SimulatedEnv()
-  const { store } = memoryStore(env)
-  const persistence = new ObjectPersistence(env, db, sealer, store, () => undefined)
-  for (let at = 0; at < 60; at++) {
-    await store.update((tx) => void tx.create('services', newObject(aService({ id: `service-${at}` }))))
-    if (at % 20 === 19) await persistence.flush()
+test('the database of a manager that stopped cleanly', async (t) => {
+  const skepd = await Skepd.start()
+  t.after(() => skepd.stop())
+  await skepd.request('POST', '/swarm/init', { body: { ListenAddr: '127.0.0.1:0' } })
+  for (let number = 1; number <= 60; number++) {
+    const body = { Name: `service-${number}`, TaskTemplate: { ContainerSpec: { Image: 'nginx' } } }
+    assert.equal((await skepd.request('POST', '/services/create', { body })).status, 201)
+    // Each stop writes a flush.
+    if (number === 20 || number === 40) await skepd.restart()
   }
-  await persistence.stop()
-  await db.close()
-}
+  await skepd.terminate()
 
-/** All that a manager reads when it starts. */
-async function read(path: string) {
-  const db = await DatabaseThread.open(path, { schema })
-  try {
-    return { objects: await loadObjects(db, sealer), log: await new SqliteLog(db, sealer).load() }
-  } finally {
-    await db.close()
+  const { certificates, managerDatabase: path } = new SwarmDirectory(skepd.dataRoot)
+  const loaded = await KeyReadWriter.load(certificates)
+  assert.ok(loaded.state === 'loaded' && loaded.keys.dataKey)
+  const sealer = dataSealer(loaded.keys.dataKey, undefined)
+  const good = readFileSync(path)
+
+  const put = (bytes: Buffer, sql?: string) => {
+    for (const suffix of ['-wal', '-shm']) rmSync(path + suffix, { force: true })
+    writeFileSync(path, bytes)
+    if (sql !== undefined) new Database(path).exec(sql).close()
   }
-}
-
-/** More entries, as the leader would send them. */
-async function goOn(path: string): Promise<void> {
-  const db = await DatabaseThread.open(path, { schema })
-  try {
-    const log = new SqliteLog(db, sealer)
-    await log.load()
-    const commit = entryCount + 20
-    const entries = Array.from({ length: 20 }, (_, at) => entry(entryCount + 1 + at))
-    await log.save({ hardState: { term: 1, votedFor: 'a', commit }, entries })
-  } finally {
-    await db.close()
-  }
-}
-
-const outcomeOf = <T>(work: Promise<T>): Promise<T | Error> =>
-  work.catch((error: unknown) => {
-    assert.ok(error instanceof Error)
-    return error
-  })
-
-test('a database with one damaged page is refused or returns what was written', async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), 'skep-damaged-'))
-  t.after(() => rm(directory, { recursive: true, force: true }))
-  const good = join(directory, 'good.db')
-  const longer = join(directory, 'longer.db')
-  const damaged = join(directory, 'damaged.db')
-  await fill(good)
-  const written = await read(good)
-  copyFileSync(good, longer)
-  await goOn(longer)
-  const writtenLater = await read(longer)
-  const pages = statSync(good).size / pageBytes
-  assert.ok(pages > 20)
-  const random = seededRandom(1)
-  let refused = 0
-  for (let page = 0; page < pages; page++) {
-    for (const isZero of [true, false]) {
-      const garbage = Buffer.from(
-        Array.from({ length: pageBytes }, () => (isZero ? 0 : Math.floor(random() * 256))),
-      )
-      copyFileSync(good, damaged)
-      const file = openSync(damaged, 'r+')
-      writeSync(file, garbage, 0, pageBytes, page * pageBytes)
-      closeSync(file)
-      const what = `page ${page} of ${pages}, ${isZero ? 'zeros' : 'garbage'}`
-      const first = await outcomeOf(read(damaged))
-      if (first instanceof Error) {
-        refused++
-        continue
-      }
-      // It may be a page that nothing needs: then what is written later must be right, too.
-      assert.deepEqual(first, written, what)
-      if ((await outcomeOf(goOn(damaged))) instanceof Error) continue
-      const later = await outcomeOf(read(damaged))
-      if (!(later instanceof Error)) assert.deepEqual(later, writtenLater, what)
+  /** Reads what a manager reads at its start, appends to the log, and reads that again. */
+  const start = async () => {
+    const { db, stored, events } = await openManagerDatabase(systemEnv(silentLog), path, sealer)
+    try {
+      const log = new SqliteLog(db, sealer)
+      const { hardState, snapshot, entries } = await log.load()
+      const index = (entries.at(-1) ?? snapshot).index + 1
+      const entry = { index, term: hardState.term, kind: 'data' as const, data: Buffer.alloc(20_000) }
+      await log.save({ hardState, entries: [entry] })
+      const history = await events.range({ since: undefined, until: undefined, tasks: true })
+      return { stored, log: await log.load(), history, check: await db.read('PRAGMA integrity_check') }
+    } finally {
+      await db.close()
     }
   }
-  assert.ok(refused > pages, `${refused} of ${2 * pages} were refused`)
+  const exact = await start()
+  const isRefused = async (what: string) => {
+    const before = readFileSync(path)
+    const outcome = await start().catch(errorText)
+    if (typeof outcome !== 'string') {
+      assert.deepEqual(outcome, exact, what)
+      return false
+    }
+    assert.match(outcome, clearRefusal, `${what}: ${outcome}`)
+    assert.ok(readFileSync(path).equals(before), `${what}: the file has changed`)
+    return true
+  }
+
+  await t.test('is refused if a row is lost or an unsealed column changes', async () => {
+    for (const sql of [
+      lostFlush,
+      `${toFormat2}; ${lostFlush}`,
+      'UPDATE segment_state SET applied_index = applied_index - 1',
+      'DELETE FROM segments WHERE flush = 2 AND number = 0',
+      'DELETE FROM segment_state',
+      'UPDATE raft_hard_state SET term = term + 1',
+      'UPDATE raft_hard_state SET voted_for = NULL',
+      'DELETE FROM raft_entries WHERE entry_index = (SELECT max(entry_index) FROM raft_entries)',
+      'UPDATE raft_entries SET kind = 2',
+      'DELETE FROM events WHERE seq = 1',
+      'UPDATE events SET last_ms = 0',
+      'DELETE FROM manifests',
+      'DROP TABLE manifests',
+      'DROP TABLE raft_snapshots',
+      'PRAGMA user_version = 0',
+    ]) {
+      put(good, sql)
+      assert.ok(await isRefused(sql), sql)
+    }
+  })
+
+  await t.test('gets its manifests if it has data format 2', async () => {
+    put(good, toFormat2)
+    assert.equal(await isRefused(toFormat2), false)
+    put(readFileSync(path), 'UPDATE raft_hard_state SET voted_for = NULL')
+    assert.ok(await isRefused('damage after the upgrade'))
+  })
+
+  await t.test('is exact or refused after a bit flip, a truncation or a lost page', async (t) => {
+    const seeds = seedCount(48)
+    let refused = 0
+    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+      put(damage(good, seed))
+      if (await isRefused(`seed ${seed}`)) refused++
+    }
+    t.diagnostic(`${refused} of ${seeds} were refused`)
+  })
+
+  await t.test('puts the node into the state error, until the file is repaired', async () => {
+    put(good, lostFlush)
+    await skepd.restart()
+    assert.match((await skepd.request('GET', '/info')).text, /"LocalNodeState":"error".*is damaged: it has/)
+    await skepd.terminate()
+    put(good)
+    await skepd.restart()
+    assert.equal((await skepd.request('GET', '/services')).text.match(/"Name":"service-/g)?.length, 60)
+  })
 })
+
+/** Most bytes of the file are sealed, so half of the seeds aim at SQLite's own bytes. */
+function damage(good: Buffer, seed: number): Buffer {
+  const env = new SimulatedEnv(seed)
+  const bytes = Buffer.from(good)
+  const page = pageBytes * env.randomInt(bytes.length / pageBytes)
+  const flip = (at: number) => bytes.fill(bytes.readUInt8(at) ^ (1 << env.randomInt(8)), at, at + 1)
+  switch (seed % 6) {
+    case 0:
+      return bytes.subarray(0, env.randomInt(2) === 0 ? page : env.randomInt(bytes.length))
+    case 1:
+      return bytes.fill(env.randomInt(2) === 0 ? 0 : env.randomBytes(pageBytes), page, page + pageBytes)
+    case 2:
+      return flip(env.randomInt(bytes.length))
+    case 3:
+      return flip(page + env.randomInt(16))
+    case 4:
+      // The rows of the schema and of the small tables are at the ends of the first pages.
+      return flip(pageBytes * (1 + env.randomInt(10)) - 1 - env.randomInt(2 ** (4 + env.randomInt(7))))
+    default:
+      return flip(env.randomInt(120))
+  }
+}

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { DatabaseThread, Sealer } from '../../src/db/index.js'
+import { DatabaseThread, readManifest, Sealer } from '../../src/db/index.js'
 import {
   MemoryLog,
   raftLogSchema,
@@ -260,6 +260,27 @@ test('a wrong data key, an exchanged payload and a missing entry are refused', a
   await assert.rejects(log.load(), /does not match its key/)
   await disk.db().write([{ sql: 'DELETE FROM raft_entries WHERE entry_index = 3', params: [] }])
   await assert.rejects(log.load(), /raft entry 3 is missing/)
+})
+
+test('the manifest describes the log after every kind of write', async (t) => {
+  const disk = sqliteDisk(t)
+  const log = await disk.open()
+  await log.load()
+  const sealer = Sealer.of(key)
+  const noop = (index: number) => ({ ...entry(index), kind: 'noop' as const })
+  for (const write of [
+    () => log.save({ hardState, entries: [noop(1), entry(2), noop(3), entry(4)] }),
+    () => log.save({ hardState: { ...hardState, votedFor: undefined }, entries: [entry(3)] }),
+    () => log.compact(snapshotAt(2, 1)),
+    () => log.stageSnapshot(snapshotAt(9, 1)),
+    () => log.save({ hardState, entries: [noop(4)] }),
+    () => log.save({ hardState, snapshot: snapshotAt(9, 1), entries: [noop(10)] }),
+  ]) {
+    await write()
+    const reader = new SqliteLog(disk.db(), sealer)
+    await reader.load()
+    assert.deepEqual(await readManifest(disk.db(), sealer, reader.manifest.name), reader.manifest.summary)
+  }
 })
 
 test('after a failed write no later one reaches the disk, so the log has no gap', async (t) => {

@@ -23,6 +23,7 @@ import { planInit } from '../../src/node/init-request.js'
 import { ManagerRun } from '../../src/node/manager-run.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { joinRaft, joinRaftCall, probeCall } from '../../src/node/raft-membership.js'
+import { Replica } from '../../src/node/replica.js'
 import { SwarmDirectory, type SavedNodeState } from '../../src/node/state-file.js'
 
 const anyPort = '127.0.0.1:0'
@@ -135,6 +136,7 @@ export class PortCluster {
 
   async #start(directory: SwarmDirectory, keys: KeyReadWriter, founding?: Founding): Promise<ManagerRun> {
     if (keys.dataKey === undefined) await keys.createDataKey(this.#env)
+    if (founding === undefined) await Replica.create(this.#env, directory, keys)
     const state: SavedNodeState = {
       listenAddr: anyPort,
       advertiseAddr: anyPort,

@@ -1,9 +1,13 @@
 import {
   blobColumn,
+  manifestSchema,
   numberColumn,
+  putManifest,
   reseal,
+  sealedManifests,
   textColumn,
   type DatabaseThread,
+  type Manifest,
   type SealedColumn,
   type Sealer,
   type SqlOp,
@@ -20,6 +24,7 @@ export const raftLogSchema: readonly string[] = [
     id INTEGER PRIMARY KEY CHECK (id = 1), term INTEGER NOT NULL, voted_for TEXT, commit_index INTEGER NOT NULL)`,
   `CREATE TABLE IF NOT EXISTS raft_snapshots (
     slot TEXT PRIMARY KEY, snapshot_index INTEGER NOT NULL, term INTEGER NOT NULL, membership BLOB NOT NULL)`,
+  manifestSchema,
 ]
 
 const insertEntry = 'INSERT INTO raft_entries (entry_index, term, kind, data) VALUES (?, ?, ?, ?)'
@@ -53,10 +58,25 @@ export class SqliteLog implements LogStorage {
   /** First index that may still be in the table. */
   #firstIndex = 1
   #snapshotIndex = 0
+  #stagedIndex = 0
+  #hardState = emptyLogState.hardState
+  /** The few entries that hold no data. The seal of an entry does not cover its kind. */
+  #otherKinds: readonly IndexedKind[] = []
 
   constructor(db: DatabaseThread, sealer: Sealer) {
     this.#db = db
     this.#sealer = sealer
+  }
+
+  /** Describes the log as it was loaded, or written since. */
+  get manifest(): Manifest {
+    const { term, votedFor = null, commit } = this.#hardState
+    const indexes = {
+      snapshot: this.#snapshotIndex,
+      staged: this.#stagedIndex,
+      last: Math.max(this.#lastIndex, this.#snapshotIndex),
+    }
+    return { name: 'raft log', summary: { term, votedFor, commit, indexes, kinds: this.#otherKinds } }
   }
 
   async load(): Promise<LogState> {
@@ -80,6 +100,9 @@ export class SqliteLog implements LogStorage {
     }
     this.#snapshotIndex = snapshot.index
     this.#lastIndex = entries.at(-1)?.index ?? snapshot.index
+    this.#stagedIndex = staged?.index ?? 0
+    this.#hardState = hardState
+    this.#otherKinds = otherKindsOf(entries)
     const oldest = await this.#db.read('SELECT min(entry_index) AS first FROM raft_entries')
     const first = oldest[0]?.['first']
     this.#firstIndex = typeof first === 'number' ? first : this.#lastIndex + 1
@@ -98,8 +121,11 @@ export class SqliteLog implements LogStorage {
       this.#snapshotIndex = batch.snapshot.index
       this.#lastIndex = batch.snapshot.index
       this.#firstIndex = batch.snapshot.index + 1
+      this.#stagedIndex = 0
+      this.#otherKinds = []
     } else if (first !== undefined && first.index <= this.#lastIndex) {
       ops.push({ sql: 'DELETE FROM raft_entries WHERE entry_index >= ?', params: [first.index] })
+      this.#otherKinds = this.#otherKinds.filter(([index]) => index < first.index)
     }
     for (const entry of batch.entries) {
       const data = this.#sealer.seal(entry.data, entryContext(entry.index, entry.term))
@@ -108,18 +134,26 @@ export class SqliteLog implements LogStorage {
     }
     const { term, votedFor, commit } = batch.hardState
     ops.push({ sql: putHardState, params: [term, votedFor ?? null, commit] })
-    return this.#db.write(ops, chain)
+    this.#hardState = batch.hardState
+    this.#otherKinds = [...this.#otherKinds, ...otherKindsOf(batch.entries)]
+    return this.#write(ops)
   }
 
   stageSnapshot(snapshot: SnapshotMetadata | undefined): Promise<void> {
     const op = snapshot === undefined ? unstage : this.#putSnapshot('staged', snapshot)
-    return this.#db.write([op], chain)
+    this.#stagedIndex = snapshot?.index ?? 0
+    return this.#write([op])
+  }
+
+  #write(ops: readonly SqlOp[]): Promise<void> {
+    return this.#db.write([...ops, putManifest(this.#sealer, this.manifest)], chain)
   }
 
   async compact(snapshot: SnapshotMetadata): Promise<void> {
     if (snapshot.index <= this.#snapshotIndex) return
     this.#snapshotIndex = snapshot.index
-    await this.#db.write([this.#putSnapshot('current', snapshot)], chain)
+    this.#otherKinds = this.#otherKinds.filter(([index]) => index > snapshot.index)
+    await this.#write([this.#putSnapshot('current', snapshot)])
     // One step after the other, so that commits get in between. Should the process end here, `load` skips
     // what is left and the next compaction deletes it.
     while (this.#firstIndex <= snapshot.index) {
@@ -172,7 +206,14 @@ export class SqliteLog implements LogStorage {
   }
 }
 
+type IndexedKind = readonly [index: number, kind: number]
+
+function otherKindsOf(entries: readonly Entry[]): readonly IndexedKind[] {
+  return entries.filter(({ kind }) => kind !== 'data').map(({ index, kind }) => [index, kindNumbers[kind]])
+}
+
 const sealedColumns: readonly SealedColumn[] = [
+  sealedManifests,
   {
     table: 'raft_entries',
     column: 'data',

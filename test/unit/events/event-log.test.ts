@@ -68,7 +68,7 @@ test('events that are being written to disk are returned once', async (t) => {
   const { store, events, persistence, told } = await openMember(await openDatabase(t), sealer)
   await create(store, 's1')
   const { ops } = events.take()
-  assert.equal([...ops].length, 1)
+  assert.equal([...ops].length, 2, 'one row and the manifest')
   assert.deepEqual(await told(), ['service create s1'])
   const flushed = persistence.flush()
   const asked = told()

@@ -24,7 +24,7 @@ test('the writes of a task from its creation to RUNNING stay within their budget
   const running = leader.store.view.tasks.list().filter(({ status }) => status.state === TaskState.Running)
   assert.equal(running.length, replicas + 1)
   assertAtMost(
-    { entries: 0.018, logBytes: 842, statements: 0.018, rowBytes: 1150, encodings: 1.31, messages: 0.18 },
+    { entries: 0.018, logBytes: 842, statements: 0.019, rowBytes: 1150, encodings: 1.31, messages: 0.18 },
     eachOf(replicas, before, leader.counts),
   )
   await leader.stop()
@@ -37,7 +37,7 @@ test('the writes of a new service with one task stay within their budget', async
   await runFor(env, flushMs)
   assert.equal(leader.store.view.tasks.size, serviceCount + 1)
   assertAtMost(
-    { entries: 1.03, logBytes: 1300, statements: 0.07, rowBytes: 1860, encodings: 9.46, messages: 0.6 },
+    { entries: 1.03, logBytes: 1300, statements: 0.08, rowBytes: 1860, encodings: 9.47, messages: 0.6 },
     eachOf(serviceCount, before, leader.counts),
   )
   await leader.stop()

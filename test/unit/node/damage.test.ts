@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { foundCluster } from '../../../src/node/founding.js'
 import { planInit } from '../../../src/node/init-request.js'
+import { Replica } from '../../../src/node/replica.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newLocalNode } from './fixture.js'
@@ -23,8 +24,10 @@ let root: string
 before(async () => {
   root = mkdtempSync(join(tmpdir(), 'skep-damage-'))
   const directory = new SwarmDirectory(join(root, 'whole'))
-  directory.createManagerDatabase()
-  await foundCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
+  directory.create()
+  const { keys } = await foundCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
+  if (keys.dataKey === undefined) await keys.createDataKey(env)
+  await Replica.create(env, directory, keys)
   directory.writeState(state)
 })
 
@@ -37,6 +40,7 @@ const damages: readonly [what: string, path: string, content: string | undefined
   ['a missing certificate', 'certificates/swarm-node.crt', undefined, /swarm-node\.crt is missing/],
   ['a missing root', 'certificates/swarm-root-ca.crt', undefined, /swarm-root-ca\.crt is missing/],
   ['a missing database', 'raft/manager.db', undefined, /manager\.db is missing.*Else restore a backup/],
+  ['an empty database', 'raft/manager.db', '', /manager\.db of this manager is damaged: the file is empty/],
   [
     'a missing state',
     'node-state.json',

@@ -125,7 +125,7 @@ test('changes are written after a while, and several changes of an object once',
   env.advance(1)
   await eventually('the flush', () => persisted.length === 1)
   assert.deepEqual(persisted, [11])
-  assert.equal((await readSegmentState(thread)).entries, 1)
+  assert.equal((await readSegmentState(thread, sealer)).entries, 1)
 })
 
 test('all objects are written again when most entries on disk are outdated', async (t) => {
@@ -135,7 +135,7 @@ test('all objects are written again when most entries on disk are outdated', asy
   const entries: number[] = []
   for (let round = 1; round <= 6; round++) {
     await persistence.flush()
-    entries.push((await readSegmentState(thread)).entries)
+    entries.push((await readSegmentState(thread, sealer)).entries)
     await store.update((tx) => {
       for (const { id } of tx.services.list()) tx.update('services', id, { specVersion: round })
       tx.remove('services', `s${round}`)
@@ -171,7 +171,7 @@ test('a large flush that fails at any write does not count, and the next one rep
   assert.equal(stateHash(second.store.view), stateHash(first.store.view))
 })
 
-test('incomplete segments of a crash are deleted at the next start', async (t) => {
+test('incomplete segments of a crash are replaced by the next flush', async (t) => {
   const { thread, db } = await openDatabase(t)
   const first = await openMember(db)
   await createMany(first.store, 's', 600)
@@ -180,7 +180,7 @@ test('incomplete segments of a crash are deleted at the next start', async (t) =
   db.writesLeft = Infinity
   assert.deepEqual(await flushesOnDisk(thread), [1])
   const second = await openMember(db, first.log.entries)
-  assert.deepEqual(await flushesOnDisk(thread), [])
+  assert.deepEqual(await flushesOnDisk(thread), [1], 'a start deletes nothing')
   assert.equal(second.loadedIndex, 0)
   await second.persistence.flush()
   assert.equal(stateHash((await openMember(db)).store.view), stateHash(first.store.view))
@@ -224,7 +224,7 @@ test('a staged snapshot counts once it is installed: in memory, on disk, and aft
   await createServices(laggard.store, 'unwritten')
   const staged = await laggard.persistence.stage(50, encodeSnapshot(leader.store.view))
   assert.equal(laggard.store.view.services.size, 3)
-  assert.equal((await readSegmentState(thread)).appliedIndex, 1)
+  assert.equal((await readSegmentState(thread, sealer)).appliedIndex, 1)
   await staged.install()
   assert.equal(laggard.store.appliedIndex, 50)
   assert.equal(stateHash(laggard.store.view), stateHash(leader.store.view))
@@ -249,7 +249,7 @@ test('a discarded snapshot leaves nothing, and what was changed meanwhile is wri
   staged.discard()
   staged.discard()
   await flushed
-  assert.equal((await readSegmentState(thread)).entries, 1)
+  assert.equal((await readSegmentState(thread, sealer)).entries, 1)
   assert.equal(stateHash((await openMember(db)).store.view), stateHash(store.view))
   await assert.rejects(staged.install(), /already/)
 })
@@ -274,7 +274,7 @@ test('a snapshot that is cut off, or whose sender hangs while the manager stops,
   await eventually('segments of the snapshot', async () => (await flushesOnDisk(thread)).length > 0)
   await persistence.stop()
   await staging
-  assert.equal((await readSegmentState(thread)).entries, 1)
+  assert.equal((await readSegmentState(thread, sealer)).entries, 1)
   assert.equal(stateHash((await openMember(db)).store.view), stateHash(store.view))
 })
 

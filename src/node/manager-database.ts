@@ -1,0 +1,116 @@
+import { statSync } from 'node:fs'
+import { isDeepStrictEqual } from 'node:util'
+import {
+  DatabaseThread,
+  manifestSchema,
+  putManifest,
+  readManifest,
+  textColumn,
+  type Manifest,
+  type Sealer,
+} from '../db/index.js'
+import type { Env } from '../env/env.js'
+import { EventLog, eventSchema } from '../events/event-log.js'
+import { formatProblem } from '../model/data-format.js'
+import { SwarmError } from '../model/errors.js'
+import { raftLogSchema, SqliteLog } from '../raft/index.js'
+import { loadObjects, objectSchema, type StoredState } from '../store/persistence.js'
+import { databaseFailure, missingFile } from './damage.js'
+
+/** A manager's open database, and its verified content. */
+export interface ManagerDatabase {
+  readonly db: DatabaseThread
+  readonly stored: StoredState
+  readonly events: EventLog
+}
+
+const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
+/** Data format 2 has no manifests. */
+const schemaWithoutManifests = schema.filter((sql) => sql !== manifestSchema)
+
+/**
+ * Opens `manager.db`, and verifies all of it before anything is written, deleted or served.
+ * @param mayCreate true only for a new member of Raft. For any other, an empty database means lost votes and entries.
+ * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if its format is too old.
+ * @throws {DatabaseError} if the disk fails.
+ */
+export async function openManagerDatabase(
+  env: Env,
+  path: string,
+  sealer: Sealer,
+  mayCreate = false,
+): Promise<ManagerDatabase> {
+  let db: DatabaseThread | undefined
+  try {
+    if (!mayCreate) checkSize(path)
+    db = await DatabaseThread.open(path, { schema: mayCreate ? schemaWithoutManifests : [], log: env.log })
+    const hasManifests = await checkStructure(db)
+    const stored = await loadObjects(db, sealer)
+    const events = await EventLog.open(env, db, sealer)
+    const log = new SqliteLog(db, sealer)
+    const { snapshot } = await log.load()
+    if (stored.appliedIndex < snapshot.index) throw new Error('the objects are older than the raft log')
+    const loaded = [stored.manifest, log.manifest, events.manifest]
+    await (hasManifests ? checkManifests : addManifests)(db, sealer, loaded)
+    return { db, stored, events }
+  } catch (error) {
+    await db?.close()
+    throw databaseFailure(path, error)
+  }
+}
+
+/** SQLite would overwrite a file of at most one byte with a new database, and delete its write-ahead log. */
+function checkSize(path: string): void {
+  const file = statSync(path, { throwIfNoEntry: false })
+  if (file === undefined) throw missingFile(path)
+  if (file.size <= 1) throw new Error('the file is empty')
+}
+
+/**
+ * Checks SQLite's own structures. A damaged index or free list lets all reads succeed, and corrupts later writes.
+ * @returns whether the database has manifests. The header and the schema must agree on that.
+ */
+async function checkStructure(db: DatabaseThread): Promise<boolean> {
+  const [check = {}] = await db.read('PRAGMA integrity_check(1)')
+  const result = textColumn(check, 'integrity_check')
+  if (result !== 'ok') throw new Error(result.split('\n').at(-1))
+
+  const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
+  // A swarm folder that was copied by hand comes without the data root's mark of its format.
+  if (tables.some(({ name }) => name === 'stored_objects')) {
+    throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
+  }
+  const [header] = await db.read('PRAGMA user_version')
+  const hasManifests = header?.['user_version'] !== 0
+  const found = new Set(tables.map((table) => canonical(textColumn(table, 'sql'))))
+  for (const sql of schema) {
+    if (found.has(canonical(sql)) !== (hasManifests || sql !== manifestSchema)) {
+      throw new Error(`the table ${canonical(sql).split(' ')[2]} is missing or has changed`)
+    }
+  }
+  return hasManifests
+}
+
+const canonical = (sql: string): string => sql.replace('IF NOT EXISTS ', '').replace(/\s+/g, ' ')
+
+async function checkManifests(
+  db: DatabaseThread,
+  sealer: Sealer,
+  loaded: readonly Manifest[],
+): Promise<void> {
+  for (const { name, summary } of loaded) {
+    if (!isDeepStrictEqual(await readManifest(db, sealer, name), summary)) {
+      throw new Error(`the content of the ${name} is not what this manager wrote`)
+    }
+  }
+  // One bit of the header makes the file read-only. Raft must not be the first to notice that.
+  await db.write([{ sql: 'DELETE FROM manifests WHERE false', params: [] }])
+}
+
+function addManifests(db: DatabaseThread, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
+  return db.write([
+    { sql: manifestSchema, params: [] },
+    { sql: 'PRAGMA user_version = 1', params: [] },
+    ...loaded.map((manifest) => putManifest(sealer, manifest)),
+  ])
+}
