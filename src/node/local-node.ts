@@ -61,6 +61,10 @@ export class LocalNode {
     return this.#runner.exclusive(() => this.#runner.stop(scope))
   }
 
+  settled(): Promise<void> {
+    return this.#runner.settled()
+  }
+
   status() {
     const { run, state, error } = this.#runner
     return {

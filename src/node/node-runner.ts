@@ -1,6 +1,6 @@
 import { KeyReadWriter } from '../ca/index.js'
 import { inTime } from '../env/deadline.js'
-import type { Env } from '../env/env.js'
+import { sleep, type Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { SwarmError, errorText, hasCode } from '../model/errors.js'
@@ -31,6 +31,9 @@ const joinTimeoutMs = 20_000
 /** Behaviour: moby daemon/cluster/noderunner.go: the wait before a start that failed is tried again doubles. */
 const firstRetryMs = 200
 const maxRetryMs = 30_000
+/** Enough for a few elections. */
+const settleTimeoutMs = 8000
+const pollMs = 20
 
 /**
  * Keeps this host what it is: in no swarm, or a member that runs, again after failures and restarts. Its methods
@@ -46,6 +49,7 @@ export class NodeRunner {
   /** A join under way, which outlives the call. */
   #joining: { readonly abort: AbortController; readonly ended: Promise<unknown> } | undefined
   #cancelRetry: () => void = () => undefined
+  #settleByMs = 0
   readonly #changes = new SerialQueue()
 
   constructor(env: Env, options: NodeRunnerOptions) {
@@ -64,6 +68,16 @@ export class NodeRunner {
   /** Why the state is `error` or `locked`; else empty. */
   get error(): string {
     return this.#error
+  }
+
+  /**
+   * Waits while a member that has just started is `pending` and may soon be `active`. dockerd serves no API in that time,
+   * so scripts that see `pending` conclude that the node has lost its swarm.
+   */
+  async settled(): Promise<void> {
+    while (this.#state === 'pending' && !this.#run?.awaits && this.#env.monotonicMs() < this.#settleByMs) {
+      await sleep(this.#env, pollMs)
+    }
   }
 
   /** Runs `change` when those before it have ended. */
@@ -128,6 +142,7 @@ export class NodeRunner {
       case 'wrongKey':
         throw new SwarmError('Unauthenticated', 'swarm could not be unlocked: invalid key provided')
       case 'loaded': {
+        this.#settleByMs = this.#env.monotonicMs() + settleTimeoutMs
         this.#state = 'pending'
         this.#error = ''
         const run = await this.#startRun(loaded.keys, state)
@@ -321,7 +336,11 @@ export class NodeRunner {
     })
     await Promise.race([run.registered, aborted])
     // Without a signal nobody waits: requests wait for the manager by themselves.
-    if (signal !== undefined) await Promise.race([run.manager?.ready(), aborted])
+    if (signal !== undefined) {
+      await Promise.race([run.manager?.ready(), aborted])
+      // Users stop another manager as soon as the join returns.
+      while (run.awaitsVote) await sleep(this.#env, pollMs, signal)
+    }
     if (this.#run === run && this.#state === 'pending') this.#state = 'active'
   }
 

@@ -56,6 +56,8 @@ export interface NetworkDiff {
 export interface SwarmBackend {
   /** What `/info` and the ping's header say of this node. Never throws. */
   status(): SwarmStatus
+  /** Waits a few seconds at most for a node that has just restarted to become active. */
+  settled(): Promise<void>
   /** @returns the node ID. */
   init(request: SwarmInitRequest): Promise<string>
   join(request: SwarmJoinRequest): Promise<void>

@@ -68,7 +68,7 @@ async function version({ engine, daemon }: Backend): Promise<Json> {
 }
 
 async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
-  const latest = await latestAnswer(engine, '/info')
+  const [latest] = await Promise.all([latestAnswer(engine, '/info'), swarm.settled()])
   const own = swarmInfo(swarm)
   const answer = latest === undefined ? withoutEngine(daemon) : (contentOf(latest) as Json)
   const { Swarm: _engines, Warnings: engineWarnings, ...rest } = answer

@@ -49,3 +49,28 @@ test('a manager whose port is taken leaves nothing in the swarm', { skip: needs(
   await cluster.join(2, 'worker')
   assert.deepEqual(await cluster.list(), ['node-1 ready active leader', 'node-2 ready active'])
 })
+
+test('a manager votes when its join returns, and is active when it answers after a restart', async (t) => {
+  const cluster = await TestCluster.start(3)
+  t.after(() => cluster.stop())
+  // Without the CLI, whose exit would give the manager time.
+  const call = async (number: number, method: string, path: string, body?: object) => {
+    const reply = await cluster.node(number).skepd.request(method, path, { body })
+    assert.equal(reply.status, 200, reply.text)
+    return reply.text
+  }
+  const addresses = (number: number) => ({ ListenAddr: cluster.node(number).clusterAddr })
+  await call(1, 'POST', '/swarm/init', addresses(1))
+  const JoinToken = /"Manager":"([^"]+)"/.exec(await call(1, 'GET', '/swarm'))?.[1]
+  for (const number of [2, 3]) {
+    await call(number, 'POST', '/swarm/join', {
+      ...addresses(number),
+      JoinToken,
+      RemoteAddrs: [cluster.node(1).clusterAddr],
+    })
+  }
+  await cluster.node(1).skepd.kill()
+  await eventually('a new leader', () => call(3, 'GET', '/nodes'))
+  await cluster.node(1).skepd.restart()
+  assert.match(await call(1, 'GET', '/info'), /"LocalNodeState":"active"/)
+})

@@ -231,6 +231,7 @@ export function testApp(
     init: note('init', '4sw12oa9y4j3rpem6rthv2a6w'),
     join: note('join', undefined),
     leave: note('leave', undefined),
+    settled: () => Promise.resolve(),
     unlock: note('unlock', undefined),
     recover: note('recover', recovered),
     backup: (request) => {
