@@ -26,6 +26,7 @@ export async function bundle(out) {
     worker: 'src/db/worker.ts',
     'checkpoint-worker': 'src/db/checkpoint-worker.ts',
     'copy-worker': 'src/db/copy-worker.ts',
+    'archive-main': 'src/transfer/archive/archive-main.ts',
     'dns-monitor': 'src/dataplane/dns/dns-monitor.ts',
     'dns-server': 'src/dataplane/dns/dns-server.ts',
     // Forwards IPv6 clients of published ports while skepd restarts.

@@ -5,6 +5,7 @@ import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
+import { NodeVolumes, serveCall, transferPrefix } from '../transfer/index.js'
 
 /** Requests about containers that managers may send, and those that take over the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
@@ -24,13 +25,14 @@ interface Wanted {
   readonly apiVersion: string
 }
 
-/** The one call that is not for the engine: `skep doctor --all` asks it of every node. */
+/** `skep doctor --all` asks this of every node. */
 export const doctorPath = '/skep/v1/doctor'
 
 /**
  * Serves this node's engine to managers, one request a stream: only what concerns a container of a task of this
  * node, and of that only what shows it, or talks to its processes. A manager that was taken over shall get no
- * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found.
+ * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found, and
+ * can list and move volumes.
  */
 export class EngineGate {
   readonly #env: Env
@@ -61,8 +63,15 @@ export class EngineGate {
         (error: unknown) => refuse(response, errorText(error)),
       )
     })
+    const { handlers } = new NodeVolumes(env, engine)
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-      socket.on('error', (error) => env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted'))
+      const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted')
+      socket.on('error', onError)
+      const handler = handlers.find(({ name }) => request.url === `${transferPrefix}${name}`)
+      if (handler !== undefined) {
+        serveCall(handler, socket).catch(onError)
+        return
+      }
       this.#admit(request).then(
         ({ path, apiVersion }) => engine.upgrade(request, socket, head, path, apiVersion),
         (error: unknown) => socket.end(refusedUpgrade('403 Forbidden', errorText(error))),

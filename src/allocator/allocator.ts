@@ -195,6 +195,7 @@ export class Allocator implements Loop {
       case 'secrets':
       case 'configs':
       case 'volumes':
+      case 'volumeMoves':
       case 'revisions':
       case 'deployments':
       case 'localVolumes':

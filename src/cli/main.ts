@@ -26,6 +26,7 @@ const commands = new Map<string, () => Promise<Command>>([
   ['socket', async () => (await import('./socket/command.js')).socketCommand],
   ['status', async () => (await import('./status/command.js')).statusCommand],
   ['ui', async () => (await import('./ui/command.js')).uiCommand],
+  ['volume', async () => (await import('./volume/command.js')).volumeCommand],
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])
 

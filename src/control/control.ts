@@ -18,6 +18,7 @@ import { rollbackService, updateService } from './services/update.js'
 import { requestRebalance } from './rebalance.js'
 import { deployStack } from './stacks/deploy.js'
 import { noteBackup, updateSwarm } from './swarm.js'
+import { cancelVolumeMove, forgetVolume, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
 /**
@@ -57,6 +58,9 @@ export function createControl(
     createVolume: (args) => createVolume(context, args),
     updateVolume: (args) => updateVolume(context, args),
     removeVolume: (args) => removeVolume(context, args),
+    moveVolume: (args) => moveVolume(context, args),
+    cancelVolumeMove: (args) => cancelVolumeMove(context, args),
+    forgetVolume: (args) => forgetVolume(context, args),
     deployStack: (args) => deployStack(context, args),
     noteBackup: () => noteBackup(context),
     updateSwarm: (args) => updateSwarm(context, args),

@@ -1,5 +1,5 @@
 import type { Dependency } from '../model/dependencies.js'
-import type { Cluster } from '../model/objects.js'
+import type { Cluster, MoveEnd } from '../model/objects.js'
 import type {
   ConfigSpec,
   NetworkSpec,
@@ -106,6 +106,30 @@ export interface Control {
     /** The `basis` of a plan: the call fails if the same would no longer happen. */
     readonly basis?: string
   }): Promise<StackPlan>
+  /**
+   * Starts a move of a local volume, or returns the same move if it is running. Nodes are given by ID or name.
+   * @throws {SwarmError} NotFound; AlreadyExists during another move; FailedPrecondition if a node is unavailable, or
+   *   if a user of the volume cannot follow it.
+   */
+  moveVolume(args: {
+    readonly name: string
+    readonly to: string
+    readonly from?: string | undefined
+    readonly replace: boolean
+  }): Promise<{ readonly id: string }>
+  /**
+   * @param args `ref`: the ID of a move, or the name of a moving volume.
+   * @throws {SwarmError} NotFound; FailedPrecondition if the move has ended.
+   */
+  cancelVolumeMove(args: { readonly ref: string }): Promise<{ readonly id: string }>
+  /**
+   * Removes records of a local volume or path. Without `node`: those on nodes that take no tasks, or else all.
+   * @throws {SwarmError} NotFound; AlreadyExists during a move; FailedPrecondition while a task uses the volume.
+   */
+  forgetVolume(args: {
+    readonly name: string
+    readonly node?: string | undefined
+  }): Promise<{ readonly forgotten: readonly MoveEnd[] }>
   /** Somebody has got a whole backup. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
   updateSwarm(args: {

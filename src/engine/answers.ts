@@ -11,7 +11,7 @@ const number = Type.Optional(Type.Number())
 const flag = Type.Optional(Type.Boolean())
 const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
-const mounts = orNull(Type.Array(Type.Object({ Type: text, Source: orNull(Type.String()) })))
+const mounts = orNull(Type.Array(Type.Object({ Type: text, Name: text, Source: orNull(Type.String()) })))
 /** Keys matter, values do not. */
 const names = orNull(Type.Record(Type.String(), Type.Unknown()))
 
@@ -73,6 +73,8 @@ export type NetworkSummary = Spec<typeof NetworkSchema>
 /** `GET /containers/json`. */
 const ContainerSummarySchema = Type.Object({
   Id: Type.String(),
+  /** Each with a leading slash. */
+  Names: texts,
   Labels: labels,
   /** `created`, `running`, `exited` … */
   State: text,
@@ -161,9 +163,18 @@ export type ContainerInspect = Spec<typeof containerShape.schema>
 /** A `HostConfig` whose mounts are well-formed. */
 export const mountsShape = new Shape(Type.Object({ Binds: texts, Mounts: mounts }))
 
-/** `GET /volumes/{name}`. */
-export const volumeShape = new Shape(Type.Object({ Driver: Type.String(), Options: labels }))
-export type VolumeInspect = Spec<typeof volumeShape.schema>
+/** A volume, as the engine lists, inspects or creates it. */
+const VolumeSchema = Type.Object({
+  Name: Type.String(),
+  Driver: Type.String(),
+  Mountpoint: Type.String(),
+  Labels: labels,
+  Options: labels,
+})
+export const volumeShape = new Shape(VolumeSchema)
+export const volumesShape = new Shape(Type.Object({ Volumes: orNull(Type.Array(VolumeSchema)) }))
+export type EngineVolume = Spec<typeof VolumeSchema>
+export type VolumeInspect = Pick<EngineVolume, 'Driver' | 'Options'>
 
 /** `POST /containers/create`. */
 export const createdShape = new Shape(Type.Object({ Id: Type.String() }))

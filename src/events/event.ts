@@ -54,6 +54,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
       return toLeftBehindEvent(change.before, change.after)
     case 'clusters':
     case 'volumes':
+    case 'volumeMoves':
     case 'revisions':
     case 'deployments':
       return undefined

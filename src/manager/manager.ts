@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream'
 import { allocatorLoop } from '../allocator/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
 import { createControl } from '../control/index.js'
@@ -16,9 +17,10 @@ import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import type { Cluster, Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import { rebalancerLoop, schedulerLoop } from '../scheduler/index.js'
-import { LoopRunner } from '../store/loop.js'
+import { obstaclesOn, rebalancerLoop, schedulerLoop } from '../scheduler/index.js'
+import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
+import { volumeMoverLoop } from '../transfer/index.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
@@ -89,6 +91,7 @@ export class Manager {
   #ready = false
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
+  readonly #volumeMover: LoopFactory
   #hadLeader = false
   /** Node of the manager that led last, other than this one. */
   #formerLeaderId: string | undefined
@@ -110,6 +113,8 @@ export class Manager {
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       /** The way to the leader, for what this manager relays. */
       readonly leader: LeaderRelay
+      /** Opens a tunnel from this manager to a node. */
+      readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
       /** What happens in the store, kept on this node. */
       readonly events: EventLog
       /** This node's own, for external CAs. */
@@ -125,6 +130,7 @@ export class Manager {
     this.#raft = options.raft
     this.#node = options.node
     this.#newCluster = options.newCluster
+    this.#volumeMover = volumeMoverLoop(obstaclesOn, options.openTunnel)
     this.events = options.events
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
@@ -352,6 +358,7 @@ export class Manager {
       allocatorLoop,
       schedulerLoop,
       rebalancerLoop,
+      this.#volumeMover,
       versionLoop,
     ])
     this.#loops.start()

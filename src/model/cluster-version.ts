@@ -24,7 +24,10 @@ export const features = {
 export type Feature = keyof typeof features
 
 /** Tables that the first version lacks. A transaction cannot write them before the cluster has the feature. */
-export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = { localVolumes: 'localData' }
+export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
+  localVolumes: 'localData',
+  volumeMoves: 'volumeMoves',
+}
 
 /** Labels of services or of the swarm that the first version lacks. */
 export const labelFeatures: ReadonlyMap<string, Feature> = new Map([

@@ -17,6 +17,7 @@ import type {
 import type { DataPathDescription } from './data-path.js'
 import type { Dependency } from './dependencies.js'
 import type { TaskState } from './task-state.js'
+import type { MoveState } from './volume-move.js'
 
 /**
  * The objects of a cluster as the store holds them.
@@ -306,6 +307,28 @@ export interface LocalVolume extends Meta {
   readonly hold?: string
 }
 
+/** A move of named local volumes to another node. See `src/transfer/DESIGN.md`. */
+export interface VolumeMove extends Meta {
+  readonly volumes: readonly string[]
+  readonly from: MoveEnd
+  readonly to: MoveEnd
+  /** The target may already have files in these volumes. */
+  readonly replace: boolean
+  readonly state: MoveState
+  readonly totalBytes: number
+  readonly copiedBytes: number
+  /** Why the move failed, or why its step is being retried. */
+  readonly error?: string
+  /** IDs of the records in `localVolumes` that exist only to carry this move's hold. */
+  readonly placeholders: readonly string[]
+  /** Volumes on the target that keep the replaced files. */
+  readonly backups: readonly string[]
+  /** The move has ended, and the target has removed its staging volumes. */
+  readonly isCleanedUp: boolean
+}
+
+export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
+
 /** The one cluster object; its ID is the cluster's. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
@@ -386,6 +409,7 @@ export interface Tables {
   readonly configs: Config
   readonly volumes: Volume
   readonly localVolumes: LocalVolume
+  readonly volumeMoves: VolumeMove
   readonly clusters: Cluster
 }
 
@@ -399,6 +423,7 @@ export const tableNames = [
   'configs',
   'volumes',
   'localVolumes',
+  'volumeMoves',
   'services',
   'revisions',
   'deployments',

@@ -92,7 +92,7 @@ export class ManagerRun {
     try {
       const isFounder = founding !== undefined
       const replica = await Replica.open(env, directory, { ...options, state, isFounder })
-      const manager = newManager(env, replica, leader, { ...options, state })
+      const manager = newManager(env, replica, { leader, tunnels }, { ...options, state })
       followUnlockKey(env, replica.store, keys)
       replica.connect()
       replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
@@ -153,7 +153,7 @@ export class ManagerRun {
 function newManager(
   env: Env,
   replica: Replica,
-  leader: LeaderCalls,
+  { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
   { keys, identity, state, founding, findLocalNetwork, isAgentAlive }: ManagerRunOptions,
 ): Manager {
   return new Manager(env, replica.store, {
@@ -165,6 +165,7 @@ function newManager(
       certificate: { role: 'manager', status: 'issued', certificatePem: keys.credentials.certificatePem },
     },
     newCluster: founding?.newCluster,
+    openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
     findLocalNetwork,
     events: replica.events,
     forward: (write) => {

@@ -13,6 +13,7 @@ import type { SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/answer.js'
 import { strictBoolean } from './http/query.js'
+import { inTurns } from './in-turns.js'
 import { doctorOperation, FindingSchema } from './schema/doctor.js'
 
 interface ExaminedNode {
@@ -53,16 +54,6 @@ function otherNodes(swarm: SwarmBackend, ownId: string): readonly Node[] {
 }
 
 const nameOf = ({ id, description }: Node): string => description?.Hostname ?? id
-
-/** Starts `work` on each item as soon as the one that many places before has ended. */
-function inTurns<T, R>(items: readonly T[], atOnce: number, work: (item: T) => Promise<R>): Promise<R>[] {
-  const started: Promise<R>[] = []
-  for (const [at, item] of items.entries()) {
-    const before = started[at - atOnce]
-    started.push(before === undefined ? work(item) : before.then(() => work(item)))
-  }
-  return started
-}
 
 /** Never rejects: a node that does not answer is a finding. */
 async function examineRemote(env: Env, swarm: SwarmBackend, node: Node): Promise<ExaminedNode> {

@@ -14,6 +14,7 @@ import { checkVersionRange, isOlderThan, maxApiVersion } from './http/versions.j
 import { networkDiffRoute } from './networks/diff.js'
 import { networkRoutes } from './networks/index.js'
 import { nodeRoutes } from './nodes.js'
+import { localVolumeRoutes } from './local-volumes/index.js'
 import { placementRoutes } from './placement.js'
 import { pruneRoutes } from './prune.js'
 import { recoveryRoutes } from './recovery.js'
@@ -89,6 +90,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   networkDiffRoute(app, context)
   volumeRoutes(app, context)
   placementRoutes(app, context)
+  localVolumeRoutes(app, context)
   stackRoutes(app, context)
   statusRoute(app, context)
   watchRoute(app, context)

@@ -79,6 +79,21 @@ export async function explainTask(
   }
 }
 
+/** Why a node could not run the task, even if the task's data and its neighbours moved there. */
+export async function obstaclesOn(
+  env: Env,
+  view: View,
+  task: Task,
+  nodeId: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { nodes } = await explainTask(env, view, task, signal)
+  const reasons = nodes.find((verdict) => verdict.nodeId === nodeId)?.reasons ?? []
+  return reasons
+    .filter(({ filter }) => !['local data', 'affinity', 'ready'].includes(filter))
+    .map(({ text }) => text)
+}
+
 /** Tasks of global services are made for one node. */
 function isBound({ slot, nodeId }: Task, service: Service | undefined): boolean {
   const { Global, GlobalJob } = service?.spec.Mode ?? {}

@@ -123,6 +123,7 @@ export class Scheduler implements Loop {
       case 'networks':
       case 'secrets':
       case 'configs':
+      case 'volumeMoves':
       case 'revisions':
       case 'deployments':
         break

@@ -58,6 +58,7 @@ const indexes = {
       (users) => users.map(serviceOfUser),
     ),
   },
+  volumeMoves: {},
   services: {
     name: byName<Service>(),
     /** By the ID of a network that its tasks join. */
@@ -121,7 +122,10 @@ export type View = { readonly [K in TableName]: ReadTable<Tables[K], IndexName<K
 
 export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K>> }
 
-type UniquelyNamed = Exclude<TableName, 'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes'>
+type UniquelyNamed = Exclude<
+  TableName,
+  'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes' | 'volumeMoves'
+>
 
 /** Whether no two objects of the table may have the same name, whatever the case. */
 export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
@@ -130,7 +134,8 @@ export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
     table !== 'revisions' &&
     table !== 'deployments' &&
     table !== 'tasks' &&
-    table !== 'localVolumes'
+    table !== 'localVolumes' &&
+    table !== 'volumeMoves'
   )
 }
 
@@ -155,6 +160,7 @@ export function emptyTables(): TableSet {
     configs: new Table(indexes.configs),
     volumes: new Table(indexes.volumes),
     localVolumes: new Table(indexes.localVolumes),
+    volumeMoves: new Table(indexes.volumeMoves),
     services: new Table(indexes.services),
     revisions: new Table(indexes.revisions),
     deployments: new Table(indexes.deployments),

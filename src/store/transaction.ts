@@ -59,6 +59,7 @@ export class Draft implements Tx {
   readonly configs: View['configs']
   readonly volumes: View['volumes']
   readonly localVolumes: View['localVolumes']
+  readonly volumeMoves: View['volumeMoves']
   readonly services: View['services']
   readonly revisions: View['revisions']
   readonly deployments: View['deployments']
@@ -81,6 +82,7 @@ export class Draft implements Tx {
     this.configs = head.configs
     this.volumes = head.volumes
     this.localVolumes = head.localVolumes
+    this.volumeMoves = head.volumeMoves
     this.services = head.services
     this.revisions = head.revisions
     this.deployments = head.deployments

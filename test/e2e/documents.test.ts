@@ -56,6 +56,8 @@ const before: Readonly<Record<string, string>> = {
   'docs/metrics.md': 'docker swarm init && docker service create -d --name web --replicas 3 busybox',
   'docs/migrate.md': `docker swarm init
     echo abc | docker config create site.yml -`,
+  'docs/moving-volumes.md': `${addNode2}
+    docker node update --availability pause node-2`,
   'docs/networks.md': 'docker swarm init',
   'docs/placement.md': `${addNode2}
     docker node update --label-add zone=eu node-2

@@ -36,7 +36,8 @@ const session = words(`
   ServiceLogs ServiceHistory SwarmStatus SwarmWatch Doctor ServiceRollback Rebalance SystemEvents ServiceDelete
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
-  SwarmJoin NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeForget
+  NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The same for what needs a real engine. */
@@ -144,6 +145,20 @@ test('the examples of the API work when they are pasted into a shell in their or
       const created = await one.skepd.request('POST', '/volumes/create', { body })
       assert.equal(created.status, 201, created.text)
     },
+    NodeVolumeList: async () => {
+      await one.docker.ok('node update --availability active node-1')
+      await one.docker.ok('node update --availability pause node-2')
+      // The task is slow to stop, so that the move lasts until it is cancelled.
+      const slow = '--container-label skep.sim.stop=1h --stop-grace-period 1h'
+      await one.docker.ok(
+        `service create -d --no-resolve-image --name db ${slow} --mount src=db_data,dst=/d postgres`,
+      )
+      await eventually('the record', async () =>
+        JSON.stringify(await get('/skep/v1/volumes')).includes('"recorded":true'),
+      )
+      await one.docker.ok('node update --availability active node-2')
+    },
+    NodeVolumeForget: () => one.docker.ok('node update --availability pause node-1'),
     NodeDelete: async () => {
       await two.skepd.request('POST', '/swarm/leave')
       await eventually('the node to be down', async () =>

@@ -21,6 +21,7 @@ const layers: readonly Readonly<Record<string, readonly string[]>>[] = [
     dispatcher: [],
     executor: [],
     doctor: [],
+    transfer: [],
   },
   { agent: [], manager: [] },
   { node: [] },

@@ -1,4 +1,4 @@
-import { byteText, cpuText } from '../../scheduler/index.js'
+import { byteText, cpuText } from '../../model/units.js'
 import type { NodeVerdict, TaskExplanation } from '../../scheduler/index.js'
 import { table } from '../table.js'
 

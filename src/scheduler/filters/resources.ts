@@ -1,5 +1,5 @@
 import { genericCount, genericUse } from '../generic-resources.js'
-import { byteText, cpuText } from '../units.js'
+import { byteText, cpuText } from '../../model/units.js'
 import type { Filter } from './filter.js'
 
 export const resources: Filter = {

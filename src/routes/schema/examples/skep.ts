@@ -23,6 +23,20 @@ const shopChanges = [
   { kind: 'service', name: 'shop_cache', action: 'create', changes: [] },
 ]
 
+const node1 = { nodeId: ids.node, hostname: 'node-1' }
+const aMove = {
+  id: 'k3v9q1xw7m2c5t8h0b4n6r1yd',
+  volumes: ['db_data'],
+  from: node1,
+  to: { nodeId: 'p7d2m9x4c1v8b5n3q6w0t2hzk', hostname: 'node-2' },
+  state: 'copying',
+  totalBytes: 2_147_483_648,
+  copiedBytes: 805_306_368,
+  error: '',
+  backups: [],
+  waiting: ['db.1'],
+}
+
 export const skepExamples: Examples = {
   StackPlan: {
     id: 'shop',
@@ -164,6 +178,31 @@ export const skepExamples: Examples = {
       ],
     },
   },
+  NodeVolumeList: {
+    answer: {
+      volumes: [
+        {
+          name: 'db_data',
+          ...node1,
+          driver: 'local',
+          sizeBytes: aMove.totalBytes,
+          users: ['db.1'],
+          containers: [],
+          leftBy: [],
+          recorded: true,
+          status: '',
+        },
+      ],
+      warnings: [],
+    },
+  },
+  NodeVolumeForget: { query: { name: 'db_data' }, answer: { forgotten: [node1] } },
+  VolumeMoveCreate: {
+    query: { name: 'db_data', to: 'node-2' },
+    answer: { ...aMove, state: 'checking', totalBytes: 0, copiedBytes: 0, waiting: [] },
+  },
+  VolumeMoveInspect: { id: 'db_data', answer: aMove },
+  VolumeMoveCancel: { id: 'db_data', answer: { ...aMove, state: 'cancelled' } },
   Rebalance: {
     query: { dryRun: true },
     answer: {

@@ -1,0 +1,95 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { errorText } from '../../model/errors.js'
+import { hasEnded } from '../../model/volume-move.js'
+import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
+import { DaemonClient, DaemonError, hostFlag } from '../daemon-client.js'
+import { parseCommand } from '../flags.js'
+import { outcomeText, progressText } from './text.js'
+
+const movesPath = '/skep/v1/volume-moves'
+const pollMs = 200
+/** Enough for an election, or for a restart of the daemon. */
+const reconnectTimeoutMs = 60_000
+const startTimeoutMs = 60_000
+
+const flags = {
+  ...hostFlag,
+  from: { type: 'string', default: '' },
+  replace: { type: 'boolean', default: false },
+  detach: { type: 'boolean', short: 'd', default: false },
+  cancel: { type: 'boolean', default: false },
+} as const
+
+/** `skep volume move`. The leader does the work, and this command only watches. */
+export async function move(args: readonly string[]): Promise<number> {
+  const least = args.includes('--cancel') ? 1 : 2
+  const { values, positionals, format } = parseCommand(args, flags, { least, most: 2 })
+  const [name = '', to = ''] = positionals
+  const client = new DaemonClient(values.host)
+  const query = new URLSearchParams({ name, to, from: values.from, replace: String(values.replace) })
+  const path = values.cancel
+    ? `${movesPath}/${encodeURIComponent(name)}/cancel`
+    : `${movesPath}?${query.toString()}`
+  let response = (await client.json('POST', path)) as VolumeMoveResponse
+  const waits = !values.cancel && !values.detach
+  if (waits) {
+    if (format === 'text' && !hasEnded(response)) console.log(outcomeText(response))
+    const show = format === 'text' ? statusLine(process.stdout) : () => undefined
+    response = await watch(client, response.id, show).finally(() => show(''))
+  }
+  const hasFailed = waits && response.state !== 'done'
+  if (format === 'json') console.log(JSON.stringify(response, undefined, 2))
+  else if (hasFailed) console.error(outcomeText(response))
+  else console.log(outcomeText(response))
+  return hasFailed ? 1 : 0
+}
+
+/** Resolves when the move has ended. After a success, it waits up to `startTimeoutMs` for the tasks. */
+async function watch(
+  client: DaemonClient,
+  id: string,
+  show: (line: string) => void,
+): Promise<VolumeMoveResponse> {
+  let doneAtMs: number | undefined
+  for (;;) {
+    const response = await read(client, id, show)
+    if (hasEnded(response)) {
+      doneAtMs ??= performance.now()
+      const isStarting = response.state === 'done' && response.waiting.length > 0
+      if (!isStarting || performance.now() - doneAtMs > startTimeoutMs) return response
+    }
+    show(progressText(response))
+    await sleep(pollMs)
+  }
+}
+
+async function read(
+  client: DaemonClient,
+  id: string,
+  show: (line: string) => void,
+): Promise<VolumeMoveResponse> {
+  const untilMs = performance.now() + reconnectTimeoutMs
+  for (;;) {
+    try {
+      return (await client.json('GET', `${movesPath}/${id}`)) as VolumeMoveResponse
+    } catch (error) {
+      if (error instanceof DaemonError && error.status < 500) throw error
+      if (performance.now() > untilMs) {
+        throw new Error(`the move continues, but cannot be watched: ${errorText(error)}`, { cause: error })
+      }
+      show('Waiting for the manager')
+      await sleep(pollMs)
+    }
+  }
+}
+
+/** Rewrites one line on a terminal. Elsewhere, it prints each change. */
+function statusLine(out: NodeJS.WriteStream): (line: string) => void {
+  let shown = ''
+  return (line) => {
+    if (line === shown) return
+    shown = line
+    if (out.isTTY) out.write(`\r\u001b[K${line.slice(0, out.columns || undefined)}`)
+    else if (line !== '') out.write(`${line}\n`)
+  }
+}

@@ -1,0 +1,58 @@
+import { byteText } from '../../model/units.js'
+import type { NodeVolumeList, VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
+import { table } from '../table.js'
+
+const barWidth = 24
+
+export function listText({ volumes }: NodeVolumeList): string {
+  const rows = volumes.map(({ name, hostname, driver, sizeBytes, users, containers, status }) => [
+    name,
+    hostname,
+    driver,
+    sizeBytes === undefined ? '-' : byteText(sizeBytes),
+    [...users, ...containers.map((container) => `container ${container}`)].join(', ') || '-',
+    status,
+  ])
+  return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
+}
+
+/** One line about the current step. */
+export function progressText({
+  state,
+  error,
+  to,
+  copiedBytes,
+  totalBytes,
+  waiting,
+}: VolumeMoveResponse): string {
+  if (error !== '') return `Retrying (--cancel gives up): ${error}`
+  if (state === 'checking') return 'Checking both nodes'
+  if (state === 'stopping') return 'Stopping the tasks'
+  if (state === 'installing') return `Switching to ${to.hostname}`
+  if (state === 'done') return `Starting ${waiting.join(', ')}`
+  const copied = Math.min(copiedBytes, totalBytes)
+  const share = totalBytes === 0 ? 1 : copied / totalBytes
+  const bar = '='.repeat(Math.floor(share * barWidth)).padEnd(barWidth)
+  return `Copying and verifying [${bar}] ${Math.floor(share * 100)}% ${byteText(copied)} of ${byteText(totalBytes)}`
+}
+
+export function outcomeText({
+  volumes,
+  from,
+  to,
+  state,
+  error,
+  totalBytes,
+  backups,
+  waiting,
+}: VolumeMoveResponse): string {
+  const subject = `${volumes.join(', ')} from ${from.hostname} to ${to.hostname}`
+  if (state === 'failed') return `Could not move ${subject}. The data stays on ${from.hostname}.\n${error}`
+  if (state === 'cancelled') return `Cancelled the move of ${subject}. The data stays on ${from.hostname}.`
+  if (state !== 'done') return `Moving ${subject}.`
+  return [
+    `Moved ${subject}: ${byteText(totalBytes)}, verified. The old copy stays on ${from.hostname}.`,
+    ...backups.map((backup) => `The files that ${to.hostname} had before are in volume ${backup}.`),
+    ...waiting.map((user) => `${user} does not run yet: see \`skep status\`.`),
+  ].join('\n')
+}

@@ -1,0 +1,19 @@
+/** The names that engines accept for local volumes. */
+export const volumeNamePattern = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
+
+/** The steps of a move, in their order, and then its outcomes. */
+export const moveStates = [
+  'checking',
+  'stopping',
+  'copying',
+  'installing',
+  'done',
+  'failed',
+  'cancelled',
+] as const
+
+export type MoveState = (typeof moveStates)[number]
+
+export function hasEnded({ state }: { readonly state: string }): boolean {
+  return state === 'done' || state === 'failed' || state === 'cancelled'
+}

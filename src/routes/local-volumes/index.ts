@@ -1,0 +1,82 @@
+import type { FastifyInstance } from 'fastify'
+import { findMove, onlyCopy } from '../../control/volume-moves.js'
+import { requireFeature } from '../../model/cluster-version.js'
+import { SwarmError } from '../../model/errors.js'
+import { userOf, volumeKey } from '../../model/local-volumes.js'
+import { TaskState } from '../../model/task-state.js'
+import { volumeNamePattern } from '../../model/volume-move.js'
+import { copiesOf } from '../../store/local-volumes.js'
+import type { View } from '../../store/schema.js'
+import { namedVolume } from '../../store/volume-moves.js'
+import type { Plain, RouteContext, WithId } from '../context.js'
+import { sendJson } from '../http/answer.js'
+import { strictBoolean, type Query } from '../http/query.js'
+import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
+import { listVolumes } from './list.js'
+
+/** The routes behind `skep volume`. On any manager. */
+export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { swarm } = context.backend
+  // After a write, `manager()` waits until a follower has applied it.
+  const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
+
+  app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
+    sendJson(reply, await listVolumes(context, (await swarm.manager()).view)),
+  )
+  app.post<Plain>('/skep/v1/volumes/forget', { schema: operations.forget }, async ({ query }, reply) => {
+    const { control } = await swarm.manager()
+    const args = { name: required(query, 'name'), node: query['node'] || undefined }
+    return sendJson(reply, await control.forgetVolume(args))
+  })
+  app.post<Plain>('/skep/v1/volume-moves', { schema: operations.move }, async ({ query }, reply) => {
+    const { view, control } = await swarm.manager()
+    const args = {
+      name: required(query, 'name'),
+      to: required(query, 'to'),
+      replace: strictBoolean(query, 'replace'),
+    }
+    const from = query['from'] || (await findUnrecorded(context, view, args.name))
+    const { id } = await control.moveVolume({ ...args, from })
+    return sendJson(reply, await readMove(id), 202)
+  })
+  app.get<WithId>('/skep/v1/volume-moves/:id', { schema: operations.inspect }, async ({ params }, reply) =>
+    sendJson(reply, await readMove(params.id)),
+  )
+  app.post<WithId>(
+    '/skep/v1/volume-moves/:id/cancel',
+    { schema: operations.cancel },
+    async ({ params }, reply) => {
+      const { control } = await swarm.manager()
+      const { id } = await control.cancelVolumeMove({ ref: params.id })
+      return sendJson(reply, await readMove(id))
+    },
+  )
+}
+
+function required(query: Query, name: string): string {
+  const value = query[name] ?? ''
+  if (value === '') throw new SwarmError('InvalidArgument', `the parameter ${name} is required`)
+  return value
+}
+
+/** The node of a volume that no task has used. Undefined if the leader can decide by itself. */
+async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
+  if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined
+  requireFeature(view, 'volumeMoves')
+  const { volumes } = await listVolumes(context, view)
+  return onlyCopy(
+    name,
+    volumes.filter((volume) => volume.name === name),
+  ).nodeId
+}
+
+function moveResponse(view: View, ref: string): VolumeMoveResponse {
+  const { id, volumes, from, to, state, totalBytes, copiedBytes, error = '', backups } = findMove(view, ref)
+  const tasks = volumes
+    .flatMap((name) => view.tasks.by('localVolume', volumeKey(namedVolume(name))))
+    .filter(
+      ({ desiredState, status }) => desiredState <= TaskState.Running && status.state !== TaskState.Running,
+    )
+  const waiting = [...new Set(tasks.map(userOf))].toSorted()
+  return { id, volumes, from, to, state, totalBytes, copiedBytes, error, backups, waiting }
+}

@@ -1,0 +1,106 @@
+import { withDeadline } from '../../env/deadline.js'
+import { nodeHasFeature } from '../../model/cluster-version.js'
+import { errorText } from '../../model/errors.js'
+import { isTemplate, userOf, type VolumeName } from '../../model/local-volumes.js'
+import type { LocalVolume, Node } from '../../model/objects.js'
+import { copiesOf, copyOn, tasksUsing } from '../../store/local-volumes.js'
+import type { View } from '../../store/schema.js'
+import { activeMoveOf, namedVolume } from '../../store/volume-moves.js'
+import { invoke, volumeCalls, type NodeVolume } from '../../transfer/index.js'
+import type { RouteContext } from '../context.js'
+import { inTurns } from '../in-turns.js'
+import type { NodeVolumeList } from '../schema/local-volumes.js'
+
+/** Longer than a node takes to measure its volumes. */
+const nodeTimeoutMs = 25_000
+const nodesAtOnce = 100
+
+type Row = NodeVolumeList['volumes'][number]
+
+interface NodeReport {
+  readonly nodeId: string
+  readonly hostname: string
+  readonly volumes: readonly NodeVolume[]
+  /** Why the node did not respond. */
+  readonly warning?: string
+}
+
+/** What the nodes report, and the records that no node confirms. */
+export async function listVolumes(context: RouteContext, view: View): Promise<NodeVolumeList> {
+  const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
+  const reports = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askNode(context, node)))
+  const reportByNode = new Map(reports.map((report) => [report.nodeId, report]))
+  const reported = reports.flatMap(({ nodeId, hostname, volumes }) =>
+    volumes.map((volume): Row => ({
+      ...volume,
+      nodeId,
+      hostname,
+      ...useOf(view, namedVolume(volume.name), nodeId),
+    })),
+  )
+  const unconfirmed = view.localVolumes.list().flatMap((copy): Row[] => {
+    const { source: name, nodeId, hostname } = copy
+    const report = reportByNode.get(nodeId)
+    if (report?.volumes.some((volume) => volume.name === name) === true) return []
+    const use = useOf(view, copy, nodeId)
+    const status = [use.status, absenceOf(copy, report)].filter((text) => text !== '').join('; ')
+    return [
+      {
+        name,
+        driver: copy.type === 'bind' ? 'bind' : 'local',
+        containers: [],
+        nodeId,
+        hostname,
+        ...use,
+        status,
+      },
+    ]
+  })
+  return {
+    volumes: [...reported, ...unconfirmed].toSorted(
+      (a, b) => a.name.localeCompare(b.name) || a.hostname.localeCompare(b.hostname),
+    ),
+    warnings: reports.flatMap(({ warning }) => warning ?? []).toSorted(),
+  }
+}
+
+async function askNode({ env, backend }: RouteContext, node: Node): Promise<NodeReport> {
+  const hostname = node.description?.Hostname || node.id
+  const report = { nodeId: node.id, hostname, volumes: [] }
+  if (node.status.state !== 'ready') return { ...report, warning: `${hostname} is ${node.status.state}` }
+  if (!nodeHasFeature(node, 'volumeMoves')) return { ...report, warning: `${hostname} needs a newer skepd` }
+  const peer = { name: hostname, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep volume ls') }
+  const invocation = { peer, call: volumeCalls.list, args: null }
+  try {
+    return {
+      ...report,
+      volumes: await withDeadline(env, nodeTimeoutMs, (signal) => invoke(invocation, signal)),
+    }
+  } catch (error) {
+    return { ...report, warning: errorText(error) }
+  }
+}
+
+function useOf(view: View, volume: VolumeName, nodeId: string) {
+  const copy = copyOn(view, volume, nodeId)
+  const running = tasksUsing(view, volume, nodeId).map((task) =>
+    task.slot === 0 ? task.serviceAnnotations.name : userOf(task),
+  )
+  const users = [...new Set([...(copy?.users ?? []), ...running])].toSorted()
+  const leftBy = copy?.leftBy ?? []
+  const move = activeMoveOf(view, volume.source)
+  let status = ''
+  if (move?.from.nodeId === nodeId) status = `moving to ${move.to.hostname}`
+  else if (move?.to.nodeId === nodeId) status = `arriving from ${move.from.hostname}`
+  else if (leftBy.length > 0) status = `left behind by ${leftBy.join(', ')}`
+  else if (copy === undefined && users.length === 0 && copiesOf(view, volume).length > 0)
+    status = 'other copy'
+  return { users, leftBy, recorded: copy !== undefined, status }
+}
+
+/** Why the node's report lacks a recorded volume. Empty if that is normal. */
+function absenceOf(copy: LocalVolume, report: NodeReport | undefined): string {
+  if (report === undefined) return 'node removed'
+  if (report.warning !== undefined) return 'node unreachable'
+  return copy.type === 'bind' || isTemplate(copy) || copy.hold !== undefined ? '' : 'missing'
+}

@@ -1,0 +1,125 @@
+import { Type } from 'typebox'
+import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
+import { moveStates } from '../../model/volume-move.js'
+import { answer, oneOf, optional } from './answer.js'
+import { nodeId } from './objects.js'
+import { flagArgument, operation } from './operation.js'
+
+const node = { nodeId, hostname: text('Host name of the node.') }
+const names = (description: string) => list(Type.String(), description)
+
+const VolumeNodeSchema = answer('VolumeNode', node, 'A node that has or gets a volume.')
+
+const NodeVolumeSchema = answer(
+  'NodeVolume',
+  {
+    name: example('db_data', text('Name of the volume, or the path of a bind mount.')),
+    ...node,
+    driver: text('Driver of the volume, or `bind`.'),
+    sizeBytes: optional(int64('Bytes in its files, without holes. Absent if unknown.')),
+    users: names('Slots whose data this is, such as `db.1`, and other services that mount it now.'),
+    containers: names('Standalone containers that mount it, running or not.'),
+    leftBy: names('Slots that started on another node, without this data.'),
+    recorded: flag('The scheduler knows this copy, and sends tasks to it.'),
+    status: example('moving to node-2', text('Anything unusual about this copy. Otherwise empty.')),
+  },
+  'One node’s copy of a volume.',
+)
+
+const NodeVolumeListSchema = answer(
+  'NodeVolumes',
+  {
+    volumes: list(NodeVolumeSchema, 'Sorted by name, then by host name.'),
+    warnings: names('Why nodes did not respond. The list has only their recorded volumes.'),
+  },
+  'The volumes of all nodes.',
+)
+export type NodeVolumeList = Spec<typeof NodeVolumeListSchema>
+
+const VolumeMoveSchema = answer(
+  'VolumeMove',
+  {
+    id: text('ID of the move.'),
+    volumes: names('The requested volume, and those that share a task with it.'),
+    from: VolumeNodeSchema,
+    to: VolumeNodeSchema,
+    state: oneOf(moveStates, 'The current step, or the outcome. `copying` includes the verification.'),
+    totalBytes: int64('Size of the volumes when the move began.'),
+    copiedBytes: int64('Bytes sent so far, including metadata. An interrupted copy starts again.'),
+    error: text('Why the move failed, or why its step is being retried. Otherwise empty.'),
+    backups: names('Volumes on the target that keep the replaced files.'),
+    waiting: names('Users of the volumes that should run, but do not run yet.'),
+  },
+  'A move of volumes from one node to another.',
+)
+export type VolumeMoveResponse = Spec<typeof VolumeMoveSchema>
+
+const ForgottenVolumeSchema = answer(
+  'ForgottenVolume',
+  { forgotten: list(VolumeNodeSchema, 'The nodes whose copy the swarm has forgotten.') },
+  'The result of forgetting a volume.',
+)
+export type ForgottenVolume = Spec<typeof ForgottenVolumeSchema>
+
+const moveParams = Type.Object({ id: text('ID of the move, or the name of a volume that is being moved.') })
+const theMove = { description: 'The move.', schema: VolumeMoveSchema }
+
+export const localVolumeOperations = {
+  list: operation({
+    tag: 'Skep',
+    id: 'NodeVolumeList',
+    summary: 'List the volumes of all nodes',
+    description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
+    answers: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
+    errors: [500, 503],
+  }),
+  forget: operation({
+    tag: 'Skep',
+    id: 'NodeVolumeForget',
+    summary: 'Let tasks start without their data',
+    description: 'Removes the record of where a volume is. No files are deleted.',
+    query: {
+      name: text('Name of the volume, or the path of a bind mount.'),
+      node: text('ID or name of the node. Default: the nodes that take no tasks, or else all nodes.'),
+    },
+    required: ['name'],
+    answers: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },
+    errors: [400, 404, 409, 500, 503],
+  }),
+  move: operation({
+    tag: 'Skep',
+    id: 'VolumeMoveCreate',
+    summary: 'Move a volume to another node',
+    description:
+      'The leader stops the volume’s tasks, copies and verifies the files, and starts the tasks on the target. The source keeps its copy. While the move runs, the same request returns it again.',
+    query: {
+      name: text('Name of the volume.'),
+      to: text('ID or name of the target node.'),
+      from: text('ID or name of the source node. Needed if several nodes have the volume.'),
+      replace: flagArgument(
+        'Accepts a target that has files in this volume, and keeps them under another name.',
+      ),
+    },
+    required: ['name', 'to'],
+    answers: { 202: theMove },
+    errors: [400, 404, 409, 500, 503],
+  }),
+  inspect: operation({
+    tag: 'Skep',
+    id: 'VolumeMoveInspect',
+    summary: 'Get the progress of a move',
+    description: 'The swarm also keeps the latest moves that have ended.',
+    params: moveParams,
+    answers: { 200: theMove },
+    errors: [404, 500, 503],
+  }),
+  cancel: operation({
+    tag: 'Skep',
+    id: 'VolumeMoveCancel',
+    summary: 'Cancel a move',
+    description: 'The tasks start again on the source. This also works while source or target is down.',
+    params: moveParams,
+    answers: { 200: theMove },
+    errors: [400, 404, 500, 503],
+  }),
+}

@@ -1,0 +1,63 @@
+import type { VolumeName } from '../model/local-volumes.js'
+import type { VolumeMove } from '../model/objects.js'
+import { hasEnded } from '../model/volume-move.js'
+import { copyOn, ensureCopy } from './local-volumes.js'
+import type { View } from './schema.js'
+import type { Tx } from './transaction.js'
+
+/** The steps of a move that change the records of local volumes. */
+
+export const namedVolume = (source: string): VolumeName => ({ type: 'volume', source })
+
+export function activeMoveOf(view: View, name: string): VolumeMove | undefined {
+  return view.volumeMoves.list().find((move) => !hasEnded(move) && move.volumes.includes(name))
+}
+
+/** Stops the tasks that use the volumes on either node, and makes their replacements wait. */
+export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void {
+  const placeholders: string[] = []
+  for (const name of volumes) {
+    const hold = `volume ${name} is being moved to ${to.hostname}`
+    for (const { nodeId } of [from, to]) {
+      const isNew = copyOn(tx, namedVolume(name), nodeId) === undefined
+      const copy = tx.update('localVolumes', ensureCopy(tx, namedVolume(name), nodeId).id, { hold })
+      if (isNew) placeholders.push(copy.id)
+    }
+  }
+  tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
+}
+
+/** Hands the source's users to the target, and lets them start. */
+export function completeMove(
+  tx: Tx,
+  { id, volumes, from, to }: VolumeMove,
+  backups: readonly string[],
+): void {
+  for (const volume of volumes.map(namedVolume)) {
+    const source = ensureCopy(tx, volume, from.nodeId)
+    const target = ensureCopy(tx, volume, to.nodeId)
+    const users = [...new Set([...target.users, ...source.users])]
+    const leftBy = source.leftBy.filter((user) => !users.includes(user))
+    tx.remove('localVolumes', source.id)
+    tx.update('localVolumes', target.id, { users, leftBy, hold: undefined })
+  }
+  tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
+}
+
+/** Lets the users start again where they were. With an error the move has failed, otherwise it is cancelled. */
+export function abandonMove(
+  tx: Tx,
+  { id, volumes, from, to, placeholders }: VolumeMove,
+  error?: string,
+): void {
+  for (const volume of volumes.map(namedVolume)) {
+    for (const { nodeId } of [from, to]) {
+      const copy = copyOn(tx, volume, nodeId)
+      if (copy?.hold === undefined) continue
+      // A record that only carried the hold would attract tasks to a node without the data.
+      if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
+      else tx.update('localVolumes', copy.id, { hold: undefined })
+    }
+  }
+  tx.update('volumeMoves', id, { state: error === undefined ? 'cancelled' : 'failed', error })
+}

@@ -1,0 +1,5 @@
+/** A copy leaves this much of the target's disk free for skepd and the containers. */
+export const reservedBytes = 256 * 1024 * 1024
+
+/** Exit code of the archive process if a retry may help. Source: `EX_TEMPFAIL` in sysexits.h. */
+export const temporaryFailure = 75

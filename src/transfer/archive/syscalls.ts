@@ -1,0 +1,91 @@
+import { constants } from 'node:os'
+import { getSystemErrorName } from 'node:util'
+import koffi from 'koffi'
+
+/** File system calls of 64-bit Linux that Node.js lacks. None of them follows a symbolic link. */
+
+const libc = koffi.load(null)
+const { ENOTSUP, ENXIO } = constants.errno
+const AT_FDCWD = -100
+const AT_SYMLINK_NOFOLLOW = 0x100
+const SEEK_DATA = 3
+const SEEK_HOLE = 4
+const SYNC_FILE_RANGE_WAIT_BEFORE = 1
+const SYNC_FILE_RANGE_WRITE = 2
+const XATTR_SIZE_MAX = 65_536
+
+/**
+ * Binds on first use, because glibc before 2.33 has no `mknod`, and few volumes need it.
+ * @param expectedErrno makes the call return -1. Any other error is thrown.
+ */
+function bind(result: string, name: string, parameters: string, expectedErrno?: number) {
+  let call: ((...args: unknown[]) => unknown) | undefined
+  return (...args: readonly (Buffer | BigInt64Array | number | bigint)[]): number => {
+    call ??= libc.func(`${result} ${name}(${parameters})`)
+    const value = Number(call(...args))
+    if (value !== -1 || koffi.errno() === expectedErrno) return value
+    throw new Error(`${name}: ${getSystemErrorName(-koffi.errno())}`)
+  }
+}
+
+const llistxattr = bind('long', 'llistxattr', 'void *, void *, size_t', ENOTSUP)
+const lgetxattr = bind('long', 'lgetxattr', 'void *, void *, void *, size_t')
+const lsetxattr = bind('int', 'lsetxattr', 'void *, void *, void *, size_t, int')
+const lseek = bind('long', 'lseek', 'int, long, int', ENXIO)
+const mknod = bind('int', 'mknod', 'void *, uint32_t, uint64_t')
+const utimensat = bind('int', 'utimensat', 'int, void *, void *, int')
+const syncFileRange = bind('int', 'sync_file_range', 'int, long, long, uint32_t')
+
+export const syncFileSystem: (fd: number) => void = bind('int', 'syncfs', 'int')
+
+/** File names need not be UTF-8, so every path in this folder is a Latin-1 string: one character for each byte. */
+export const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
+
+const cString = (text: string) => bytesOf(`${text}\0`)
+const scratch = Buffer.alloc(XATTR_SIZE_MAX)
+
+/** Extended attributes, which include ACLs and capabilities: sorted names, with values in base64. */
+export function readAttributes(path: string): [name: string, value: string][] {
+  const file = cString(path)
+  const length = llistxattr(file, scratch, scratch.length)
+  if (length <= 0) return []
+  const names = scratch.toString('latin1', 0, length - 1).split('\0')
+  return names
+    .toSorted()
+    .map((name) => [
+      name,
+      scratch.toString('base64', 0, lgetxattr(file, cString(name), scratch, scratch.length)),
+    ])
+}
+
+export function writeAttribute(path: string, name: string, base64: string): void {
+  const value = Buffer.from(base64, 'base64')
+  lsetxattr(cString(path), cString(name), value, value.length, 0)
+}
+
+/** The ranges of a file that are not holes. */
+export function* dataRanges(fd: number): Generator<readonly [start: number, end: number]> {
+  for (let start = lseek(fd, 0, SEEK_DATA); start !== -1;) {
+    const end = lseek(fd, start, SEEK_HOLE)
+    yield [start, end]
+    start = lseek(fd, end, SEEK_DATA)
+  }
+}
+
+/** Creates a FIFO, socket or device. */
+export function makeSpecialFile(path: string, mode: number, device: number): void {
+  mknod(cString(path), mode, device)
+}
+
+/** Sets the access and modification time. Node.js itself drops the nanoseconds. */
+export function setTimes(path: string, unixNs: bigint): void {
+  const second = 1_000_000_000n
+  const nanos = ((unixNs % second) + second) % second
+  const time = [(unixNs - nanos) / second, nanos]
+  utimensat(AT_FDCWD, cString(path), BigInt64Array.of(...time, ...time), AT_SYMLINK_NOFOLLOW)
+}
+
+/** Waits for the file's previous writeback, and starts the next one. */
+export function startWriteback(fd: number): void {
+  syncFileRange(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE)
+}

@@ -1,0 +1,163 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { hasEnded, moveStates } from '../../src/model/volume-move.js'
+import type { VolumeMoveResponse } from '../../src/routes/schema/local-volumes.js'
+import { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { describeTree, fillTree } from '../lib/file-tree.js'
+import { Hosts } from '../lib/hosts.js'
+import { growthMb } from '../lib/memory.js'
+import { needs } from '../lib/needs.js'
+import { skep } from '../lib/skep-cli.js'
+import { isSoak } from '../sim/seeds.js'
+
+const [manager, docker, podman] = [1, 2, 3]
+const tlsPipe = fileURLToPath(new URL('../lib/tls-pipe-process.js', import.meta.url))
+const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
+
+suite('volumes move between a worker with Docker and one with Podman', { skip }, () => {
+  let hosts: Hosts
+  let cluster: TestCluster
+
+  before(async () => {
+    hosts = await Hosts.create([{}, { engine: 'docker-current' }, { engine: 'podman' }])
+    const workers = hosts.all.slice(1)
+    await Promise.all(workers.map((host) => host.startEngine()))
+    const engines = [undefined, ...workers.map(({ socketPath }) => `unix://${socketPath}`)]
+    cluster = await TestCluster.start(3, [], { sites: hosts.all, engines })
+    await cluster.init(manager, ['--availability', 'drain'])
+    await Promise.all(workers.map(({ number }) => cluster.join(number, 'worker')))
+  })
+  after(async () => {
+    await cluster?.stop()
+    await hosts?.stop()
+  })
+
+  const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
+  const pathOf = (node: number, name: string) => on(node, `volume inspect -f {{.Mountpoint}} ${name}`)
+  const treeOf = async (node: number, name: string) => describeTree(await pathOf(node, name))
+
+  async function volume(line: string, expectedCode = 0, node = manager): Promise<string> {
+    const { code, stdout, stderr } = await skep(cluster.node(node), ['volume', ...line.split(' ')])
+    assert.equal(code, expectedCode, stdout + stderr)
+    return stdout + stderr
+  }
+
+  async function createVolume(name: string, megabytes: number): Promise<string> {
+    await on(docker, `volume create --label owner=shop ${name}`)
+    const path = await pathOf(docker, name)
+    await fillTree(path, megabytes)
+    return path
+  }
+
+  async function callMoves(method: string, path: string): Promise<VolumeMoveResponse> {
+    const reply = await cluster.node(manager).skepd.request(method, `/skep/v1/volume-moves${path}`)
+    assert.ok(reply.status < 300, reply.text)
+    return reply.json() as VolumeMoveResponse
+  }
+
+  async function awaitDone(id: string): Promise<void> {
+    const { state, error } = await eventually('the end of the move', async () => {
+      const move = await callMoves('GET', `/${id}`)
+      return hasEnded(move) && move
+    })
+    assert.equal(state, 'done', error)
+  }
+
+  /** Like a move, it ends when the files are on disk. */
+  async function timeTar(path: string): Promise<number> {
+    const [source, target] = [hosts.host(docker), hosts.host(podman)]
+    const folder = join(target.dir, 'tar')
+    mkdirSync(folder)
+    const tar = "tar --sparse --numeric-owner --xattrs --xattrs-include='*' --warning=none"
+    const served = target.exec(process.execPath, tlsPipe, 'listen', `${tar} -xC ${folder}; sync -f ${folder}`)
+    await eventually('the TLS server', () => target.run('ss -ltn').includes(':4433 '))
+    const startMs = performance.now()
+    assert.equal(
+      await source.exec(process.execPath, tlsPipe, target.address, `${tar} -cC ${path} .`),
+      'exit 0',
+    )
+    const tookMs = performance.now() - startMs
+    await served
+    rmSync(folder, { recursive: true })
+    return tookMs
+  }
+
+  const megabytes = isSoak ? 2048 : 160
+  test(`${megabytes} MB arrive unchanged, with little memory`, async (t) => {
+    const path = await createVolume('large', megabytes)
+    await hosts.host(docker).exec('sync', '-f', path)
+    const pids = cluster.nodes.map(({ skepd }) => skepd.pid)
+    const startMs = performance.now()
+    const growth = await growthMb(pids, async () =>
+      awaitDone((await callMoves('POST', '?name=large&to=node-3')).id),
+    )
+    const moveMs = performance.now() - startMs
+    const tarMs = await timeTar(path)
+    const result = `move ${Math.round(moveMs)} ms, tar through TLS ${Math.round(tarMs)} ms, speed ratio ${(tarMs / moveMs).toFixed(2)}; extra MB in leader, source, target: ${growth.join(', ')}`
+    t.diagnostic(result)
+    assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeTree(path)])))
+    assert.equal(await on(podman, 'volume inspect -f {{.Labels.owner}} large'), 'shop')
+    assert.ok(Math.max(...growth) < 100, result)
+    // In the short form, the time goes into starting processes.
+    if (isSoak) assert.ok(tarMs / moveMs >= 0.5, result)
+  })
+
+  test('a service follows its volumes, there and back', async () => {
+    const task = (node: number) => on(node, 'ps -q --filter label=com.docker.swarm.service.name=db')
+    await on(manager, 'node update --availability pause node-3')
+    await on(
+      manager,
+      'service create -d --no-resolve-image --name db --stop-signal KILL --restart-condition none --mount src=data,dst=/d --mount src=wal,dst=/w whoami',
+    )
+    await eventually('the task', async () => (await on(manager, 'service ls')).includes('1/1'))
+    await on(manager, 'node update --availability active node-3')
+    await on(docker, `exec ${await task(docker)} touch /d/first /w/log`)
+    await on(docker, `exec ${await task(docker)} chown 999:998 /d`)
+    assert.match(await volume('move data node-3', 1, docker), /not a swarm manager/)
+    assert.match(await volume('move data node-3'), /^Moved data, wal from node-2 to node-3/m)
+    assert.equal(await task(docker), '')
+    assert.equal(await on(podman, `exec ${await task(podman)} stat -c %u:%g /d`), '999:998')
+    await on(podman, `exec ${await task(podman)} mv /w/log /d/second`)
+
+    await on(podman, 'run -d --name box --network none --stop-signal KILL -v data:/d whoami')
+    assert.match(
+      await volume('ls'),
+      /^data +node-2 +local +0 B +- +other copy\ndata +node-3 +local +0 B +db.1, container box\nlarge +node-2 +local +[\d.]+ [MG]iB/m,
+    )
+    assert.match(await volume('move data node-2 --replace', 1), /in use by container box: stop it first/)
+    await on(podman, 'stop box')
+    const [, backup] = /volume (data-before-\w+)/.exec(await volume('move data node-2 --replace')) ?? []
+    assert.equal(await on(docker, `exec ${await task(docker)} ls /d /w`), '/d:\nfirst\nsecond\n\n/w:')
+    assert.equal(await hosts.host(docker).exec('ls', await pathOf(docker, backup ?? '')), 'first\n')
+    await on(manager, 'service rm db')
+    assert.match(await volume('forget data'), /^Forgot data on node-2/)
+  })
+
+  const steps: readonly string[] = moveStates
+  for (const step of isSoak ? steps.slice(0, 4) : ['copying']) {
+    for (const [role, victim] of Object.entries(
+      isSoak ? { leader: manager, source: docker, target: podman } : { target: podman },
+    )) {
+      test(`a move survives kill -9 of the ${role}, from the step ${step} on`, async () => {
+        const name = `${role}-${step}`
+        const path = await createVolume(name, 32)
+        const { id } = await callMoves('POST', `?name=${name}&from=node-2&to=node-3`)
+        // Without a pause, because some steps take only milliseconds.
+        for (let state = ''; steps.indexOf(state) < steps.indexOf(step);)
+          ({ state } = await callMoves('GET', `/${id}`))
+        await cluster.node(victim).skepd.restart('SIGKILL')
+        await awaitDone(id)
+        await eventually('the clean-up', async () => !(await on(podman, 'volume ls')).includes('skep-move'))
+        assert.equal(await treeOf(podman, name), await describeTree(path))
+        await eventually(
+          'all nodes',
+          async () => (await on(manager, 'node ls')).match(/Ready/g)?.length === 3,
+        )
+      })
+    }
+  }
+})
