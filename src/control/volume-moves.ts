@@ -3,7 +3,14 @@ import { clusterOf } from '../model/cluster-of.js'
 import { requireNodeFeature } from '../model/cluster-version.js'
 import { nodeMatches, tryParseConstraints } from '../model/constraint.js'
 import { SwarmError } from '../model/errors.js'
-import { isTemplate, serviceOfUser, volumeKey, type VolumeName } from '../model/local-volumes.js'
+import {
+  declaredDataMounts,
+  isTemplate,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+  type VolumeName,
+} from '../model/local-volumes.js'
 import type { LocalVolume, Node, Service, VolumeMove } from '../model/objects.js'
 import { placementOf } from '../model/placement.js'
 import { TaskState } from '../model/task-state.js'
@@ -48,6 +55,7 @@ export function moveVolume(
     for (const volume of volumes) {
       mustNotBeMoving(tx, volume)
       checkUsers(tx, volume, source, target)
+      mustNotMergeReplicas(tx, volume, source, target)
     }
     removeOldMoves(tx)
     const { id } = tx.create('volumeMoves', {
@@ -103,7 +111,7 @@ export function forgetVolume(
         ({ desiredState }) => desiredState < TaskState.Shutdown,
       )
       // A path in use can be forgotten, because that is how users say that they have copied it.
-      if (task !== undefined && copy.type === 'volume' && takesTasks(tx, copy)) {
+      if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
         throw refusal(
           `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
         )
@@ -131,6 +139,12 @@ function copiesToForget(view: View, copies: readonly LocalVolume[], node: string
 function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
   return node?.status.state === 'ready' && isActive(node)
+}
+
+/** Also true for a node that is paused, or whose daemon restarts. */
+function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
+  const node = view.nodes.get(nodeId)
+  return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
 }
 
 function mustNotBeMoving(view: View, name: string): void {
@@ -184,7 +198,9 @@ function withCompanions(view: View, name: string, source: Node): readonly string
   const names = new Set([name])
   for (const known of names) {
     for (const user of copyOn(view, namedVolume(known), source.id)?.users ?? []) {
-      for (const copy of view.localVolumes.by('user', user).filter(({ nodeId }) => nodeId === source.id)) {
+      if (!mayMount(view, user, namedVolume(known))) continue
+      for (const copy of view.localVolumes.by('user', user)) {
+        if (copy.nodeId !== source.id || !mayMount(view, user, copy)) continue
         if (copy.type === 'bind' || isTemplate(copy)) {
           throw refusal(
             `${user} also uses ${volumeKey(copy)}, which Skep cannot move: copy it yourself, and run \`skep volume forget ${copy.source} --node ${copy.hostname}\``,
@@ -195,6 +211,35 @@ function withCompanions(view: View, name: string, source: Node): readonly string
     }
   }
   return [...names]
+}
+
+function specOfUser(view: View, user: string): Service['spec'] | undefined {
+  return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
+}
+
+/** False if the user's service has dropped the mount. A removed service may return with all its mounts. */
+function mayMount(view: View, user: string, volume: VolumeName): boolean {
+  const spec = specOfUser(view, user)
+  if (spec === undefined) return true
+  return declaredDataMounts(spec.TaskTemplate).some(
+    (mount) => isTemplate(mount) || volumeKey(mount) === volumeKey(volume),
+  )
+}
+
+/** The replica on the target would lose its data, and both would then write to the same files. */
+function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
+  const arriving = copyOn(view, namedVolume(name), source.id)?.users.map(serviceOfUser) ?? []
+  const resident = tasksUsing(view, namedVolume(name), target.id)
+    .map(userOf)
+    .find(
+      (user) =>
+        arriving.includes(serviceOfUser(user)) &&
+        placementOf(specOfUser(view, user)?.Labels).volumeCopies !== 'one',
+    )
+  if (resident === undefined) return
+  throw refusal(
+    `${resident} has its own data in volume ${name} on ${nameOf(target)}: choose another node, or set skep.volume-copies=one if the replicas may share their files`,
+  )
 }
 
 /** Refuses if a service would not follow the volume, because it could then continue on the old copy. */

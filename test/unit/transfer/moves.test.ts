@@ -204,3 +204,30 @@ test('forget takes the copies of unavailable nodes, and spares one in use', asyn
   await assert.rejects(control.forgetVolume({ name: 'other' }), { code: 'NotFound' })
   assert.deepEqual(records(), ['data a db.1'])
 })
+
+test('forget spares the copy of a task whose node is paused, or restarts its daemon', async (t) => {
+  const { store, control, setState } = await setUp(t)
+  await store.update((tx) => tx.create('tasks', runningTask))
+  await setState('a', 'disconnected')
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+  await setState('a', 'ready')
+  await store.update((tx) => tx.update('nodes', 'a', { spec: { Availability: 'pause' } }))
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+})
+
+test('a move does not give two replicas the same files', async (t) => {
+  const { store, record, start } = await setUp(t)
+  await record('data', 'b', 'db.2')
+  await store.update((tx) => tx.create('tasks', { ...runningTask, nodeId: 'b', slot: 2 }))
+  await assert.rejects(start({ from: 'a', replace: true }), /db.2 has its own data in volume data on b/)
+})
+
+test('a move leaves out what the service no longer mounts', async (t) => {
+  const { store, record, start } = await setUp(t)
+  await record('former', 'a', 'db.1')
+  await record('/srv/former', 'a', 'db.1')
+  const spec = { Name: 'db', TaskTemplate: runningTask.spec }
+  await store.update((tx) => tx.create('services', newObject(aService({ id: 's', spec }))))
+  const id = await start()
+  assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data'])
+})
