@@ -27,6 +27,19 @@ export function serviceOfUser(user: string): string {
   return user.replace(/\.\d+$/, '')
 }
 
+/** The slot of a user. Undefined for a job. */
+export function slotOfUser(user: string): number | undefined {
+  const digits = /\.(\d+)$/.exec(user)?.[1]
+  return digits === undefined ? undefined : Number(digits)
+}
+
+/** Whether a host path is `folder` or lies below it. */
+export function isWithin(path: string, folder: string): boolean {
+  const namesOf = (text: string) => text.split('/').filter((name) => name !== '' && name !== '.')
+  const names = namesOf(path)
+  return namesOf(folder).every((name, at) => name === names[at])
+}
+
 /** Whether the source depends on the task or the node. */
 export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')

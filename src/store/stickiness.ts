@@ -1,6 +1,13 @@
 import { clusterOf } from '../model/cluster-of.js'
 import { hasFeature } from '../model/cluster-version.js'
-import { dataMountsOf, serviceOfUser, userOf, volumeKey, type DataMount } from '../model/local-volumes.js'
+import {
+  dataMountsOf,
+  serviceOfUser,
+  slotOfUser,
+  userOf,
+  volumeKey,
+  type DataMount,
+} from '../model/local-volumes.js'
 import type { LocalVolume, Task } from '../model/objects.js'
 import { placementOf, type Stickiness } from '../model/placement.js'
 import { TaskState } from '../model/task-state.js'
@@ -53,6 +60,19 @@ export function isNonLocal(view: View, key: string): boolean {
 /** The copy of a volume that a slot uses. @param user see `userOf`. */
 export function copyUsedBy(view: View, user: string, key: string): LocalVolume | undefined {
   return view.localVolumes.by('user', user).find((copy) => volumeKey(copy) === key)
+}
+
+/**
+ * Whether a first replica without data takes the place of `user`, a slot that its service no longer has. Docker and
+ * cluster version 1 may keep any slot when they scale down, but a new deployment counts from 1.
+ */
+export function succeeds(view: View, task: Task, user: string): boolean {
+  if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
+  const { serviceId = '' } = task
+  const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity
+  const slot = slotOfUser(user) ?? 0
+  const isInSlot = (other: Task) => other.slot === slot && other.desiredState <= TaskState.Running
+  return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }
 
 /** Whether the task's slot has recorded data, and returns to it. */

@@ -9,6 +9,7 @@ import {
   isUnrecorded,
   nonLocalMounts,
   stickinessOf,
+  succeeds,
 } from '../../store/stickiness.js'
 import type { Tx } from '../../store/transaction.js'
 import { isLostNode } from '../node.js'
@@ -29,7 +30,7 @@ export function recordTask(tx: Tx, task: Task): void {
   }
   if (!isUnrecorded(tx, task)) return
   if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
-  for (const volume of volumesToRecord(tx, task)) bind(tx, userOf(task), volume, nodeId)
+  for (const volume of volumesToRecord(tx, task)) bind(tx, task, volume, nodeId)
   if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { volumesRecorded: true })
 }
 
@@ -51,8 +52,9 @@ function isSuperseded(view: View, task: Task): boolean {
   return newestTask([task, ...started]) !== task
 }
 
-/** Makes the copy on a node the data of `user`. Its former copy counts as left behind. */
-function bind(tx: Tx, user: string, volume: VolumeName, nodeId: string): void {
+/** Makes the copy on a node the data of the task's slot. Its former copy counts as left behind. */
+function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
+  const user = userOf(task)
   const former = copyUsedBy(tx, user, volumeKey(volume))
   if (former?.nodeId === nodeId) return
   const without = (users: readonly string[]) => users.filter((other) => other !== user)
@@ -60,7 +62,8 @@ function bind(tx: Tx, user: string, volume: VolumeName, nodeId: string): void {
   if (former !== undefined)
     tx.update('localVolumes', former.id, { users: without(former.users), leftBy: including(former.leftBy) })
   const copy = ensureCopy(tx, volume, nodeId)
-  tx.update('localVolumes', copy.id, { users: including(copy.users), leftBy: without(copy.leftBy) })
+  const others = copy.users.filter((other) => former !== undefined || !succeeds(tx, task, other))
+  tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
 }
 
 /** Drops the oldest users of removed services beyond the limit. */

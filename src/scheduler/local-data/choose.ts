@@ -1,6 +1,6 @@
 import type { Constraint } from '../../model/constraint.js'
 import { isCurrent, userOf, volumeKey } from '../../model/local-volumes.js'
-import { taskName, type LocalVolume, type Task } from '../../model/objects.js'
+import { taskName, type LocalVolume, type Node, type Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { holdOn, mayRun } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
@@ -61,9 +61,7 @@ function chooseRequired(task: Task, homes: readonly Home[], context: ChoiceConte
   const [apart] = missingOn(homes, first.nodeId)
   if (apart === undefined) return firstUsable(task, complete, context) ?? wait(unusableText(first, context))
   const wayOut =
-    apart.type === 'volume'
-      ? `run 'skep volume move ${apart.source} ${hostnameOfCopy(view, first)}'`
-      : forgetText(view, apart)
+    apart.type === 'volume' ? moveText(view, apart, hostnameOfCopy(view, first)) : forgetText(view, apart)
   return wait(`${locationText(view, first)}, but ${locationText(view, apart)}: ${wayOut}`)
 }
 
@@ -118,7 +116,13 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
-  const predecessors = placed(userOf(task)).filter((other) => other.nodeId === nodeId && mayRun(other))
+  // A service that was removed may be this one under its former name.
+  const removed = placed(volumeKey(copy)).filter(
+    ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
+  )
+  const predecessors = [...placed(userOf(task)), ...removed].filter(
+    (other) => other.nodeId === nodeId && mayRun(other),
+  )
   const waitFor = (other: Task) => wait(`${location}, where ${taskName(other)} must stop first`)
   if (objections(nodeId, context).length === 0) {
     const writer = predecessors.find((other) => mustStopFirst(view, other, task))
@@ -150,17 +154,41 @@ function unusableText(copy: LocalVolume, context: ChoiceContext): string {
   const location = locationText(view, copy)
   const forget = forgetText(view, copy)
   const node = view.nodes.get(copy.nodeId)
+  const namesake = node === undefined || node.status.state === 'down' ? namesakeOf(view, copy) : undefined
+  if (namesake !== undefined)
+    return `${location}, which is gone, but another node has its name: if that is the same host, add the constraint node.id==${namesake.id}, and then run '${forgetCommand(view, copy)}'`
   if (node === undefined) return `${location}, which was removed from the swarm: ${forget}`
   if (node.status.state === 'down') return `${location}, which is down: bring the node back, or ${forget}`
-  const leave = copy.type === 'volume' ? `run 'skep volume move ${copy.source} NODE'` : forget
+  const leave = copy.type === 'volume' ? moveText(view, copy, 'NODE') : forget
   const { Availability = 'active' } = node.spec
   if (Availability !== 'active')
     return `${location}, which is ${Availability === 'drain' ? 'drained' : 'paused'}: activate the node, or ${leave}`
   return `${location}, which cannot run the task (${objections(node.id, context).join('; ')}): change the service or the node, or ${leave}`
 }
 
+/** A working node with the name of the copy's node. Only the user knows whether it has the same disk. */
+function namesakeOf(view: View, copy: LocalVolume): Node | undefined {
+  const hostname = hostnameOfCopy(view, copy)
+  return view.nodes
+    .unsorted()
+    .find(({ description, status }) => description?.Hostname === hostname && status.state === 'ready')
+}
+
+function moveText(view: View, copy: LocalVolume, target: string): string {
+  return `run 'skep volume move ${copy.source} ${target}${nodeFlag(view, copy, '--from')}'`
+}
+
 function forgetText(view: View, copy: LocalVolume): string {
-  const hasOthers = view.localVolumes.countBy('volume', volumeKey(copy)) > 1
-  const flag = hasOthers ? ` --node ${hostnameOfCopy(view, copy)}` : ''
-  return `run 'skep volume forget ${copy.source}${flag}' to start without the data`
+  return `run '${forgetCommand(view, copy)}' to start without the data`
+}
+
+function forgetCommand(view: View, copy: LocalVolume): string {
+  return `skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}`
+}
+
+/** The flag that chooses the copy. Empty if the volume has no other. */
+function nodeFlag(view: View, copy: LocalVolume, flag: string): string {
+  return view.localVolumes.countBy('volume', volumeKey(copy)) > 1
+    ? ` ${flag} ${hostnameOfCopy(view, copy)}`
+    : ''
 }

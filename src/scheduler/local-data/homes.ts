@@ -4,7 +4,9 @@ import {
   dataMountsOf,
   isCurrent,
   isTemplate,
+  isWithin,
   serviceOfUser,
+  slotOfUser,
   userOf,
   volumeKey,
   type DataMount,
@@ -13,7 +15,7 @@ import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { copyUsedBy, hostnameOfCopy, isNonLocal } from '../../store/stickiness.js'
+import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../store/stickiness.js'
 
 /** The copies of one volume that a task could use. */
 export interface Home {
@@ -34,14 +36,33 @@ export function homesOf(view: View, task: Task): readonly Home[] {
   )
   return dataMountsOf(task).map((mount) => {
     const key = volumeKey(mount)
-    const own = copyUsedBy(view, userOf(task), key)
+    const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
     const shares =
       !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && !isNonLocal(view, key)
     const shared = (shares ? copiesOf(view, mount) : []).filter(
       (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
     )
+    // A job has no data of its own. It must not back up a copy that the services have left, or have never used.
+    const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
+    if (followsServices && shared.some(hasReplicas))
+      return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
     return { key, own, shares, shared }
   })
+}
+
+function hasReplicas({ users }: LocalVolume): boolean {
+  return users.some((user) => slotOfUser(user) !== undefined)
+}
+
+/** The slot's record of a folder above or below a bind mount: `/srv/db/16` has files of `/srv/db`. */
+function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
+  if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
+  return view.localVolumes
+    .by('user', userOf(task))
+    .find(
+      ({ type, source }) =>
+        type === 'bind' && (isWithin(source, mount.source) || isWithin(mount.source, source)),
+    )
 }
 
 /** The copies of which a task with `skep.sticky=require` must use one. Empty if the volume is new. */
@@ -108,5 +129,8 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
   if (node !== undefined && !nodeMatches(constraints, node)) return false
   const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(userOf)]
-  return !users.some((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
+  const hasData = copyUsedBy(view, userOf(task), volumeKey(copy)) !== undefined
+  return users
+    .filter((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
+    .every((user) => !hasData && succeeds(view, task, user))
 }

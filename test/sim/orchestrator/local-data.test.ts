@@ -319,6 +319,65 @@ test('a job follows the data, but a parallel job spreads', async () => {
   assert.equal(new Set(await nodesOfJob(3)).size, 3)
 })
 
+test('a job that once ran without the data returns to the copy of the service', async () => {
+  const { world, home } = await database({ Labels: required })
+  const backUp = async () => {
+    const job = await world.deploy('backup', {
+      Mode: { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 1 } },
+    })
+    const node = world.tasks(job)[0]?.nodeId
+    await world.settled(world.removeService(job))
+    return node
+  }
+  await world.setAvailability(home, 'pause')
+  assert.notEqual(await backUp(), home)
+  await world.setAvailability(home, 'active')
+  assert.equal(await backUp(), home)
+})
+
+test('the first replica takes over the data of a slot that the service no longer has', async () => {
+  const world = await World.create()
+  await world.crowd('node002')
+  await world.write(
+    (tx) => void tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.3'] }),
+  )
+  assert.equal(world.where(await world.deploy('db', { Labels: required })), 'node002')
+  assert.deepEqual(world.store.view.localVolumes.list()[0]?.users, ['db.1'])
+})
+
+for (const path of ['/srv/db/16', '/srv', '/srv//db/.']) {
+  test(`a task stays with its files when its bind mount changes from /srv/db to ${path}`, async () => {
+    const { world, db, home } = await database({ sources: ['/srv/db'] })
+    await world.settled(world.updateService(db, () => specOf('db', { sources: [path] })))
+    assert.equal(world.where(db), home)
+  })
+}
+
+test('a renamed service waits for the container of the removed one', async () => {
+  const { world, db, home } = await database({ Labels: composed })
+  world.behaviours.set('app:1', { stopMs: 3000 })
+  world.watchWriters()
+  await world.removeService(db)
+  assert.equal(world.where(await world.deploy('postgres', { Labels: composed })), home)
+  assert.deepEqual(world.violations, [])
+})
+
+test('a task says how to keep its data after its node has joined again', async () => {
+  const { world, db, home } = await database({ Labels: required })
+  const again = home === 'node001' ? 'node002' : 'node001'
+  await world.setNodeState(home, 'down')
+  await world.settled(world.updateNode(again, { description: { Hostname: home } }))
+  assert.match(world.reason(db), new RegExp(`constraint node.id==${again}, .*'skep volume forget data'`))
+})
+
+test('the suggested move names its source if the volume has several copies', async () => {
+  const world = await World.create()
+  const db = await world.deploy('db', { replicas: 2, Labels: required })
+  const [home = ''] = world.where(db).split(',')
+  await world.settled(world.setAvailability(home, 'drain'))
+  assert.match(world.reason(db), new RegExp(`'skep volume move data NODE --from ${home}'`))
+})
+
 test('a hold stops all users of a copy until it ends', async () => {
   const { world, db, home } = await database()
   const global = await world.deploy('agent', { Mode: { Global: {} } })
