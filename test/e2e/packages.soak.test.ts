@@ -196,6 +196,7 @@ printf '[Socket]\\nExecStartPre=false\\n' >/run/systemd/system/skepd.socket.d/fa
     await debian.powerOff()
     await debian.reboot()
     assert.match(await log(), /node is down.*the host has shut down/)
+    await tasksRun()
   })
 
   test('skepd refuses data of a newer version in one line', async () => {

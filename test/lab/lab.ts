@@ -143,11 +143,11 @@ export class Lab {
     const other = this.#pick(this.managers.filter((manager) => manager !== node))
     await other.docker.ok(`node demote ${node.name}`)
     await node.docker.ok('swarm leave --force')
-    await eventually(`${node.name} to be down`, async () => {
+    await eventually(`${node.name} to be a worker`, async () => {
       const list = await this.cluster.list(this.#numberOf(other))
-      return list.includes(`${node.name} down active`)
+      return ['disconnected', 'down'].some((state) => list.includes(`${node.name} ${state} active`))
     })
-    await other.docker.ok(`node rm ${node.name}`)
+    await other.docker.ok(`node rm --force ${node.name}`)
     await this.cluster.join(this.#numberOf(node), 'manager', this.#numberOf(other))
   }
 

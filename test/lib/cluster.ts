@@ -136,7 +136,7 @@ export class TestCluster {
   async stop(): Promise<void> {
     for (const { docker } of this.nodes) docker.dispose()
     // In an orderly stop, the last daemons would wait for a leader to tell.
-    await Promise.all(this.nodes.map(({ skepd }) => skepd.kill()))
+    await Promise.all(this.nodes.filter(({ skepd }) => skepd.isIsolated).map(({ skepd }) => skepd.kill()))
     await Promise.all(this.nodes.map(({ skepd }) => skepd.stop()))
   }
 }

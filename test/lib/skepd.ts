@@ -57,6 +57,12 @@ export class Skepd {
     return this.#process.pid
   }
 
+  /** Whether SIGKILL leaves nothing behind on this machine, such as the socket of the network plugin. */
+  get isIsolated(): boolean {
+    const { engine = 'simulated', wrap } = this.#options
+    return engine === 'simulated' || wrap !== undefined
+  }
+
   get running(): boolean {
     return this.#process.running
   }
