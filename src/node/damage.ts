@@ -3,7 +3,7 @@ import { asError } from '../env/as-error.js'
 import { SwarmError, errorText } from '../model/errors.js'
 
 /** Our statements are fixed, so SQLITE_ERROR means a damaged header or schema. */
-const damageCodes = ['SQLITE_CORRUPT', 'SQLITE_NOTADB', 'SQLITE_ERROR']
+const damageCodes = ['SQLITE_CORRUPT', 'SQLITE_NOTADB', 'SQLITE_IOERR_SHORT_READ', 'SQLITE_ERROR']
 
 const joinAgain =
   'If other managers are up, demote this node there with "docker node demote", run "docker swarm leave --force" here, and join it again. Else restore a backup'
