@@ -105,6 +105,8 @@ export interface Control {
     readonly dryRun: boolean
     /** The `basis` of a plan: the call fails if the same would no longer happen. */
     readonly basis?: string
+    /** Volumes that exist on a node although the swarm has no record of them. Their services start there. */
+    readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**
    * Starts a move of a local volume, or returns the same move if it is running. Nodes are given by ID or name.

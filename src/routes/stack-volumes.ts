@@ -1,7 +1,14 @@
 import { groupBy } from '../env/group-by.js'
-import { declaredDataMounts, isCurrent, isTemplate, volumeKey } from '../model/local-volumes.js'
+import {
+  commonVolumeKeys,
+  declaredDataMounts,
+  isCurrent,
+  isTemplate,
+  isWithin,
+  volumeKey,
+} from '../model/local-volumes.js'
 import { placementOf } from '../model/placement.js'
-import type { ServiceSpec } from '../model/spec/index.js'
+import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { hostnameOfCopy, isNonLocal } from '../store/stickiness.js'
 import type { View } from '../store/store.js'
 
@@ -36,7 +43,32 @@ export function volumeNotes(view: View, services: readonly ServiceSpec[]): reado
       ({ spec, mount }) =>
         `${volumeKey(mount)}: ${spec.Name} updates start-first, so its old and new task write to it at the same time`,
     ),
+    ...single.flatMap(({ spec, mount }) =>
+      mount.type === 'bind' ? looseMountNotes(spec, mount.source, services) : [],
+    ),
   ]
+}
+
+/** Only writable mounts of the same path keep services together. This warns of the other ways to share a folder. */
+function looseMountNotes(
+  writer: ServiceSpec,
+  path: string,
+  services: readonly ServiceSpec[],
+): readonly string[] {
+  const keys = commonVolumeKeys(writer)
+  const isApart = (spec: ServiceSpec) =>
+    spec.Mode?.Global === undefined &&
+    spec.Labels?.['skep.affinity'] === undefined &&
+    !commonVolumeKeys(spec).some((key) => keys.includes(key))
+  const seesFiles = ({ Type, Source = '', ReadOnly }: Mount) =>
+    Type === 'bind' &&
+    (isWithin(Source, path) || (ReadOnly === true && Source !== '/' && isWithin(path, Source)))
+  return services
+    .filter((spec) => isApart(spec) && spec.TaskTemplate?.ContainerSpec?.Mounts?.some(seesFiles) === true)
+    .map(
+      ({ Name }) =>
+        `path ${path}: ${Name} may run on another node than ${writer.Name}, and then sees other files. Use a named volume, or constrain both to one node`,
+    )
 }
 
 function singleCopyNote(view: View, key: string, services: ReadonlySet<string>): string {

@@ -19,6 +19,7 @@ import { strictBoolean, type Query } from './http/query.js'
 import { registryAuths } from './registry-auths.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
+import { searchVolumes } from './local-volumes/search.js'
 import { volumeNotes } from './stack-volumes.js'
 
 const longestAuthor = 100
@@ -30,7 +31,8 @@ interface StackRequest {
 }
 
 /** Skep's own routes that deploy a stack as a whole. */
-export function stackRoutes(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
+export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
+  const { env, backend, closing } = context
   const { swarm } = backend
 
   app.get<WithId>(
@@ -71,10 +73,11 @@ export function stackRoutes(app: FastifyInstance, { env, backend, closing }: Rou
         dryRun: true,
       })
       const unplaced = await findUnplaced(env, view, changes, closing)
+      const { notes } = await searchVolumes(context, view, body.services ?? [])
       return sendJson(reply, {
         basis,
         changes: changes.map(described),
-        volumeNotes: volumeNotes(view, body.services ?? []),
+        volumeNotes: [...volumeNotes(view, body.services ?? []), ...notes],
         unplaced,
       })
     },
@@ -84,12 +87,14 @@ export function stackRoutes(app: FastifyInstance, { env, backend, closing }: Rou
     const { params, query, body } = request
     const prune = strictBoolean(query, 'prune')
     const { basis = '', author = '' } = query
-    const { control } = await swarm.manager()
+    const { control, view } = await swarm.manager()
+    const { found } = await searchVolumes(context, view, body.services ?? [])
     const { changes } = await control.deployStack({
       name: params.id,
       stack: completed(body),
       prune,
       dryRun: false,
+      foundVolumes: found,
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
       // Others see it in their terminals.

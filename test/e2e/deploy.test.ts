@@ -56,6 +56,17 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 3, stderr)
     assert.match(stdout, /! shop_web fits on no node:\n {4}\S+: label disk is not set, wanted ssd/)
   })
+
+  await t.test('a volume that is older than the stack ties its service to that node', async () => {
+    await skepd.request('POST', '/volumes/create', { body: { Name: 'shop_data' } })
+    write('4', '    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: }\n')
+    const isRecorded = async () =>
+      JSON.stringify((await skepd.request('GET', '/skep/v1/volumes')).json()).includes('"recorded":true')
+    assert.match((await deploy('--plan')).stdout, /shop_data already exists on \S+: its services start there/)
+    assert.equal(await isRecorded(), false)
+    assert.equal((await deploy()).code, 0)
+    assert.equal(await isRecorded(), true)
+  })
 })
 
 test('a stack of docker stack deploy is taken over without new tasks', { skip: needs('cli') }, async (t) => {

@@ -3,7 +3,9 @@ import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
 import type { NetworkSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
+import { copiesOf, ensureCopy } from '../../store/local-volumes.js'
 import type { Tx } from '../../store/store.js'
+import { namedVolume } from '../../store/volume-moves.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
@@ -58,6 +60,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack, prune } = args
   // Others may have changed the stack since its last deployment. Without this, nobody could go back to that.
   keepState(tx, name)
+  recordFoundVolumes(tx, args)
   for (const spec of stack.networks) yield applyNetwork(context, tx, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
@@ -74,6 +77,12 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   keepState(tx, name, { author: args.author })
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
+}
+
+function recordFoundVolumes(tx: Tx, { foundVolumes = [] }: Args): void {
+  for (const { name, nodeId } of foundVolumes) {
+    if (copiesOf(tx, namedVolume(name)).length === 0) ensureCopy(tx, namedVolume(name), nodeId)
+  }
 }
 
 /** Docker's networks never change, so one that is there is taken as it is. */

@@ -29,6 +29,7 @@ export class NodeVolumes {
 
   readonly handlers: readonly Handler[] = [
     handle(volumeCalls.list, async () => ({ result: await this.#list() })),
+    handle(volumeCalls.find, async (names) => ({ result: await this.#find(names) })),
     handle(volumeCalls.checkSource, async ({ name }, { signal }) => ({
       result: await this.#checkSource(name, signal),
     })),
@@ -70,6 +71,12 @@ export class NodeVolumes {
           .map(({ name }) => name),
       }
     })
+  }
+
+  /** Which of the names are plain local volumes here. Unlike `#list`, it measures nothing. */
+  async #find(names: readonly string[]): Promise<string[]> {
+    const volumes = (await this.#volumes.list()).filter(isPlain)
+    return names.filter((name) => volumes.some(({ Name }) => Name === name))
   }
 
   /** Refuses a volume that cannot move. Its tasks still run at this point. */

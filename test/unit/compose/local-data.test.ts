@@ -37,3 +37,19 @@ test('the plan says what each volume means', () => {
     'volume data: web updates start-first, so its old and new task write to it at the same time',
   ])
 })
+
+test('the plan warns of services that share a folder, but may run on different nodes', () => {
+  const bind = (Name: string, Source: string, ReadOnly = false) =>
+    service({ Name }, { Type: 'bind', Source, ReadOnly })
+  const notes = volumeNotes(emptyTables(), [
+    bind('app', '/srv/www'),
+    bind('web', '/srv/www/css', true),
+    bind('thumbs', '/srv/www/img'),
+    bind('other', '/srv/www2', true),
+    bind('metrics', '/', true),
+  ])
+  assert.deepEqual(
+    notes.flatMap((note) => /(\w+) may run on another node/.exec(note)?.[1] ?? []),
+    ['web', 'thumbs'],
+  )
+})

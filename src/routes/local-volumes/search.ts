@@ -1,0 +1,85 @@
+import { withDeadline } from '../../env/deadline.js'
+import { hasFeature, nodeHasFeature } from '../../model/cluster-version.js'
+import { errorText } from '../../model/errors.js'
+import { declaredDataMounts, isTemplate, volumeKey } from '../../model/local-volumes.js'
+import type { Node } from '../../model/objects.js'
+import { placementOf } from '../../model/placement.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { copiesOf } from '../../store/local-volumes.js'
+import type { View } from '../../store/schema.js'
+import { invoke, volumeCalls } from '../../transfer/index.js'
+import type { RouteContext } from '../context.js'
+import { inTurns } from '../in-turns.js'
+
+const nodeTimeoutMs = 10_000
+const nodesAtOnce = 100
+
+export interface VolumeSearch {
+  /** Volumes that exactly one node has. That node takes tasks. */
+  readonly found: readonly { readonly name: string; readonly nodeId: string }[]
+  /** Sentences for the plan. */
+  readonly notes: readonly string[]
+}
+
+/** Asks the nodes for the volumes of a stack that no task has used, such as those of `docker compose up`. */
+export async function searchVolumes(
+  context: RouteContext,
+  view: View,
+  services: readonly ServiceSpec[],
+): Promise<VolumeSearch> {
+  const names = hasFeature(view, 'localData') ? unknownVolumes(view, services) : []
+  const nodes = names.length === 0 ? [] : view.nodes.list().filter(({ witness }) => witness !== true)
+  const responses = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => findOn(context, node, names)))
+  const found = []
+  const notes = []
+  for (const name of names) {
+    const holders = nodes.filter((_, at) => responses[at]?.includes(name) === true)
+    const [node, ...others] = holders
+    if (node === undefined) continue
+    const exists = `volume ${name} already exists on ${hostnames(holders)}`
+    if (others.length === 0 && (node.spec.Availability ?? 'active') === 'active') {
+      found.push({ name, nodeId: node.id })
+      notes.push(`${exists}: its services start there`)
+    } else notes.push(`${exists}, but its services may start elsewhere: constrain them to the right node`)
+  }
+  const silent = nodes.filter((_, at) => responses[at] === undefined)
+  if (silent.length > 0) notes.push(`cannot look for existing volumes on ${hostnames(silent)}`)
+  return { found, notes }
+}
+
+/** Names of the volumes that must be one set of files, and that have neither a record nor a task. */
+function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] {
+  const mounts = services
+    .filter(({ Labels }) => placementOf(Labels).volumeCopies === 'one')
+    .flatMap(({ TaskTemplate }) => declaredDataMounts(TaskTemplate))
+    .filter((mount) => mount.type === 'volume' && !isTemplate(mount))
+    .filter(
+      (mount) => copiesOf(view, mount).length + view.tasks.countBy('localVolume', volumeKey(mount)) === 0,
+    )
+  return [...new Set(mounts.map(({ source }) => source))]
+}
+
+/** @returns the names that the node has, or undefined if it cannot say. */
+async function findOn(
+  { env, backend }: RouteContext,
+  node: Node,
+  names: string[],
+): Promise<readonly string[] | undefined> {
+  if (node.status.state !== 'ready' || !nodeHasFeature(node, 'volumeMoves')) return undefined
+  const peer = { name: node.id, openTunnel: () => backend.swarm.connectToEngine(node.id, 'skep deploy') }
+  try {
+    return await withDeadline(env, nodeTimeoutMs, (signal) =>
+      invoke({ peer, call: volumeCalls.find, args: names }, signal),
+    )
+  } catch (error) {
+    env.log.warn({ node: node.id, err: errorText(error) }, 'cannot look for existing volumes')
+    return undefined
+  }
+}
+
+function hostnames(nodes: readonly Node[]): string {
+  return nodes
+    .map(({ id, description }) => description?.Hostname || id)
+    .toSorted()
+    .join(', ')
+}
