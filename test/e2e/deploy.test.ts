@@ -105,7 +105,10 @@ secrets: { conf: { file: ./conf } }
 
   const { code, stdout, stderr } = await skep({ skepd }, ['deploy', 'shop', '-c', file])
   assert.equal(code, 0, stderr)
-  assert.match(stdout, /^= {3}service {3}shop_web$/m)
+  assert.match(
+    stdout,
+    /^~ {3}service {3}shop_web +Labels\[skep.sticky\]: \+ require\n +Labels\[skep.volume-copies\]: \+ one\n\* /m,
+  )
   assert.equal(await tasks(), before)
   // And back: the CLI still knows the stack as its own.
   await docker.ok(`stack deploy --detach=true --resolve-image=never -c ${file} shop`)
