@@ -191,7 +191,12 @@ export class Agent {
         // A leader that leaves has just handed over, and looks for the next one.
         await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
         session.send({ type: 'leave' })
-        await withDeadline(this.#env, leaveStopMs, (signal) => worker.shutdown(signal))
+        // `leave` has no acknowledgement. If it got lost, the leader would wait for a restart.
+        if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
+        await Promise.all([
+          this.#stopNotice?.deliver(this.#env),
+          withDeadline(this.#env, leaveStopMs, (signal) => worker.shutdown(signal)),
+        ])
       },
       async ({ worker }) => {
         await Promise.all([

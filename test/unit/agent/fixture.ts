@@ -34,6 +34,7 @@ export class FakeManager {
       const message = JSON.parse(data) as AgentMessage
       this.messages.push(message)
       if (message.type === 'heartbeat' && this.beats) this.say({ type: 'heartbeat', periodMs: 5000 })
+      if (message.type === 'stopping' && this.acknowledges) this.say({ type: 'stopping-ack' })
       if (message.type === 'status' && this.acknowledges)
         this.say({ type: 'status-ack', report: message.report, refused: [] })
     })

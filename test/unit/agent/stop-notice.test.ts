@@ -5,10 +5,12 @@ import { assignment, Fixture } from './fixture.js'
 test('an agent that stops tells each leader, until one acknowledges it', async () => {
   const node = new Fixture()
   const first = await node.open([assignment('t1')])
+  first.acknowledges = false
   const stopped = node.agent.stop('host')
   await node.run(100)
   first.link.cut()
   const second = await node.reconnect()
+  second.acknowledges = false
   second.open()
   await node.run(100)
   for (const manager of [first, second])
@@ -24,6 +26,7 @@ test('an agent that stops tells each leader, until one acknowledges it', async (
 test('an agent stops after 2 s if no leader acknowledges it', async () => {
   const node = new Fixture()
   const manager = await node.open([assignment('t1')])
+  manager.acknowledges = false
   const stopped = node.agent.stop('daemon')
   await node.run(2100)
   assert.notEqual(manager.near.closed, undefined)
