@@ -26,7 +26,10 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task that ran for so long, or for its restart delay where that is longer, was stable. */
 const stableMs = 60_000
-const maxBackOffMs = 300_000
+/** Many programs exit until their database is up. They must start soon after it, however long it was away. */
+const maxBackOffMs = 20_000
+/** A rejected task usually lacks its image, and registries limit the rate of pulls. */
+const maxRejectedBackOffMs = 300_000
 /** Restarts after the policy's own delay before the delay begins to grow. */
 const patience = 3
 
@@ -37,7 +40,7 @@ export interface NextRestart {
 
 /**
  * Restart data and delay for the successor of `task`. The delay is the policy's. From the fourth failure in a row soon
- * after the start it doubles each time, to five minutes, less up to a tenth, whereas Docker's stays as it is. A delay
+ * after the start it doubles each time, up to a limit, less up to a tenth, whereas Docker's stays as it is. A delay
  * of 0 stays 0. A task with another spec has not failed yet, so it does not wait: a rollback repairs the service at
  * once.
  * @param ranMs how long the task was RUNNING; undefined: not known.
@@ -57,7 +60,8 @@ export function nextRestart(
   const quick = failed && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
   const factor = 2 ** Math.min(Math.max(0, quickFailures - patience), 30)
-  const backOffMs = Math.min(rules.delayMs * factor, maxBackOffMs) * (1 - jitter(task.id))
+  const limitMs = task.status.state === TaskState.Rejected ? maxRejectedBackOffMs : maxBackOffMs
+  const backOffMs = Math.min(rules.delayMs * factor, limitMs) * (1 - jitter(task.id))
   const delayMs = sameSpec ? Math.max(rules.delayMs, Math.round(backOffMs)) : 0
   const { windowMs, maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)
   const counted = windowMs > 0 && maxAttempts > 0

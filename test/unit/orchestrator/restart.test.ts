@@ -62,20 +62,22 @@ test('7.2 attempts are counted for each spec version', () => {
   assert.equal(nextRestart({ ...service, specVersion: 3 }, old, 0, 0, false).restart.attempts, 3)
 })
 
-test('7.9 the delay doubles from the fourth quick failure in a row, up to 5 minutes', () => {
+test('7.9 the delay doubles from the fourth quick failure in a row, up to a limit', () => {
   const service = withPolicy({ Delay: 5 * second })
-  const delay = (quickFailures: number, ranMs: number) => {
-    const task = aTask(service, { state: Failed, restart: { attempts: 9, quickFailures } })
+  const delay = (quickFailures: number, ranMs: number, state: TaskState = Failed) => {
+    const task = aTask(service, { state, restart: { attempts: 9, quickFailures } })
     return nextRestart(service, task, ranMs, 0, false)
   }
   for (const quick of [0, 1, 2]) assert.equal(delay(quick, 100).delayMs, 5000)
-  for (const [quick, mostMs] of [
-    [3, 10_000],
-    [4, 20_000],
-    [8, 300_000],
-    [20, 300_000],
+  for (const [state, quick, mostMs] of [
+    [Failed, 3, 10_000],
+    [Failed, 4, 20_000],
+    [Failed, 20, 20_000],
+    [Rejected, 5, 40_000],
+    [Rejected, 8, 300_000],
+    [Rejected, 20, 300_000],
   ] as const) {
-    const { delayMs } = delay(quick, 100)
+    const { delayMs } = delay(quick, 100, state)
     assert.ok(delayMs <= mostMs && delayMs >= mostMs * 0.9, `${delayMs} after ${quick}`)
   }
   // What ends well and is run again and again, such as a periodic job, keeps its rhythm.
