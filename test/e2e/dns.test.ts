@@ -114,6 +114,18 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
       },
     )
 
+    await t.test(
+      'a firewall in the container needs to allow only the addresses that Docker uses',
+      async () => {
+        const guarded = await run('guarded', '--network shop')
+        const pid = (await host.docker.ok('inspect --format {{.State.Pid}} guarded')).trim()
+        for (const rule of ['-d 127.0.0.1,127.0.0.11 -j ACCEPT', '-o lo -j DROP'])
+          host.run(`nsenter --net --target ${pid} iptables -A OUTPUT ${rule}`)
+        await finds(guarded, 'db', inShop)
+        await finds(guarded, 'a.example', outside)
+      },
+    )
+
     await t.test('a container of the default bridge can publish port 53, and connect later', async () => {
       await run('late', hasOwnServer ? '-p 53:53/udp' : `-p ${host.address}:53:53/udp`)
       await docker.ok('network connect shop late')

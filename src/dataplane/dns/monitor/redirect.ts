@@ -3,8 +3,11 @@ import type { DnsTransport } from '../protocol.js'
 
 export const dnsPort = 53
 
-/** Queries from this address are ours. They pass the redirect and reach the engine's resolver. */
-export const forwarderAddress = '127.0.0.12'
+/**
+ * Queries from this address are ours, because the container's come from 127.0.0.1. They pass the redirect and reach the
+ * engine's resolver. A firewall in the container may block any third address.
+ */
+export const forwarderAddress = resolverAddress
 
 const table = 'table ip skep_dns'
 
