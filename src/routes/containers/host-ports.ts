@@ -8,7 +8,7 @@ type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,
-    inspect: (container) => withBindings(container, network.hostPorts()),
+    inspect: (container) => withBindings(container, portsOf(container.NetworkSettings, network.hostPorts())),
     list(containers) {
       const ports = network.hostPorts()
       return containers.map((container) => withListedPorts(container, ports))
@@ -47,9 +47,9 @@ function withListedPorts(container: ListedContainer, ports: HostPorts): ListedCo
   return { ...container, Ports: [...others, ...added] }
 }
 
-function withBindings(container: InspectedContainer, ports: HostPorts): InspectedContainer {
+/** Adds ports to `NetworkSettings.Ports`. */
+export function withBindings(container: InspectedContainer, own: readonly PortMapping[]): InspectedContainer {
   const { NetworkSettings: settings } = container
-  const own = portsOf(settings, ports)
   if (own.length === 0) return container
   const bindings = new Map<string, object[]>()
   for (const port of own) {

@@ -4,13 +4,14 @@ import { handOver } from '../engine.js'
 import { sendJson } from '../http/answer.js'
 import { contentOf, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
+import { withTaskNetworking } from './remote-task.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { withUserSources } from './socket-mounts.js'
 
 /** `docker ps` and `docker inspect`: the engine's responses, as the rewriters change them. */
 export function inspectRoutes(
   app: FastifyInstance,
-  { env, backend: { engine }, remote }: RouteContext,
+  { env, backend: { engine, swarm }, remote }: RouteContext,
   rewriters: readonly ContainerRewriter[],
 ): void {
   const active = () => rewriters.filter((rewriter) => rewriter.isActive())
@@ -41,7 +42,8 @@ export function inspectRoutes(
     if (call !== undefined) {
       const response = await remote.get(call, reply)
       if (response.status !== 200) return relay(reply, response)
-      return sendJson(reply, withUserSources(contentOf(response) as InspectedContainer))
+      const container = withUserSources(contentOf(response) as InspectedContainer)
+      return sendJson(reply, withTaskNetworking(container, swarm.localManager()?.view, call.container.taskId))
     }
     if (active().length === 0) return handOver(engine, request, reply)
     return respond(reply, request.url, (content) =>

@@ -1,0 +1,46 @@
+import { protocolOf } from '../../dataplane/plan/published.js'
+import { predefinedNetworkLabel, type Task } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import { chosenOptions } from '../../node/attachments/requests.js'
+import type { View } from '../../store/store.js'
+import { withBindings } from './host-ports.js'
+import type { InspectedContainer } from './rewriter.js'
+
+/** Shows the container of a task on another node as that node's rewriters would. The store replaces their knowledge. */
+export function withTaskNetworking(
+  container: InspectedContainer,
+  view: View | undefined,
+  taskId: string,
+): InspectedContainer {
+  const task = view?.tasks.get(taskId)
+  if (view === undefined || task === undefined) return container
+  const published = task.status.state === TaskState.Running ? (task.status.ports ?? []) : []
+  const ports = published.map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
+    protocol: protocolOf(Protocol),
+    hostPort: PublishedPort,
+    containerPort: TargetPort,
+  }))
+  const missing = ports.filter(
+    ({ containerPort, protocol }) => !container.NetworkSettings?.Ports?.[`${containerPort}/${protocol}`],
+  )
+  return withBindings(withSwarmNetworks(container, view, task), missing)
+}
+
+function withSwarmNetworks(container: InspectedContainer, view: View, task: Task): InspectedContainer {
+  const networks = task.networks
+    .flatMap(({ networkId }) => view.networks.get(networkId) ?? [])
+    .filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] === undefined)
+  const endpoints = Object.entries(container.NetworkSettings?.Networks ?? {}).map(([name, endpoint]) => {
+    // The executor appends the ID if the engine already has a network of that name.
+    const network = networks.find(({ id, spec }) => name === spec.Name || name.endsWith(`.${id}`))
+    if (network === undefined) return [name, endpoint] as const
+    return [
+      network.spec.Name ?? name,
+      { ...endpoint, NetworkID: network.id, DriverOpts: chosenOptions(endpoint) },
+    ] as const
+  })
+  return {
+    ...container,
+    NetworkSettings: { ...container.NetworkSettings, Networks: Object.fromEntries(endpoints) },
+  }
+}
