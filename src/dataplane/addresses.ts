@@ -57,3 +57,6 @@ export const isIpv6 = (address: string): boolean => address.includes(':')
 
 /** An address with the prefix that covers it alone. */
 export const hostPrefix = (address: string): string => `${address}/${isIpv6(address) ? 128 : 32}`
+
+/** Whether the address stands for all of its family. */
+export const isWildcard = (address: string): boolean => address === '0.0.0.0' || address === '::'

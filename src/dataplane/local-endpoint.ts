@@ -30,7 +30,7 @@ export interface PortMapping {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   readonly hostPort: number
   readonly containerPort: number
-  /** Absent: on all addresses of the host. */
+  /** Absent: on all addresses of the host. `0.0.0.0` or `::`: on all of one family. */
   readonly hostAddr?: string
 }
 

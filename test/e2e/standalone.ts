@@ -131,6 +131,26 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       await resolves('box')
     })
 
+    if (engine !== 'podman') {
+      test('a port is published exactly at the address that the user chose', async () => {
+        const places = ['0.0.0.0:81', '[::]:81', '0.0.0.0:82', '[::1]:83', '127.0.0.2:84', '172.17.0.1:85']
+        await run(`--network web ${places.map((place) => `-p ${place}:80`).join(' ')}`)
+        const open = [
+          [host.address, 81],
+          [host.address6, 81],
+          ['172.17.0.1', 82],
+          ['::1', 83],
+          ['127.0.0.2', 84],
+          ['172.17.0.1', 85],
+        ] as const
+        for (const [address, port] of open)
+          await eventually(`port ${port} of ${address}`, () => host.ask(address, port))
+        assert.equal(await host.ask(host.address6, 82), undefined)
+        assert.equal(await host.ask('127.0.0.1', 84), undefined)
+        assert.match(await docker.fails('run -d --network web -p 192.0.2.9:86:80 whoami'), /192\.0\.2\.9/)
+      })
+    }
+
     test('only a running container keeps its network from being removed', async () => {
       await createNetwork('brief')
       await run('--network brief')
@@ -160,6 +180,21 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       await docker.ok('start copy')
       await resolves('db', 'copy')
     })
+
+    if (orchestrator === 'skep' && engine !== 'podman') {
+      test('a manager shows the networks and ports of a task as its own node does', async () => {
+        const flags =
+          '--constraint node.hostname==node-2 --stop-signal KILL --network web -p mode=host,target=80'
+        await manager.ok(`service create -d --no-resolve-image --name far ${flags} whoami`)
+        await eventually('the task to run', async () =>
+          (await manager.ok('service ps far')).includes('->80/tcp'),
+        )
+        const line = `container inspect ${(await docker.ok('ps -q')).trim()}`
+        assert.deepEqual(await manager.json(line), await docker.json(line))
+        await manager.ok('service rm far')
+        await eventually('its container to go', async () => (await docker.ok('ps -aq')) === '')
+      })
+    }
 
     test('a refused `run --rm` leaves no container', async () => {
       await manager.ok('network create -d overlay closed')

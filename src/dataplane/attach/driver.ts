@@ -280,7 +280,6 @@ function wantedPort({
 }: DriverPortBinding): WantedHostPort[] {
   const protocol = protocols[Proto]
   if (protocol === undefined) return []
-  const isAny = ['', '0.0.0.0', '::'].includes(HostIP)
   const range = { from: HostPort, to: Math.max(HostPort, HostPortEnd) }
-  return [{ protocol, containerPort: Port, ...range, ...(!isAny && { hostAddr: HostIP }) }]
+  return [{ protocol, containerPort: Port, ...range, ...(HostIP !== '' && { hostAddr: HostIP }) }]
 }

@@ -2,20 +2,12 @@ import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
+import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
 /** A port of a container that the host publishes for it. Any host port of the range will do; 0 to 0: any at all. */
 export interface WantedHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number
-}
-
-/** A port that a program of the host listens on. */
-interface Listener {
-  readonly protocol: string
-  /** `*` and the like: all. */
-  readonly address: string
-  readonly port: number
-  readonly pid: number | undefined
 }
 
 /** Where Docker looks for a port when the user names none: the kernel's own default for outgoing connections. */
@@ -34,23 +26,15 @@ export async function chooseHostPorts(
   taken: readonly PortMapping[],
 ): Promise<readonly PortMapping[]> {
   if (wanted.length === 0) return []
-  const listeners = (await listListeners(programs)).filter(({ pid }) => pid !== process.pid)
+  const listeners = await listListeners(programs)
   const chosen: PortMapping[] = []
   for (const { from, to, ...port } of wanted) {
     const candidates = from === 0 ? anyPort(env) : range(from, to)
-    const hostPort = candidates.find(
-      (number) =>
-        ![...taken, ...chosen].some(
-          (other) =>
-            other.hostPort === number &&
-            other.protocol === port.protocol &&
-            doMeet(other.hostAddr, port.hostAddr),
-        ) &&
-        !listeners.some(
-          (other) =>
-            other.port === number && other.protocol === port.protocol && doMeet(other.address, port.hostAddr),
-        ),
-    )
+    const used = [...taken, ...chosen, ...listeners]
+    const hostPort = candidates.find((hostPort) => {
+      const candidate = { ...port, hostPort }
+      return !used.some((other) => collide(other, candidate))
+    })
     if (hostPort === undefined) {
       const place = `${port.hostAddr ?? '0.0.0.0'}:${from}`
       throw new SwarmError('AlreadyExists', `Bind for ${place} failed: port is already allocated`)
@@ -70,19 +54,19 @@ function anyPort(env: Env): readonly number[] {
   return [...all.slice(start), ...all.slice(0, start)]
 }
 
-const isAny = (address: string | undefined): boolean =>
-  address === undefined || ['*', '0.0.0.0', '::'].includes(address)
-
-const doMeet = (a: string | undefined, b: string | undefined): boolean => isAny(a) || isAny(b) || a === b
-
-/** Lines of `ss`: `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:* users:(("node",pid=12,fd=20))`. */
-async function listListeners(programs: Programs): Promise<readonly Listener[]> {
+/** Sockets of other programs. Lines of `ss`: `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:* users:(("node",pid=12,fd=20))`. */
+async function listListeners(programs: Programs): Promise<readonly HostSocket[]> {
   const text = await programs.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])
   return text.split('\n').flatMap((line) => {
     const [protocol = '', , , , local = ''] = line.split(/\s+/)
     const [, address = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(local) ?? []
-    const pid = /pid=(\d+)/.exec(line)?.[1]
-    if (port === undefined) return []
-    return [{ protocol, address, port: Number(port), pid: pid === undefined ? undefined : Number(pid) }]
+    if (port === undefined || line.includes(`pid=${process.pid},`)) return []
+    return [
+      {
+        protocol: protocolOf(protocol),
+        hostPort: Number(port),
+        ...(address !== '*' && { hostAddr: address }),
+      },
+    ]
   })
 }

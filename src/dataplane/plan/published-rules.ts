@@ -1,4 +1,4 @@
-import { legGateway6 } from '../addresses.js'
+import { isWildcard, legGateway6 } from '../addresses.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
 import { groupBy } from '../../env/group-by.js'
@@ -45,7 +45,7 @@ export function publishedRules(
 
 /** Condition for packets to the held addresses; undefined where there is none of the family. */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
-  if (held === 'all') return `meta nfproto ${nfproto}`
+  if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = held.filter(is)
   return addresses.length === 0 ? undefined : `${ip} daddr { ${addresses.join(', ')} }`
 }
@@ -102,7 +102,7 @@ export function publishedUdp(ports: readonly PublishedPort[], held: HeldPorts): 
       return families
         .filter(({ is }) => targets.some(is))
         .flatMap(({ nfproto: family, is }) =>
-          addresses === 'all'
+          addresses === 'all' || addresses.filter(is).some(isWildcard)
             ? [{ family, port }]
             : addresses.filter(is).map((address) => ({ family, address, port })),
         )

@@ -1,4 +1,4 @@
-import { isIpv6, taskAddress, taskAddress6 } from '../addresses.js'
+import { isIpv6, isWildcard, taskAddress, taskAddress6 } from '../addresses.js'
 import type { PortMapping } from '../local-endpoint.js'
 import type {
   DataPathEndpoint,
@@ -18,6 +18,8 @@ export interface HostPortClaim {
   readonly port: number
   /** Addresses, subnets and interfaces of the host. Empty: all. */
   readonly at: readonly string[]
+  /** Present if one container has the port at one address, as with `--publish 127.0.0.1:80:80`. */
+  readonly container?: { readonly host: string; readonly port: number }
 }
 
 /** Where connections to a port of the host go. */
@@ -31,7 +33,7 @@ export interface PublishedPort extends HostPortClaim {
   readonly hidesClient: boolean
 }
 
-/** The addresses at which a claimed port is held: no other program of the host has it there. */
+/** The addresses at which a claimed port is held: no other program of the host has it there. They can be wildcards. */
 export type HeldAddresses = 'all' | readonly string[]
 
 /** By `claimKey`. A port that is missing belongs to another program. */
@@ -59,15 +61,25 @@ export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPort
   at: hostAddr === undefined ? [] : [hostAddr],
 })
 
+/** The host's side of a mapping. */
+export type HostSocket = Omit<PortMapping, 'containerPort'>
+
 /** Whether two ports cannot belong to different containers. */
-export function collide(a: PortMapping, b: PortMapping): boolean {
-  const isSameAddress = a.hostAddr === undefined || b.hostAddr === undefined || a.hostAddr === b.hostAddr
-  return a.protocol === b.protocol && a.hostPort === b.hostPort && isSameAddress
+export function collide(a: HostSocket, b: HostSocket): boolean {
+  return a.protocol === b.protocol && a.hostPort === b.hostPort && overlap(a.hostAddr, b.hostAddr)
+}
+
+function overlap(a: string | undefined, b: string | undefined): boolean {
+  if (a === undefined || b === undefined || a === b) return true
+  return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
 }
 
 function hostModePorts({ addresses, hostPorts }: Leg): readonly PublishedPort[] {
   return hostPorts.map((hostPort) => ({
     ...claimOf(hostPort),
+    ...(hostPort.hostAddr !== undefined && {
+      container: { host: addresses[0] ?? '', port: hostPort.containerPort },
+    }),
     targetPort: hostPort.containerPort,
     targets: addresses,
     balancing: 'roundrobin',

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
@@ -54,8 +55,8 @@ export class PortHolder {
 
   async #holdAll(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
     const wanted = new Map(claims.map((claim) => [claimKey(claim), claim]))
-    for (const [key, { sockets }] of this.#holdings) {
-      if (wanted.has(key)) continue
+    for (const [key, { claim, sockets }] of this.#holdings) {
+      if (wanted.has(key) && isDeepStrictEqual(wanted.get(key)?.container, claim.container)) continue
       for (const socket of sockets.values()) socket.close()
       this.#holdings.delete(key)
     }
@@ -90,14 +91,14 @@ export class PortHolder {
 
   async #hold(holding: Holding, interfaces: Interfaces): Promise<HeldAddresses | undefined> {
     const { claim, sockets } = holding
-    if (sockets.has(any6) || sockets.has(any4)) return 'all'
+    if (claim.at.length === 0 && (sockets.has(any6) || sockets.has(any4))) return 'all'
     if (claim.at.length === 0 && sockets.size === 0) {
       const hasIpv6 = Object.values(interfaces).some((infos) => infos?.some(({ address }) => isIpv6(address)))
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
     // A program that has the port at one address, as DNS servers often do, leaves the others to us.
-    const addresses = localAddresses(interfaces, claim.at)
+    const addresses = addressesOf(claim, interfaces)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
       socket.close()
@@ -116,8 +117,9 @@ export class PortHolder {
 
   /**
    * nftables translates connections before they reach the socket, except those to `::1`. The socket forwards these to
-   * `target`, another address of this host, where nftables sees them. Other clients arrive only while the rules are
-   * missing. They are refused, because a forwarded connection would return to the same socket.
+   * the claim's container, or else to `target`, another address of this host, where nftables sees them. Other clients
+   * arrive only while the rules are missing. They are refused, because a forwarded connection would return to the
+   * same socket.
    * @returns why it failed.
    */
   async #open({ claim, sockets }: Holding, address: string, target: string): Promise<string | undefined> {
@@ -126,7 +128,8 @@ export class PortHolder {
         protocol: claim.protocol === 'udp' ? 'udp' : 'tcp',
         address,
         port: claim.port,
-        to: { host: target, port: claim.port },
+        ipv6Only: claim.at.length > 0 && isIpv6(address),
+        to: claim.container ?? { host: target, port: claim.port },
         onlyFrom: '::1',
       })
       sockets.set(address, socket)
@@ -141,11 +144,15 @@ export class PortHolder {
 const any6 = '::'
 const any4 = '0.0.0.0'
 
+/** Only the kernel knows whether a container's address is valid: `interfaces` lacks 127.0.0.2, and an idle `docker0`. */
+const addressesOf = ({ at, container }: HostPortClaim, interfaces: Interfaces): readonly string[] =>
+  container === undefined ? localAddresses(interfaces, at) : at
+
 /** Node.js has no SCTP sockets, so another program's port is not seen. */
 function sctpAddresses(holding: Holding, interfaces: Interfaces): HeldAddresses | undefined {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
-    return at.length === 0 ? 'all' : localAddresses(interfaces, at)
+    return at.length === 0 ? 'all' : addressesOf(holding.claim, interfaces)
   }
   holding.problems = new Map([['', 'the kernel cannot translate SCTP connections']])
   return undefined

@@ -13,6 +13,8 @@ export interface Forwarding {
   readonly to: { readonly host: string; readonly port: number }
   /** Clients with another address are refused. Absent: all are forwarded. */
   readonly onlyFrom?: string
+  /** A socket at `::` leaves the port free for IPv4. */
+  readonly ipv6Only?: boolean
 }
 
 export interface ForwardingSocket {
@@ -32,7 +34,10 @@ export function openForwarding(env: Env, forwarding: Forwarding): Promise<Forwar
   return forwarding.protocol === 'udp' ? forwardUdp(env, forwarding) : forwardTcp(env, forwarding)
 }
 
-async function forwardTcp(env: Env, { address, port, to, onlyFrom }: Forwarding): Promise<ForwardingSocket> {
+async function forwardTcp(
+  env: Env,
+  { address, port, to, onlyFrom, ipv6Only = false }: Forwarding,
+): Promise<ForwardingSocket> {
   const server = createServer(tcpOptions, (client) => {
     if (onlyFrom !== undefined && client.remoteAddress !== onlyFrom) {
       client.resetAndDestroy()
@@ -43,7 +48,7 @@ async function forwardTcp(env: Env, { address, port, to, onlyFrom }: Forwarding)
     join(container, client)
   })
   server.maxConnections = maxClients
-  server.listen({ host: address, port, ipv6Only: address !== '::' })
+  server.listen({ host: address, port, ipv6Only })
   await once(server, 'listening')
   server.on('error', (error) => env.log.warn({ port, error: error.message }, 'ports: cannot accept a client'))
   return { port: (server.address() as AddressInfo).port, close: () => server.close() }
@@ -56,10 +61,13 @@ function join(from: Socket, to: Socket): void {
   from.on('close', () => to.destroySoon())
 }
 
-async function forwardUdp(env: Env, { address, port, to, onlyFrom }: Forwarding): Promise<ForwardingSocket> {
+async function forwardUdp(
+  env: Env,
+  { address, port, to, onlyFrom, ipv6Only = false }: Forwarding,
+): Promise<ForwardingSocket> {
   const server = createSocket({
     type: isIpv6(address) ? 'udp6' : 'udp4',
-    ipv6Only: address !== '::' && isIpv6(address),
+    ipv6Only,
   })
   const clients = new Map<string, Forwarded>()
   server.bind({ address, port, exclusive: true })
