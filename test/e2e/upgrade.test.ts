@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { latestClusterVersion } from '../../src/model/cluster-version.js'
+import type { Versions } from '../../src/routes/node-versions.js'
+import { buildOfVersion } from '../lib/builds.js'
+import { TestCluster, type ClusterNode, type ClusterOptions } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+import { skepdPath } from '../lib/programs.js'
+import { skep } from '../lib/skep-cli.js'
+import { isSoak } from '../sim/seeds.js'
+
+const create = 'service create -d --no-resolve-image'
+
+test(
+  'a rolling upgrade from the data of cluster version 1',
+  { skip: needs('cli', 'nftables') },
+  async (t) => {
+    const cluster = await startCluster(t, { program: buildOfVersion(1) })
+    const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
+    await Promise.all(cluster.nodes.map(restoreVersion1))
+    await allReady(cluster)
+    const before = await containers(cluster)
+
+    await t.test('new features wait for the last manager, even while it is down', async () => {
+      for (const node of [first, cluster.node(2)]) await upgrade(cluster, node, skepdPath)
+      const refused = async () => {
+        const error = await first.docker.fails(`${create} --label skep.sticky=require whoami`)
+        assert.match(error, /needs cluster version 2: upgrade skepd on node-3\b/)
+      }
+      await refused()
+      const { stdout } = await skep(first, ['status'])
+      assert.match(stdout, /mixed versions at cluster version 1: \S+ \(supports 1\) on node-3, node-4; /)
+      await last.skepd.terminate()
+      await eventually('a leader', () => cluster.list())
+      await refused()
+      await upgrade(cluster, last, skepdPath)
+      await versionIs(first, latestClusterVersion)
+    })
+
+    await t.test('the swarm has its objects and containers', async () => {
+      assert.equal(before.length, 8)
+      assert.deepEqual(await containers(cluster), before)
+      for (const { docker } of cluster.nodes.slice(0, 3)) {
+        assert.equal(
+          await docker.ok('service ls --format {{.Name}}={{.Replicas}}'),
+          'agent=4/4\ndb=1/1\nweb=3/3\n',
+        )
+        assert.match(await docker.ok('config inspect --pretty greeting'), /hello/)
+      }
+    })
+
+    await t.test('an older worker is not promoted, and gets no task that needs a newer one', async () => {
+      assert.match(await first.docker.fails('node promote node-4'), /node node-4 cannot become a manager/)
+      const mount = '--mount type=bind,src=/var/run/docker.sock,dst=/docker.sock'
+      await first.docker.ok(`${create} --name proxy ${mount} --constraint node.hostname==node-4 whoami`)
+      const shows = (text: string) =>
+        eventually(text, async () => (await first.docker.ok('service ps --no-trunc proxy')).includes(text))
+      await shows('skepd needs an upgrade on 1 node')
+      await upgrade(cluster, worker, skepdPath)
+      await shows('node-4')
+      assert.doesNotMatch((await skep(first, ['status'])).stdout, /mixed versions/)
+    })
+  },
+)
+
+// The long form has real engines, and each skepd is away for 30 s.
+test(
+  'a rolling upgrade to the next cluster version',
+  { skip: needs('cli', 'engine', 'nftables') },
+  async (t) => {
+    const cluster = await startCluster(t, {}, isSoak)
+    const [first, last, worker] = [cluster.node(1), cluster.node(3), cluster.node(4)]
+    const nextVersion = latestClusterVersion + 1
+    const nextBuild = buildOfVersion(nextVersion)
+    await cluster.init()
+    for (const number of [2, 3]) await cluster.join(number, 'manager')
+    await cluster.join(4, 'worker')
+    await allReady(cluster)
+    await first.docker.ok('network create -d overlay app')
+    await first.docker.ok(`${create} --network app --replicas 8 whoami`)
+    await eventually('all replicas', async () => (await first.docker.ok('service ls')).includes('8/8'))
+
+    await t.test('replaces no container', async () => {
+      const before = await containers(cluster)
+      for (const node of cluster.nodes) await upgrade(cluster, node, nextBuild, isSoak ? 30_000 : 0)
+      await versionIs(first, nextVersion)
+      assert.equal(before.length, 8)
+      assert.deepEqual(await containers(cluster), before)
+      assert.equal(((await first.skepd.request('GET', '/tasks')).json() as unknown[]).length, 8)
+    })
+
+    await t.test('an older skepd refuses newer data, and a newer log stops only its manager', async () => {
+      const newest = buildOfVersion(nextVersion + 1)
+      for (const node of [last, cluster.node(2)]) await upgrade(cluster, node, newest)
+      await last.skepd.terminate()
+      await first.skepd.install(newest)
+      await versionIs(first, nextVersion + 1)
+      await assert.rejects(last.skepd.install(nextBuild), /cannot use the data in .* Install the newer skepd/)
+      // The first build finds the newer version in its database, the second one in the log.
+      for (const program of [skepdPath, nextBuild, nextBuild]) {
+        rmSync(join(last.skepd.dataRoot, 'format.json'))
+        await last.skepd.install(program)
+        await eventually('the reason', async () =>
+          (await last.docker.ok('info --format {{.Swarm.Error}}')).includes('the swarm uses cluster version'),
+        )
+      }
+      await eventually('its agent to work', async () =>
+        (await cluster.list()).includes('node-3 ready active unreachable'),
+      )
+      await upgrade(cluster, last, newest)
+      await versionIs(last, nextVersion + 1)
+    })
+
+    await t.test('an older skepd joins as a worker, but not as a manager', async () => {
+      await worker.docker.ok('swarm leave')
+      rmSync(join(worker.skepd.dataRoot, 'format.json'))
+      await worker.skepd.install(skepdPath)
+      await assert.rejects(
+        cluster.join(4, 'manager'),
+        /this node cannot become a manager: .* Upgrade its skepd/,
+      )
+      assert.equal((await cluster.list()).length, 4)
+      await cluster.join(4, 'worker')
+    })
+  },
+)
+
+async function startCluster(
+  t: TestContext,
+  options: ClusterOptions,
+  hasEngines = false,
+): Promise<TestCluster> {
+  const hosts = await Hosts.create(Array.from({ length: 4 }, () => (hasEngines ? { engine: 'docker' } : {})))
+  let cluster: TestCluster | undefined
+  t.after(async () => {
+    await cluster?.stop()
+    await hosts.stop()
+  })
+  if (hasEngines) await Promise.all(hosts.all.map((host) => host.startEngine()))
+  const engines = hasEngines ? hosts.all.map(({ socketPath }) => `unix://${socketPath}`) : []
+  cluster = await TestCluster.start(4, [], { ...options, sites: hosts.all, port: 2377, engines })
+  return cluster
+}
+
+/** See `version-1/README.md`. */
+async function restoreVersion1({ name, skepd }: ClusterNode): Promise<void> {
+  await skepd.terminate()
+  const archive = 'test/e2e/version-1/data-roots.tar.gz'
+  execFileSync('tar', ['-xzf', archive, '-C', skepd.dataRoot, '--strip-components=1', name])
+  await skepd.restart()
+}
+
+/** One step of the upgrade in docs/install.md. */
+async function upgrade(
+  cluster: TestCluster,
+  { skepd }: ClusterNode,
+  program: string,
+  awayMs = 0,
+): Promise<void> {
+  await skepd.terminate()
+  await setTimeout(awayMs)
+  await skepd.install(program)
+  await allReady(cluster)
+}
+
+async function allReady(cluster: TestCluster): Promise<void> {
+  await eventually('all nodes to be ready', async () =>
+    (await cluster.list()).every((line) => /4 ready active$|ready active (leader|reachable)$/.test(line)),
+  )
+}
+
+async function versionIs({ skepd }: ClusterNode, version: number): Promise<void> {
+  await eventually(`cluster version ${version}`, async () => {
+    const { versions } = (await skepd.request('GET', '/skep/v1/status')).json() as { versions: Versions }
+    return versions.clusterVersion === version
+  })
+}
+
+/** IDs of the running containers of all nodes. */
+async function containers(cluster: TestCluster): Promise<readonly string[]> {
+  const lists = await Promise.all(cluster.nodes.map(({ docker }) => docker.ok('ps -q')))
+  return lists.join('').trim().split('\n').sort()
+}
