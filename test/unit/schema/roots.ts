@@ -1,0 +1,48 @@
+import type { Static } from 'typebox'
+import type { Control } from '../../../src/control/interface.js'
+import type { CertificateRequest, IssuedCertificate } from '../../../src/manager/ca-server.js'
+import type { ForwardedWrite } from '../../../src/manager/forwarding-control.js'
+import type { JoinRaftSchema } from '../../../src/manager/manager-members.js'
+import type { TunnelRequest } from '../../../src/manager/manager.js'
+import type { LogRequest } from '../../../src/model/logs.js'
+import type { Tables } from '../../../src/model/objects.js'
+import type { AttachmentClient } from '../../../src/node/attachments/calls.js'
+import type { MemberContext } from '../../../src/raft/index.js'
+import type { Frame } from '../../../src/raft/transport/frames.js'
+import type { Action } from '../../../src/store/action.js'
+import type { ArchiveRecord } from '../../../src/transfer/archive/format.js'
+import type { volumeCalls } from '../../../src/transfer/volumes/protocol.js'
+import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
+
+type Calls<T> = {
+  [K in keyof T]: T[K] extends (...args: infer A) => Promise<infer R> ? { args: A; result: R } : never
+}
+
+type VolumeCalls = {
+  [K in keyof typeof volumeCalls]: {
+    [Part in 'args' | 'result']: Static<(typeof volumeCalls)[K][Part]['schema']>
+  }
+}
+
+/** Everything that one node writes and another one reads. */
+export interface Roots {
+  log: {
+    tables: Tables
+    actions: { [Op in Action['op']]: keyof Extract<Action, { op: Op }> }
+    member: MemberContext
+  }
+  wire: {
+    agent: AgentMessage
+    manager: ManagerMessage
+    relay: RelayFrame
+    raft: Frame
+    logs: { request: LogRequest; frame: LogFrame }
+    certificate: { request: CertificateRequest; response: IssuedCertificate }
+    joinRaft: Static<typeof JoinRaftSchema>
+    tunnel: TunnelRequest
+    attachments: Calls<AttachmentClient>
+    volumes: { calls: VolumeCalls; archive: ArchiveRecord }
+    forwarded: ForwardedWrite
+    writes: Calls<Control>
+  }
+}
