@@ -1,11 +1,11 @@
 import { once } from 'node:events'
 import { request } from 'node:http'
 import { addAbortSignal, finished, type Duplex, type Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
 import { Type, type Static, type TSchema } from 'typebox'
 import { SwarmError, errorText, isPassing } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
-import { cutText, plain } from '../wire/index.js'
+import { cutText, plain, withoutFrames } from '../wire/index.js'
+import { pump } from './pump.js'
 
 /**
  * Calls from a manager to a node that can carry a stream of any length. Each call has a tunnel of its own. After an
@@ -67,12 +67,13 @@ export function handle<Args extends TSchema, Result extends TSchema>(
 
 /**
  * Accepts the upgrade and serves the call. An error of the handler goes to the manager.
- * @throws {Error} if the tunnel breaks during the handler's output.
+ * @param framed a `tunnelStream`.
  */
-export async function serveCall(handler: Handler, tunnel: Duplex): Promise<void> {
+export async function serveCall(handler: Handler, framed: Duplex): Promise<void> {
+  const tunnel = withoutFrames(framed)
   const closed = new AbortController()
   tunnel.once('close', () => closed.abort())
-  tunnel.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\n\r\n`)
+  framed.write(`HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\n\r\n`)
   let output: Readable | undefined
   try {
     const response = await handler.run(await readLine(tunnel), { input: tunnel, signal: closed.signal })
@@ -82,9 +83,13 @@ export async function serveCall(handler: Handler, tunnel: Duplex): Promise<void>
     writeLine(tunnel, { error: errorText(error), isTemporary: isPassing(error) })
   }
   // A tunnel with unread input never closes.
-  tunnel.unpipe().resume()
+  tunnel.resume()
   if (output === undefined) tunnel.end()
-  else await pipeline(output, tunnel)
+  else
+    pump(
+      output.on('error', () => tunnel.destroy()),
+      tunnel,
+    )
 }
 
 // ---- The manager's side
@@ -130,7 +135,8 @@ export function relay<A extends TSchema, B extends TSchema, C extends TSchema, R
       const broken = once(input, 'error').then(([error]: unknown[]) => {
         throw unreachable(source.peer, error)
       })
-      input.on('data', (chunk: Buffer) => onBytes(chunk.length)).pipe(output)
+      input.on('data', (chunk: Buffer) => onBytes(chunk.length))
+      pump(input, output)
       return Promise.race([readResult(target, output), broken])
     }),
   )
@@ -144,10 +150,11 @@ async function withTunnel<Args extends TSchema, Result extends TSchema, T>(
   let tunnel: Duplex
   try {
     signal.throwIfAborted()
-    tunnel = await peer.openTunnel()
+    const framed = await peer.openTunnel()
     // The next read reports the error.
-    tunnel.on('error', () => undefined)
-    await upgrade(tunnel, call.name, signal)
+    framed.on('error', () => undefined)
+    await upgrade(framed, call.name, signal)
+    tunnel = withoutFrames(framed)
   } catch (error) {
     throw unreachable(peer, error)
   }
@@ -155,8 +162,7 @@ async function withTunnel<Args extends TSchema, Result extends TSchema, T>(
     writeLine(addAbortSignal(signal, tunnel), args)
     return await work(tunnel)
   } finally {
-    // Without an error, the tunnel would wait until the node has read everything.
-    tunnel.destroy(new Error('the call has ended'))
+    tunnel.destroy()
   }
 }
 

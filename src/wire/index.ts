@@ -40,5 +40,5 @@ export {
   type RelayedPeer,
   type RelayFrame,
 } from './relay-frame.js'
-export { tunnelStream } from './tunnel-stream.js'
+export { tunnelStream, withoutFrames } from './tunnel-stream.js'
 export { wholeBuffer, webSocketConnection } from './web-socket-connection.js'

@@ -3,6 +3,7 @@ import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { SwarmError } from '../../model/errors.js'
+import { pump } from '../pump.js'
 import { temporaryFailure } from './limits.js'
 
 const program = fileURLToPath(new URL('./archive-main.js', import.meta.url))
@@ -36,7 +37,7 @@ export function packDirectory(path: string, signal: AbortSignal): Readable {
  */
 export async function unpackDirectory(archive: Readable, path: string, signal: AbortSignal): Promise<void> {
   const { child, failure } = start(['unpack', path], signal)
-  archive.pipe(child.stdin)
+  pump(archive, child.stdin)
   const error = await failure
   if (error !== undefined) throw error
 }
