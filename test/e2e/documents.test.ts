@@ -30,7 +30,7 @@ const addNode2 = `
   docker swarm init --advertise-addr 10.201.0.1 --listen-addr 10.201.0.1
   host=unix://$PWD/node-2.sock
   rm -rf node-2
-  skepd --hostname node-2 --data-root $PWD/node-2 --host $host ${machine} &
+  skepd --hostname node-2 --data-root $PWD/node-2 --host $host ${machine} >node-2.log 2>&1 &
   until docker -H $host version; do sleep 0.2; done
   docker -H $host swarm join --listen-addr 127.0.0.2 --advertise-addr 127.0.0.2 --token $(docker swarm join-token -q worker) 10.201.0.1`
 

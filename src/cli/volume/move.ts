@@ -1,4 +1,6 @@
-import { setTimeout as sleep } from 'node:timers/promises'
+import { sleep } from '../../env/env.js'
+import { silentLog } from '../../env/log.js'
+import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
@@ -6,6 +8,7 @@ import { DaemonClient, DaemonError, hostFlag } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { outcomeText, progressText } from './text.js'
 
+const env = systemEnv(silentLog)
 const movesPath = '/skep/v1/volume-moves'
 const pollMs = 200
 /** Enough for an election, or for a restart of the daemon. */
@@ -54,12 +57,12 @@ async function watch(
   for (;;) {
     const response = await read(client, id, show)
     if (hasEnded(response)) {
-      doneAtMs ??= performance.now()
+      doneAtMs ??= env.monotonicMs()
       const isStarting = response.state === 'done' && response.waiting.length > 0
-      if (!isStarting || performance.now() - doneAtMs > startTimeoutMs) return response
+      if (!isStarting || env.monotonicMs() - doneAtMs > startTimeoutMs) return response
     }
     show(progressText(response))
-    await sleep(pollMs)
+    await sleep(env, pollMs)
   }
 }
 
@@ -68,17 +71,17 @@ async function read(
   id: string,
   show: (line: string) => void,
 ): Promise<VolumeMoveResponse> {
-  const untilMs = performance.now() + reconnectTimeoutMs
+  const untilMs = env.monotonicMs() + reconnectTimeoutMs
   for (;;) {
     try {
       return (await client.json('GET', `${movesPath}/${id}`)) as VolumeMoveResponse
     } catch (error) {
       if (error instanceof DaemonError && error.status < 500) throw error
-      if (performance.now() > untilMs) {
+      if (env.monotonicMs() > untilMs) {
         throw new Error(`the move continues, but cannot be watched: ${errorText(error)}`, { cause: error })
       }
       show('Waiting for the manager')
-      await sleep(pollMs)
+      await sleep(env, pollMs)
     }
   }
 }

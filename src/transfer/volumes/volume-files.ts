@@ -30,8 +30,8 @@ export const hostFiles: VolumeFiles = {
   pack: packDirectory,
   async isEmpty(path) {
     try {
-      const directory = await opendir(path)
-      return (await directory.read().finally(() => directory.close())) === null
+      for await (const _entry of await opendir(path)) return false
+      return true
     } catch (error) {
       // The directory is missing between `setAside` and `install`.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true
