@@ -137,15 +137,15 @@ async function startCluster(
   hasEngines = false,
 ): Promise<TestCluster> {
   const hosts = await Hosts.create(Array.from({ length: 4 }, () => (hasEngines ? { engine: 'docker' } : {})))
-  let cluster: TestCluster | undefined
+  const started: { cluster?: TestCluster } = {}
   t.after(async () => {
-    await cluster?.stop()
+    await started.cluster?.stop()
     await hosts.stop()
   })
   if (hasEngines) await Promise.all(hosts.all.map((host) => host.startEngine()))
   const engines = hasEngines ? hosts.all.map(({ socketPath }) => `unix://${socketPath}`) : []
-  cluster = await TestCluster.start(4, [], { ...options, sites: hosts.all, port: 2377, engines })
-  return cluster
+  started.cluster = await TestCluster.start(4, [], { ...options, sites: hosts.all, port: 2377, engines })
+  return started.cluster
 }
 
 /** See `version-1/README.md`. */
