@@ -23,6 +23,7 @@ export type Need =
   | 'podman'
   | 'registry'
   | 'wireguard'
+  | 'sctp'
   | 'prometheus'
   | 'chromium'
   | 'packages'
@@ -78,6 +79,8 @@ function lacking(need: Need): string | undefined {
   switch (need) {
     case 'cli':
       return without('docker')
+    case 'sctp':
+      return existsSync('/proc/net/sctp') ? undefined : 'the kernel module sctp'
     case 'prometheus':
       return without('promtool')
     case 'chromium':
