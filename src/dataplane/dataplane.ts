@@ -7,6 +7,7 @@ import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js
 import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
+import { awaitTable } from './dns/await-table.js'
 import type { DnsSupervisor } from './dns/supervisor.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
@@ -183,6 +184,7 @@ export class Dataplane implements DataPath {
   }
 
   async attach(endpoint: LocalEndpoint): Promise<void> {
+    await this.#awaitTable(endpoint)
     const { id, networkId, device } = endpoint
     const part = networkId === gatewayNetworkId ? hostPart : networkId
     if (part !== hostPart && !this.#networks.has(networkId)) {
@@ -228,11 +230,18 @@ export class Dataplane implements DataPath {
 
   async announce(taskId: string): Promise<void> {
     this.#announced.add(taskId)
+    // With Podman, the task is attached already.
+    for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
     await this.#updateDns()
   }
 
   withdraw(taskId: string): void {
     this.#announced.delete(taskId)
+  }
+
+  async #awaitTable(endpoint: LocalEndpoint): Promise<void> {
+    if (this.#dns === undefined) return
+    await awaitTable(this.#env, endpoint, () => ({ tables: this.#tables, announced: this.#announced }))
   }
 
   async #updateDns(): Promise<void> {
