@@ -158,7 +158,7 @@ test('the examples of the API work when they are pasted into a shell in their or
       )
       await one.docker.ok('node update --availability active node-2')
     },
-    NodeVolumeForget: () => one.docker.ok('node update --availability pause node-1'),
+    NodeVolumeForget: () => one.docker.ok('node update --availability drain node-1'),
     NodeDelete: async () => {
       await two.skepd.request('POST', '/swarm/leave')
       await eventually('the node to be down', async () =>
