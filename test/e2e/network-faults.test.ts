@@ -55,7 +55,7 @@ suite(
     }
     /** The same for a task that asks for its own service by name. */
     const throughName = async (host: Host) => {
-      const script = `address=$(nslookup web 242.0.0.1 | awk '/^Address: /{print $2; exit}')
+      const script = `address=$(nslookup web | awk '/^Address: /{print $2; exit}')
         for i in 1 2 3 4 5 6; do nc -w 5 "$address" 80 </dev/null || echo none; done`
       const ids = await host.docker.ok('ps -q --filter label=com.docker.swarm.service.name=web')
       const pid = await host.docker.ok(`inspect --format {{.State.Pid}} ${ids.trim()}`)
