@@ -26,6 +26,8 @@ export const simulatedNetwork: NetworkConsumer = {
 
 /** After a write, the disk rests this many times as long as the write took, so that many changes cost few writes. */
 const restPerWrite = 10
+/** Enough for an election and a new session. */
+const awaitManagersMs = 5000
 const retryDelayMs = 1000
 const maxRetryDelayMs = 30_000
 
@@ -52,6 +54,7 @@ export class NetworkTablesKeeper {
   #isNew = false
   /** Ends the wait after a failure. */
   #retryNow: () => void = () => undefined
+  #cancelFallback: () => void = () => undefined
   /** The tables on disk, or those that are being written. */
   #saved: NetworkTables
   #saving: Promise<void> | undefined
@@ -63,13 +66,16 @@ export class NetworkTablesKeeper {
     this.#saved = this.#tables
   }
 
-  /** Puts the tables of the last run in force. Does not wait for the kernel. */
+  /**
+   * Puts the tables of the last run in force, unless the managers soon send theirs. After a crash, the kernel can have
+   * newer tables than the disk, and going back would refuse connections.
+   */
   async start(): Promise<void> {
     const stored = await this.#options.storage.loadTables()
     if (stored?.nodeId !== this.#options.nodeId) return
     this.#tables = stored
     this.#saved = stored
-    this.#apply()
+    this.#cancelFallback = this.#env.after(awaitManagersMs, () => this.#apply())
   }
 
   /** The session has ended: the next one begins with a complete set. */
@@ -94,11 +100,13 @@ export class NetworkTablesKeeper {
 
   async close(): Promise<void> {
     this.#closing.abort(new Error('the agent stops'))
+    this.#cancelFallback()
     await this.#saving
     if (this.#saved !== this.#tables) await this.#save()
   }
 
   #apply(): void {
+    this.#cancelFallback()
     this.#isNew = true
     if (this.#isApplying) this.#retryNow()
     else void this.#applyAll()

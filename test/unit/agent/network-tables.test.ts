@@ -79,13 +79,15 @@ test('tables are acknowledged when the kernel has them', async () => {
   await fixture.stop()
 })
 
-test('after a restart, the last tables apply before a manager answers', async () => {
+test('after a restart, the stored tables apply only if no manager sends newer ones soon', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   const manager = await fixture.open()
   manager.say(complete(7, 'a'))
   await fixture.run(10)
   await fixture.restart()
+  assert.deepEqual(kernel.taken, [['a']], 'the kernel may be ahead of the disk')
+  await fixture.run(5000)
   assert.deepEqual(kernel.taken, [['a'], ['a']])
   assert.deepEqual(fixture.manager.of('network-ack'), [])
   await fixture.stop()
@@ -303,6 +305,7 @@ test('a node does not use the stored tables of another one', async () => {
   const fixture = new Fixture({ network: kernel })
   fixture.disk.tables = { nodeId: 'n2', port: 4789, nodes: new Map(), networks: new Map() }
   await fixture.open()
+  await fixture.run(5000)
   assert.deepEqual(kernel.taken, [])
   await fixture.stop()
 })
