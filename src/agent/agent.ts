@@ -60,6 +60,7 @@ const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long a start, or a description of the node, waits for the engine. */
 const engineAnswerMs = 3000
+const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
 const startingMs = 6000
 /** How often an engine that was not there at the start is asked for. */
@@ -92,7 +93,7 @@ export class Agent {
   /** As the data path described itself last. */
   #networkFacts: DataPathDescription | undefined
   /** The last result of `Executor.dataPathProblem`. */
-  #driverProblem: string | undefined = "the container engine has not tried skepd's network driver yet"
+  #driverProblem: string | undefined = untriedDriver
   readonly #descriptions = new SerialQueue()
   #starting: Promise<void> | undefined
   /** The agent was stopped before the engine answered. */
@@ -214,6 +215,11 @@ export class Agent {
     this.#facts = await this.#describe()
     if (this.#isAbandoned) return
     const db = storage ?? (await TaskDatabase.open(this.#env, dbPath))
+    if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
+      // The driver worked before the restart. Reporting a problem now would cut off the running containers.
+      this.#driverProblem = undefined
+      this.#facts = { ...this.#facts, dataPath: boundedDescription(network.description) }
+    }
     const { Architecture = '', OS = '' } = this.#facts.description.Platform ?? {}
     const worker = new Worker(this.#env, {
       node: { id: nodeId, hostname, platform: { Architecture, OS } },

@@ -400,6 +400,21 @@ test('a node says why its containers cannot reach those of others, until they ca
   await node.stop()
 })
 
+test('a node stays on the data path if its engine is slow after a restart', async () => {
+  const env = new SimulatedEnv()
+  const executor = Object.assign(new FakeExecutor(env), {
+    dataPathProblem: (signal: AbortSignal) => sleep(env, 60_000, signal).then(() => undefined),
+  })
+  const node = new Fixture({ executor, network: simulatedNetwork }, env)
+  const nodes = new Map([['n1', { id: 'n1', index: 1, addr: '10.0.0.1' }]])
+  node.disk.tables = { nodeId: 'n1', port: 4789, nodes, networks: new Map() }
+  const started = node.agent.start()
+  await node.run(3100)
+  await started
+  assert.deepEqual(node.manager.of('hello')[0]?.dataPath, simulatedNetwork.description)
+  await node.stop()
+})
+
 test('an agent stops and leaves while its engine hangs, and does nothing when that answers', async () => {
   for (const end of ['stop', 'leave'] as const) {
     for (const call of ['describe', 'listTaskContainers'] as const) {
