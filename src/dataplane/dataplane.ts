@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import type { Env } from '../env/env.js'
+import { SerialQueue } from '../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../model/data-path.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { forgetUnanswered } from './apply/connections.js'
@@ -55,6 +56,7 @@ export class Dataplane implements DataPath {
   readonly #tunnel: Tunnel
   readonly #file: BootFile<LocalState>
   readonly #release: () => Promise<void>
+  readonly #hostLooks = new SerialQueue()
   #addresses: HostAddresses
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
@@ -123,9 +125,9 @@ export class Dataplane implements DataPath {
 
   async setTables(tables: NetworkTables): Promise<void> {
     const before = this.#tables
-    this.#tables = tables
     const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
-    if (addrOf(before) !== addrOf(tables)) await this.#lookAtHost()
+    if (addrOf(before) === addrOf(tables)) this.#tables = tables
+    else await this.#lookAtHost(tables)
     const isSame =
       before?.nodes === tables.nodes && before.port === tables.port && before.nodeId === tables.nodeId
     const changed = [...this.#networks.keys()].filter(
@@ -310,6 +312,7 @@ export class Dataplane implements DataPath {
   }
 
   async remove(): Promise<void> {
+    await this.#hostLooks.idle()
     const open = [...this.#networks.keys()]
     this.#tables = undefined
     this.#networks.clear()
@@ -327,16 +330,23 @@ export class Dataplane implements DataPath {
     return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0
   }
 
-  async #lookAtHost(): Promise<void> {
-    const { nodes, nodeId } = this.#tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-    const peer = [...nodes.values()].find(({ id, simulated }) => id !== nodeId && simulated !== true)
-    const own = nodes.get(nodeId)?.addr ?? this.#addr
-    const [addresses, firewalls] = await Promise.all([
-      findHostAddresses(this.#programs, own, peer?.addr),
-      foreignFirewalls(this.#programs),
-    ])
-    this.#addresses = addresses
-    this.#warnings = firewalls.map(firewallWarning)
+  /**
+   * @param next tables that take effect together with the result. A plan from new tables and an old address would delete
+   * the VXLAN devices.
+   */
+  #lookAtHost(next?: NetworkTables): Promise<void> {
+    return this.#hostLooks.run(async () => {
+      const { nodes, nodeId } = next ?? this.#tables ?? { nodes: new Map<string, never>(), nodeId: '' }
+      const peer = [...nodes.values()].find(({ id, simulated }) => id !== nodeId && simulated !== true)
+      const own = nodes.get(nodeId)?.addr ?? this.#addr
+      const [addresses, firewalls] = await Promise.all([
+        findHostAddresses(this.#programs, own, peer?.addr),
+        foreignFirewalls(this.#programs),
+      ])
+      this.#addresses = addresses
+      this.#tables = next ?? this.#tables
+      this.#warnings = firewalls.map(firewallWarning)
+    })
   }
 
   /** @param from position of the first network whose turn it is. */

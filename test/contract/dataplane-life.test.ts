@@ -35,6 +35,21 @@ async function populate() {
   return { client, endpoints }
 }
 
+test('the VXLAN devices stay if the first tables arrive during other work', { skip }, async () => {
+  const { endpoints } = await populate()
+  // The line begins with the index of the device.
+  const device = () => lab.run(1, `ip -n ${namespace} -o link show vx0`)
+  const before = device()
+  const restarted = await lab.restart(1)
+  await restarted.call('open')
+  await Promise.all([
+    restarted.call('reconcile'),
+    lab.setTables(endpoints),
+    restarted.call('openNetwork', network),
+  ])
+  assert.equal(device(), before)
+})
+
 test('containers keep their network while skepd is restarted', { skip }, async () => {
   const { client, endpoints } = await populate()
   const endLoad = client.load(virtualIp, port, 'tcp', { timeoutMs: 10_000 })
