@@ -62,7 +62,7 @@ type EventColumns = readonly [seq: number, kind: string, count: number, firstMs:
 interface KeptRow {
   readonly seq: number
   readonly count: number
-  /** Of the unsealed columns. */
+  /** CRC-32 of the unsealed columns. */
   readonly checksum: number
 }
 

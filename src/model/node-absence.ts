@@ -1,6 +1,6 @@
 import type { Node } from './objects.js'
 
-/** What stops when a skepd stops in order: only the daemon, also its engine with all containers, or the whole host. */
+/** The extent of an orderly stop: only the daemon, also its engine with all containers, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
 
 /** How long a node without a session keeps its tasks if the evidence says that its containers run. */

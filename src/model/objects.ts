@@ -177,7 +177,7 @@ export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
 /**
- * What the managers know about a node without a session.
+ * The managers' knowledge of a node without a session.
  * - `daemon-stopped`: skepd said that it stops, and that its containers keep running.
  * - `engine-stopped`: skepd said that its containers stop with it.
  * - `host-responds`: the host has responded to a probe since the session ended.

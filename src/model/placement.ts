@@ -8,7 +8,7 @@ export type Strategy = (typeof strategies)[number]
 
 export type RebalanceMode = 'auto' | 'off'
 
-/** What a task does if the node with its data cannot take it: it moves (`prefer`) or waits (`require`). */
+/** If the node with its data cannot take a task, the task moves (`prefer`) or waits (`require`). */
 export type Stickiness = 'prefer' | 'require' | 'off'
 
 /** Services, by whole name or by a label of theirs. */

@@ -26,7 +26,7 @@ interface TaskResponse {
   readonly DesiredState: string
 }
 
-/** What a drain does to one task. */
+/** The effect of a drain on one task. */
 interface Forecast {
   readonly taskName: string
   readonly outcome: 'wait' | 'move' | 'move without its data'

@@ -257,7 +257,7 @@ export class DockerController implements Controller {
       containerSpecOf(this.#task),
       templateContext(this.#task, this.#dependencies),
     )
-    // A path on a dead file server can block for ever.
+    // A path on a dead file server can block forever.
     return abortable(
       signal,
       findLocalMounts(spec, (name) => this.#host.api.inspectVolume(name, signal)),

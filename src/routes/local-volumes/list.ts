@@ -25,7 +25,7 @@ interface NodeReport {
   readonly warning?: string
 }
 
-/** What the nodes report, and the records that no node confirms. */
+/** The volumes that nodes report, and the records that no node confirms. */
 export async function listVolumes(context: RouteContext, view: View): Promise<NodeVolumeList> {
   const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
   const reports = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askNode(context, node)))

@@ -11,7 +11,7 @@ import type { Requirements } from '../requirements.js'
 import { taskNameIn, verdictOf } from '../verdict.js'
 import { homesOf, locationText, missingOn, requiredCopies, volumeGroupOf, type Home } from './homes.js'
 
-/** What a task's data means for its placement. */
+/** The placement that follows from a task's data. */
 export type Choice =
   | { readonly kind: 'node'; readonly nodeId: string }
   | { readonly kind: 'wait'; readonly reason: string }

@@ -25,7 +25,7 @@ export interface Behaviour {
   readonly startMs?: number
   /** It runs, but takes no connections for so long. */
   readonly listenMs?: number
-  /** What the node reports from STARTING on. Absent: nothing, like a node of cluster version 1. */
+  /** The node reports these from STARTING on. Absent: nothing, like a node of cluster version 1. */
   readonly localMounts?: readonly number[]
   readonly stopMs?: number
   /** Ends by itself after so long, with success or not. */
