@@ -22,6 +22,8 @@ export interface LocalEndpoint {
   readonly hostPorts?: readonly PortMapping[]
   /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. */
   readonly dnsServers?: readonly string[]
+  /** The routing mesh leads to the container, so it needs a gateway endpoint even in an internal network. */
+  readonly isPublished?: true
   /** The engine runs its own resolver in the sandbox. */
   readonly hasEngineResolver?: true
 }

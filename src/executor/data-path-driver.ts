@@ -3,6 +3,7 @@ import {
   dnsServersOption,
   driverName,
   driverOptions,
+  publishedOption,
   taskOption,
 } from '../dataplane/attach/index.js'
 import type { DataPath } from '../dataplane/interface.js'
@@ -25,7 +26,7 @@ export const dataPathDriver: OverlayDriver = {
   sharesRoutes: false,
   gatewayNetwork: gatewayNetworkName,
   network: (network) => ({
-    // The engine would leave out the gateway endpoint, which published ports need. The data path closes the way out.
+    // The engine would never add the gateway endpoint, which the routing mesh needs. The driver decides instead.
     Internal: false,
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
@@ -34,6 +35,7 @@ export const dataPathDriver: OverlayDriver = {
     return {
       DriverOpts: {
         [taskOption]: task.id,
+        ...(isPublished(task) && { [publishedOption]: 'true' }),
         ...(servers.length > 0 && { [dnsServersOption]: servers.join(',') }),
       },
     }

@@ -189,9 +189,14 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       assert.deepEqual(leg?.dnsServers, ['10.9.9.9'])
     })
 
-    it('do not reach the host if the network is internal', async () => {
+    it('have no gateway endpoint if the network is internal', async () => {
       const { inside } = await start([place(75, 11, { Internal: true })])
       await inside('ping', '-c1', '-W5', '10.75.0.1')
+      assert.doesNotMatch(await inside('ip', 'route'), /default|242\./)
+    })
+
+    it('have a gateway endpoint for the routing mesh, but no way out, if the network is internal', async () => {
+      const { inside } = await start([place(75, 12, { Internal: true }), place(76, 12, { Ingress: true })])
       assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1/m)
       await assert.rejects(inside('ping', '-c1', '-W1', '10.200.0.2'), 'the host cannot be reached')
     })

@@ -23,6 +23,8 @@ import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 
 /** Options of a container's endpoint in an overlay network, which the engine hands to the driver. */
 export const taskOption = 'skep.task'
+/** Present if the routing mesh leads to the task. */
+export const publishedOption = 'skep.published'
 /** Address with its prefix, where the engine knows none. */
 export const addressOption = 'skep.address'
 /** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
@@ -37,7 +39,10 @@ const portMap = 'com.docker.network.portmap'
 const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
 /** An endpoint before its container has joined. */
-interface Planned extends Pick<LocalEndpoint, 'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers'> {}
+interface Planned extends Pick<
+  LocalEndpoint,
+  'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished'
+> {}
 
 export interface DriverOptions {
   readonly env: Env
@@ -126,6 +131,7 @@ export class NetworkDriver {
       addresses,
       ...(links !== undefined && { links: links.split(',') }),
       ...(taskId !== undefined && { taskId }),
+      ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
     // The engine refuses to be told what it has said itself.
@@ -177,7 +183,9 @@ export class NetworkDriver {
         ? { Destination: destination, RouteType: 1 }
         : { Destination: destination, RouteType: 0, NextHop: via },
     )
-    return { InterfaceName, StaticRoutes }
+    // Without a gateway endpoint, a container has no way out, whatever happens to the host's rules.
+    const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
+    return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
   }
 
   async #attach(purpose: NetworkPurpose, endpoint: LocalEndpoint): Promise<void> {

@@ -1,4 +1,11 @@
-export { addressOption, dnsServersOption, linksOption, macOption, taskOption } from './driver.js'
+export {
+  addressOption,
+  dnsServersOption,
+  linksOption,
+  macOption,
+  publishedOption,
+  taskOption,
+} from './driver.js'
 export type { WantedHostPort } from './host-ports.js'
 export { hostHasIpv6 } from './leg-addresses.js'
 export { NamedNamespaces, namespacePath, type NamespaceSpec } from './named-namespaces.js'

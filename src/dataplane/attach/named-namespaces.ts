@@ -16,6 +16,8 @@ export interface NamespaceSpec {
   readonly taskId: string
   /** In the order of the interfaces. Addresses have the subnet's prefix: `10.0.2.11/24`. */
   readonly networks: readonly { readonly network: DataPathNetwork; readonly addresses: readonly string[] }[]
+  /** The routing mesh leads to the task. */
+  readonly isPublished: boolean
   readonly hostPorts: readonly WantedHostPort[]
   readonly dnsServers?: readonly string[]
 }
@@ -56,7 +58,8 @@ export class NamedNamespaces {
   build(spec: NamespaceSpec): Promise<void> {
     return this.#changes.run(async () => {
       const names = await this.taskIds()
-      if (names.includes(spec.taskId) && this.#endpointsOf(spec.taskId).length > spec.networks.length) return
+      const count = spec.networks.length + (hasGateway(spec) ? 1 : 0)
+      if (names.includes(spec.taskId) && this.#endpointsOf(spec.taskId).length >= count) return
       await this.#remove(spec.taskId)
       try {
         await this.#build(spec)
@@ -82,7 +85,7 @@ export class NamedNamespaces {
   }
 
   async #build(spec: NamespaceSpec): Promise<void> {
-    const { taskId, networks } = spec
+    const { taskId, networks, dnsServers } = spec
     await this.#programs.run('ip', ['netns', 'add', nameOf(taskId)])
     const interfaces: Interface[] = []
     for (const [index, { network, addresses }] of networks.entries()) {
@@ -95,7 +98,7 @@ export class NamedNamespaces {
         mtu: this.#dataPath.mtu(network),
       })
     }
-    interfaces.push(await this.#leg(spec))
+    if (hasGateway(spec)) interfaces.push(await this.#leg(spec))
     for (const { name, endpoint, mtu } of interfaces) {
       await makeVeth(this.#programs, {
         pair: { inner: name, outer: endpoint.device },
@@ -106,10 +109,12 @@ export class NamedNamespaces {
     }
     const lines = ['link set lo up', ...interfaces.flatMap(configuration)]
     await this.#programs.run('ip', ['-n', nameOf(taskId), '-batch', '-'], `${lines.join('\n')}\n`)
-    for (const { endpoint } of interfaces) await this.#dataPath.attach(endpoint)
+    for (const { endpoint } of interfaces) {
+      await this.#dataPath.attach({ ...endpoint, ...(dnsServers !== undefined && { dnsServers }) })
+    }
   }
 
-  async #leg({ taskId, networks, hostPorts, dnsServers }: NamespaceSpec): Promise<Interface> {
+  async #leg({ taskId, networks, hostPorts }: NamespaceSpec): Promise<Interface> {
     const endpoints = this.#dataPath.endpoints()
     const addresses = chooseLegAddresses(this.#env, new Set(endpoints.flatMap(({ addresses }) => addresses)))
     const taken = endpoints.flatMap((endpoint) => endpoint.hostPorts ?? [])
@@ -119,7 +124,6 @@ export class NamedNamespaces {
       endpoint: {
         ...endpointOf(taskId, gatewayNetworkId, addresses),
         ...(ports.length > 0 && { hostPorts: ports }),
-        ...(dnsServers !== undefined && { dnsServers }),
       },
       addresses: addresses.map((address) => `${address}/${isIpv6(address) ? 64 : 16}`),
       routes: addresses.map((address) =>
@@ -151,6 +155,10 @@ export class NamedNamespaces {
     return this.#dataPath.endpoints().filter(({ sandbox }) => sandbox === namespacePath(taskId))
   }
 }
+
+/** As in Docker, a container that is only in internal networks has no way out. */
+const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
+  isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)
 
 function endpointOf(taskId: string, networkId: string, cidrs: readonly string[]): LocalEndpoint {
   const id = `${taskId}.${networkId}`

@@ -6,7 +6,7 @@ import type {
   NetworkTable,
   NetworkTables,
 } from '../../model/data-path.js'
-import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
+import type { LocalEndpoint } from '../local-endpoint.js'
 
 /** Everything that the DNS server needs to know. skepd writes it to a file as JSON. */
 export interface DnsConfig {
@@ -36,7 +36,7 @@ export interface DnsSandbox {
   readonly hasEngineResolver: boolean
   /** The servers that the user chose. Empty: those of the host. */
   readonly servers: readonly string[]
-  /** All its networks are internal. Queries must not leave them, because they can carry data (CVE-2024-29018). */
+  /** All its overlay networks are internal. Queries must not leave them, because they can carry data (CVE-2024-29018). */
   readonly isInternal: boolean
 }
 
@@ -71,8 +71,6 @@ function sandboxOf(
   open: DnsInput['networks'],
 ): DnsSandbox {
   const networks = endpoints.flatMap(({ networkId }) => open.get(networkId) ?? []).sort(bySearchOrder)
-  // Docker removes the gateway endpoint from a container that has another way out, such as a bridge network.
-  const hasGateway = endpoints.some(({ networkId }) => networkId === gatewayNetworkId)
   return {
     path,
     taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
@@ -81,7 +79,7 @@ function sandboxOf(
     addresses: endpoints.flatMap(({ addresses }) => addresses),
     hasEngineResolver: endpoints.every(({ hasEngineResolver }) => hasEngineResolver === true),
     servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],
-    isInternal: hasGateway && networks.length > 0 && networks.every(({ internal }) => internal),
+    isInternal: networks.length > 0 && networks.every(({ internal }) => internal),
   }
 }
 

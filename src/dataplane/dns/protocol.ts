@@ -30,8 +30,6 @@ export interface DialRequest {
   readonly transport: DnsTransport
   /** Position in the sandbox's list of upstream servers. */
   readonly index: number
-  /** The name has no dot, so a container in a local network can have it. */
-  readonly isSingleLabel: boolean
 }
 
 /** Comes with the socket, unless the upstream server is unreachable. A TCP socket is connected. */

@@ -146,6 +146,7 @@ export class TaskNamespaces implements Attacher {
         network: dataPathNetwork(network),
         addresses,
       })),
+      isPublished: isPublished(task),
       hostPorts: hostPorts(task).map(wantedPort),
       ...(dnsServers.length > 0 && { dnsServers }),
     })

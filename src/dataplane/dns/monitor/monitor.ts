@@ -82,7 +82,7 @@ export class DnsMonitor {
     if (sandbox === undefined) throw new Error('unknown sandbox')
     const upstreams = upstreamsOf(sandbox, {
       hostServers: this.#hostResolvers.current(),
-      mayBeLocalName: sandbox.isInternal && request.isSingleLabel && (await hasLocalNetwork(sandbox)),
+      hasLocalNetwork: sandbox.isInternal && (await hasLocalNetwork(sandbox)),
     })
     const upstream = upstreams.at(request.index)
     if (upstream === undefined) throw new Error('no upstream server')

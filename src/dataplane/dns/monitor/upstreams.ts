@@ -10,19 +10,19 @@ export interface UpstreamServer {
 
 export interface UpstreamFacts {
   readonly hostServers: readonly string[]
-  /** The name can belong to a container in one of the sandbox's local networks. */
-  readonly mayBeLocalName: boolean
+  /** The sandbox is also in a network of the engine, such as a bridge, whose rules then apply. */
+  readonly hasLocalNetwork: boolean
 }
 
 const engineResolver: UpstreamServer = { address: resolverAddress, from: 'sandbox' }
 
 /**
  * The servers to ask, in order. The engine's resolver knows the local networks, and applies `--dns`, `daemon.json` and the
- * host's settings. But it can ask from the host's namespace, so it gets no outside names of an internal container.
+ * host's settings. But it can ask from the host's namespace, so it gets no names of an internal container.
  */
 export function upstreamsOf(sandbox: DnsSandbox, facts: UpstreamFacts): readonly UpstreamServer[] {
   const { hasEngineResolver, isInternal, servers } = sandbox
-  if (hasEngineResolver && (!isInternal || facts.mayBeLocalName)) return [engineResolver]
+  if (hasEngineResolver && (!isInternal || facts.hasLocalNetwork)) return [engineResolver]
   const chosen = servers.filter((address) => address !== resolverAddress)
   if (chosen.length > 0 || isInternal) return chosen.map((address) => ({ address, from: 'sandbox' }))
   return facts.hostServers.map((address) => ({ address, from: 'host' }))

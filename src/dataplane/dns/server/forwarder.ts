@@ -39,17 +39,13 @@ export class DnsForwarder {
     if (this.#pending >= maxPending) return errorResponse(query, rcode.refused)
     this.#pending++
     // A container can have no upstream server, or end meanwhile. SERVFAIL is the report.
-    const response = await this.#askInTurn(transport, query, message).catch(() => undefined)
+    const response = await this.#askInTurn(transport, message).catch(() => undefined)
     this.#pending--
     return response ?? errorResponse(query, rcode.serverFailure)
   }
 
-  async #askInTurn(
-    transport: DnsTransport,
-    { name }: DnsQuery,
-    message: Buffer,
-  ): Promise<Buffer | undefined> {
-    const request = { sandbox: this.#sandbox, transport, isSingleLabel: !name.includes('.') }
+  async #askInTurn(transport: DnsTransport, message: Buffer): Promise<Buffer | undefined> {
+    const request = { sandbox: this.#sandbox, transport }
     for (let index = 0; ; index++) {
       const open = () => this.#open({ ...request, index })
       const upstream = await (transport === 'udp'

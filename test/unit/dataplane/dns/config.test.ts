@@ -55,9 +55,9 @@ test('an announced task counts as started once it is attached, unless it drains'
 })
 
 test('other names go to the engine, the user’s servers or the host’s, but never out of internal networks', () => {
-  const upstreams = (ids: readonly string[], rest: Partial<LocalEndpoint>, mayBeLocalName = false) =>
+  const upstreams = (ids: readonly string[], rest: Partial<LocalEndpoint>, hasLocalNetwork = false) =>
     plan(ids.map((id) => local('a', id, rest)))
-      .sandboxes.flatMap((sandbox) => upstreamsOf(sandbox, { hostServers: ['127.0.0.53'], mayBeLocalName }))
+      .sandboxes.flatMap((sandbox) => upstreamsOf(sandbox, { hostServers: ['127.0.0.53'], hasLocalNetwork }))
       .map(({ address, from }) => `${address} from ${from}`)
   const [open, internal] = [
     ['vault', 'web', gatewayNetworkId],
@@ -72,5 +72,5 @@ test('other names go to the engine, the user’s servers or the host’s, but ne
   assert.deepEqual(upstreams(internal, docker), [])
   assert.deepEqual(upstreams(internal, docker, true), ['127.0.0.11 from sandbox'])
   assert.deepEqual(upstreams(internal, { ...docker, ...chosen }), ['10.0.1.9 from sandbox'])
-  assert.deepEqual(upstreams(['vault'], docker), ['127.0.0.11 from sandbox'], 'a bridge is the way out')
+  assert.deepEqual(upstreams(['vault'], docker), [])
 })
