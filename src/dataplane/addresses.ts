@@ -12,6 +12,8 @@ export const legGateway = '242.0.0.1'
 export const legSubnet6 = `${prefix6}:2::/64`
 export const legGateway6 = `${prefix6}:2::1`
 
+export const loopbackSubnet = '127.0.0.0/8'
+
 /** The name server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
@@ -37,6 +39,8 @@ export const nodeSubnet6 = `${prefix6}::/112`
 export const taskAddress = (offset: number): string => addressIn(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
+/** All of these. */
+export const taskSubnet = '241.0.0.0/8'
 
 /** TCP port of `nodeAddress` at which each node refuses connections, to show that it can be reached. */
 export const probePort = 9
@@ -46,6 +50,10 @@ export const tunnelSubnet = '243.0.0.0/16'
 
 /** A node inside the WireGuard tunnel that carries encrypted networks. */
 export const tunnelAddress = (index: number): string => addressIn(243, index)
+
+/** The ranges above. They must appear only on Skep's own interfaces. */
+export const ownSubnets = [nodeSubnet, taskSubnet, legSubnet, tunnelSubnet]
+export const ownSubnets6 = [`${prefix6}::/48`]
 
 /** Hardware address of a node's VXLAN devices. */
 export const nodeMac = (index: number): string =>

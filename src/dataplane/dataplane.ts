@@ -14,7 +14,7 @@ import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import { hostPart, Parts } from './parts.js'
-import { planMesh, portsOf, publishedContainers, type MeshInput } from './plan/mesh.js'
+import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu } from './plan/underlay.js'
 import type { ProxiedPort, WantedNamespace } from './plan/wanted.js'
@@ -368,7 +368,7 @@ export class Dataplane implements DataPath {
   async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
     // Until tables arrive, the proxy keeps the ports that an earlier skepd gave it.
     if (input.tables === undefined && !this.#isUnused) return []
-    return this.#proxy.update(await this.#listeners.ipv4Only(publishedContainers(input)))
+    return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
   }
 
   #save(): Promise<void> {

@@ -110,12 +110,12 @@ function readDurationMs(value: string, minMs: number, maxMs: number): number | u
 }
 
 /** Linux takes other names of interfaces as well, but nobody uses them; a name of digits and dots is a mistyped address. */
-const interfacePattern = /^(?![\d.]+$)[a-zA-Z0-9][\w.@-]{0,14}$/
+export const isInterfaceName = (text: string): boolean => /^(?![\d.]+$)[a-zA-Z0-9][\w.@-]{0,14}$/.test(text)
 
 function isPlace(text: string): boolean {
   const [address = '', prefix, ...rest] = text.split('/')
   const version = isIP(address)
-  if (version === 0) return interfacePattern.test(text)
+  if (version === 0) return isInterfaceName(text)
   if (prefix === undefined) return true
   return rest.length === 0 && /^\d{1,3}$/.test(prefix) && Number(prefix) <= (version === 4 ? 32 : 128)
 }

@@ -156,7 +156,7 @@ test('rules that nft refuses are reported in one line until they load', { skip }
   const [host] = lab.hosts
   assert.ok(host !== undefined)
   const diff = async () => (await host.call('diff')).map(({ what }) => what).join('\n')
-  let undo = reserveName('sk_vxlan')
+  let undo = reserveName('sk_raw')
   await assert.rejects(lab.setTables([]))
   await assert.rejects(host.call('openNetwork', network), { message: /^network front: .*syntax error.*$/ })
   assert.match(await diff(), /^cannot set up the host's network: .*syntax error.*: chain accept \{$/)
@@ -173,7 +173,7 @@ test('rules that nft refuses are reported in one line until they load', { skip }
 })
 
 test('the probe loads the real rules, and again after an upgrade of nft', { skip }, async () => {
-  reserveName('sk_vxlan')
+  reserveName('sk_raw')
   const problem = await (await lab.restart(1)).call('open')
   assert.match(problem ?? '', /^nftables v9 cannot load Skep's rules .*syntax error.* chain accept \{$/)
 })

@@ -1,7 +1,7 @@
 import type { LocalEndpoint } from '../../src/dataplane/local-endpoint.js'
 import { Namespace } from '../../src/dataplane/apply/namespace.js'
 import { HostPrograms, type Programs } from '../../src/dataplane/apply/programs.js'
-import { planMesh, portsOf, publishedContainers, type MeshInput } from '../../src/dataplane/plan/mesh.js'
+import { planMesh, portsOf, proxyCandidates, type MeshInput } from '../../src/dataplane/plan/mesh.js'
 import type { WantedNamespace } from '../../src/dataplane/plan/wanted.js'
 import { silentLog } from '../../src/env/log.js'
 import type {
@@ -199,7 +199,7 @@ export class MeshBed {
   async #plan(host: number): Promise<WantedNamespace> {
     const input = this.#input(host)
     const held = await this.holder(host).call('hold', portsOf(input))
-    return planMesh(input, held, await this.holder(host).call('proxy', publishedContainers(input)))
+    return planMesh(input, held, await this.holder(host).call('proxy', proxyCandidates(input)))
   }
 
   async stop(): Promise<void> {

@@ -54,6 +54,7 @@ export async function findHostAddresses(
   return {
     underlay: {
       address: owner === undefined ? (towardsPeer[0]?.prefsrc ?? address) : address,
+      ...(owner !== undefined && owner.ifname !== 'lo' && { device: owner.ifname }),
       mtu: mtuOf(owner ?? leaving),
     },
     others: interfaces

@@ -80,7 +80,7 @@ const lockSeconds = '10'
 
 /** The forms of the rules that skepd writes. Users may have other rules for our interfaces. */
 const ownRule = new RegExp(
-  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
+  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|FORWARD -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
 )
 
 function hasTarget(present: readonly string[], rule: string): boolean {

@@ -1,4 +1,4 @@
-import { isIpv6 } from '../addresses.js'
+import { isIpv6, nodeSubnet, nodeSubnet6, ownSubnets, ownSubnets6 } from '../addresses.js'
 import type { NftName } from './nft.js'
 
 /** How nftables words things of each IP family. */
@@ -7,6 +7,9 @@ export const families = [
     ip: 'ip',
     nfproto: 'ipv4',
     type: 'ipv4_addr',
+    ttl: 'ip ttl',
+    nodeSubnet,
+    ownSubnets,
     /** Name of the family's own set or map. */
     name: (name: NftName): NftName => name,
     is: (element: string) => !isElement6(element),
@@ -15,6 +18,9 @@ export const families = [
     ip: 'ip6',
     nfproto: 'ipv6',
     type: 'ipv6_addr',
+    ttl: 'ip6 hoplimit',
+    nodeSubnet: nodeSubnet6,
+    ownSubnets: ownSubnets6,
     name: (name: NftName): NftName => `${name}6`,
     is: isElement6,
   },

@@ -8,24 +8,20 @@ import {
   nodeAddress,
   nodeAddress6,
   nodeMac,
-  probePort,
 } from '../addresses.js'
-import type { DataPathNode, NetworkTables } from '../../model/data-path.js'
-import { firstVxlanId } from '../../model/reserved-ranges.js'
+import type { DataPathNode } from '../../model/data-path.js'
 import { families } from './families.js'
 import { idleRules } from './idle-timeout.js'
+import { loopbackRules } from './loopback.js'
 import { entryMark, isEntryMark } from './mesh-answers.js'
-import type { Leg } from './mesh-legs.js'
 import type { Mesh, MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
-import { proxyFilter, proxyRules } from './proxy-rules.js'
+import { proxyRules } from './proxy-rules.js'
 import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
 import type { HeldPorts, PublishedPort } from './published.js'
 import type { ProxiedPort } from './wanted.js'
 
 export interface MeshRulesInput {
-  readonly tables: NetworkTables | undefined
-  readonly legs: readonly Leg[]
   readonly mesh: Mesh | undefined
   readonly ports: readonly PublishedPort[]
   readonly held: HeldPorts
@@ -35,10 +31,9 @@ export interface MeshRulesInput {
 
 const largestHeaders = 60
 
-/** `table inet skep` of the host's namespace. */
+/** The rules that lead connections to published ports, and from containers to the outside. */
 export function meshRules(input: MeshRulesInput): string {
-  const { tables, legs, mesh, ports, held, proxied } = input
-  const isolated = legs.filter((leg) => leg.isolated).flatMap(({ addresses }) => addresses)
+  const { mesh, ports, held, proxied } = input
   const here = (mesh?.tasks ?? []).flatMap(({ addresses, leg }) =>
     addresses.flatMap((address) => {
       const own = leg?.addresses.find((other) => isIpv6(other) === isIpv6(address))
@@ -51,7 +46,6 @@ export function meshRules(input: MeshRulesInput): string {
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
     publishedRules(ports, held, proxied),
     ...proxyRules(proxied, mesh),
-    ...families.map(({ name, type, is }) => nftSet(name('sk_isolated'), type, isolated.filter(is))),
     ...families.map(({ name, type, is }) => nftMap(name('sk_here'), `${type} : ${type}`, here.filter(is))),
     ...families.map(({ name, type, is }) =>
       nftSet(name('sk_returning'), `${type} . ${type}`, returning.filter(is)),
@@ -61,11 +55,8 @@ export function meshRules(input: MeshRulesInput): string {
       'ether_addr : mark',
       serves ? (mesh?.peers ?? []).map(({ index }) => `${nodeMac(index)} : ${hex(entryMark(index))}`) : [],
     ),
-    ...(tables === undefined ? [] : vxlanRules(tables)),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
-      // These devices forward for 127.0.0.1, which must not open the host's own services to containers.
-      'iifname { "skg*", "skmesh" } ip daddr 127.0.0.0/8 drop',
       // One client port may come through two entry nodes. The zone, the last two bytes of the entry node's hardware
       // address, keeps the connections apart.
       'iifname "skmesh" ct original zone set @ll,80,16',
@@ -92,6 +83,7 @@ export function meshRules(input: MeshRulesInput): string {
       'iifname "skmesh" dnat ip to ip daddr map @sk_here',
       'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
       'iifname "skmesh" return',
+      'jump sk_guard-loopback',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
       ...(input.isDockerGatewayFree ? dockerGatewayRules : []),
     ]),
@@ -109,11 +101,6 @@ export function meshRules(input: MeshRulesInput): string {
         : [
             `iifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set ${mesh.link.mtu - largestHeaders}`,
           ]),
-      'ct state established,related accept',
-      'iifname "skg*" ip saddr @sk_isolated drop',
-      'iifname "skg*" ip6 saddr @sk_isolated6 drop',
-      'oifname { "skg*", "skmesh" } ct state invalid drop',
-      'oifname { "skg*", "skmesh" } ct status & dnat != dnat drop',
     ]),
     nftChain('sk_post', [
       'type nat hook postrouting priority 95; policy accept;',
@@ -123,18 +110,11 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_source', sourceRules(mesh?.self)),
     nftChain('sk_in', [
-      'type filter hook input priority -5; policy accept;',
-      ...(tables === undefined ? [] : [`udp dport ${tables.port} jump sk_vxlan`]),
-      ...proxyFilter(proxied),
-      `iifname != { "skg*", "lo" } ip daddr ${legGateway} drop`,
-      `iifname != { "skg*", "lo" } ip6 daddr ${legGateway6} drop`,
+      'type filter hook input priority -4; policy accept;',
       'ct state established,related accept',
-      `iifname "skmesh" tcp dport ${probePort} reject with tcp reset`,
-      'iifname "skmesh" meta l4proto != { icmp, ipv6-icmp } drop',
-      'iifname "skg*" ip saddr @sk_isolated drop',
-      'iifname "skg*" ip6 saddr @sk_isolated6 drop',
       'meta l4proto . th dport vmap @sk_refused',
     ]),
+    ...loopbackRules,
   ].join('')
 }
 
@@ -167,30 +147,6 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
     `ip6 saddr ${legSubnet6} snat ip6 to ${own6}`,
     `oifname "skmesh" ip6 saddr . ip6 daddr @sk_returning6 snat ip6 to ${own6}`,
     `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${own6}`,
-  ]
-}
-
-/** Takes VXLAN packets of Skep's networks from this swarm's nodes only, and those of encrypted ones from the tunnel. */
-function vxlanRules({ nodeId, nodes, networks: byId }: NetworkTables): readonly string[] {
-  const networks = [...byId.values()].map(({ network }) => network)
-  const addresses = [...nodes.values()]
-    .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
-    .map(({ addr }) => addr)
-    .filter((addr) => addr !== '')
-  const encrypted = networks.filter((network) => network.encrypted).map(({ vxlanId }) => vxlanId)
-  const low = networks.map(({ vxlanId }) => vxlanId).filter((id) => id < firstVxlanId)
-  // Other users of the port on this host take ids from below.
-  const ours = `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...low].join(', ')} }`
-  return [
-    ...families.map(({ name, type, is }) =>
-      nftSet(name('sk_nodes'), type, [...new Set(addresses.filter(is))]),
-    ),
-    nftChain('sk_vxlan', [
-      'iifname "skwg*" return',
-      ...(encrypted.length === 0 ? [] : [`@th,96,24 { ${encrypted.join(', ')} } drop`]),
-      `${ours} ip saddr != @sk_nodes drop`,
-      `${ours} ip6 saddr != @sk_nodes6 drop`,
-    ]),
   ]
 }
 

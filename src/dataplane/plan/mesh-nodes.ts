@@ -7,7 +7,7 @@ import {
   nodeSubnet,
   nodeSubnet6,
 } from '../addresses.js'
-import type { DataPathNode, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import type { DataPathNetwork, DataPathNode, NetworkTable, NetworkTables } from '../../model/data-path.js'
 import type { Leg } from './mesh-legs.js'
 import { meshAddresses } from './published.js'
 import { mtuOf, underlayOf, type Underlay } from './underlay.js'
@@ -19,6 +19,8 @@ export const meshDevice = 'skmesh'
 /** Published tasks and the nodes that they are reached through. */
 export interface Mesh {
   readonly self: DataPathNode
+  /** The ingress network. */
+  readonly network: DataPathNetwork
   readonly link: Extract<WantedLink, { kind: 'vxlan' }>
   /** Real other nodes that this one exchanges packets with. */
   readonly peers: readonly MeshPeer[]
@@ -62,6 +64,7 @@ export function meshOf(
   )
   return {
     self,
+    network,
     link: {
       kind: 'vxlan',
       name: meshDevice,

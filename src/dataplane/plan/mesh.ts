@@ -1,14 +1,16 @@
 import { hostPrefix, isIpv6, legGateway, legGateway6 } from '../addresses.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import type { DataPathNetwork, DataPathNode, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import { firewallIptables, firewallRules, type PublishedContainer } from './firewall.js'
 import { answerRoutes } from './mesh-answers.js'
 import { meshRules } from './mesh-filter.js'
 import { legsOf, type Leg } from './mesh-legs.js'
 import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
 import { proxyIptables } from './proxy-rules.js'
 import { publishedUdp } from './published-rules.js'
-import { protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
+import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
 import type { Underlay } from './underlay.js'
+import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
 import type { ProxiedPort, WantedIptablesRule, WantedNamespace } from './wanted.js'
 
 /** Holds the gateway address, also while no container has a leg. */
@@ -36,25 +38,31 @@ export function portsOf(input: MeshInput): readonly PublishedPort[] {
   return portsFor(input, legsOf(input.endpoints, input.networks, input.ipv6))
 }
 
-/** A container of this node that published ports lead to, over both families. */
-export interface PublishedContainer {
-  readonly leg: Leg
-  /** Inside the container. */
-  readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
-}
-
-/** Includes containers that take no connections yet. */
-export function publishedContainers(input: MeshInput): readonly PublishedContainer[] {
+/** Containers of this node that published ports lead to, also those that take no connections yet. */
+function publishedContainers(input: MeshInput): readonly PublishedContainer[] {
   const ingress = ingressOf(input)
   return legsOf(input.endpoints, input.networks, input.ipv6).flatMap((leg) => {
     const service = ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')
     const ports = [
-      ...leg.hostPorts,
-      ...(service?.ports ?? []).map(({ Protocol, TargetPort = 0 }) => ({
+      ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
+      ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
         protocol: protocolOf(Protocol),
-        containerPort: TargetPort,
+        port,
       })),
-    ].flatMap(({ protocol, containerPort: port }) => (protocol === 'sctp' ? [] : { protocol, port }))
+    ].filter(({ port }) => isPort(port))
+    return ports.length > 0 ? { leg, ports } : []
+  })
+}
+
+/** A published container, with the ports for which the IPv6 proxy can stand in. */
+export interface ProxyCandidate {
+  readonly leg: Leg
+  readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
+}
+
+export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
+  return publishedContainers(input).flatMap(({ leg, ports: all }) => {
+    const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
     return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
   })
 }
@@ -92,8 +100,8 @@ export function planMesh(
       'net.ipv4.ip_forward': '1',
       ...(ipv6 && { 'net.ipv6.conf.all.forwarding': '1' }),
       ...Object.fromEntries(
-        [...legs.map(({ device }) => device), ...(mesh === undefined ? [] : [meshDevice])].flatMap(
-          deviceSysctls,
+        [...legs.map(({ device }) => device), ...(mesh === undefined ? [] : [meshDevice])].flatMap((device) =>
+          deviceSysctls(device, input),
         ),
       ),
     },
@@ -115,7 +123,12 @@ export function planMesh(
     ],
     forwarding: between.forwarding,
     rules: answers.rules,
-    nftables: meshRules({ tables, legs, mesh, ports, held, proxied, isDockerGatewayFree }),
+    nftables: [
+      meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
+      ...firewallRules(legs, publishedContainers(input), proxied),
+      ...(tables === undefined ? [] : vxlanSenderRules(tables, input.underlay)),
+      ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
+    ].join(''),
     udpDestinations: publishedUdp(ports, held),
     proxied,
     iptables: [...iptablesRules(ipv6), ...(ipv6 ? proxyIptables : [])],
@@ -135,11 +148,16 @@ function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefine
   return { ...table, services: new Map(services) }
 }
 
-/** Connections from 127.0.0.1 leave through these devices, and clients' packets arrive where no route leads back. */
-const deviceSysctls = (device: string) => [
-  [`net.ipv4.conf.${device}.rp_filter`, '2'],
-  [`net.ipv4.conf.${device}.route_localnet`, '1'],
-]
+function deviceSysctls(device: string, { ipv6, tables }: MeshInput): readonly (readonly [string, string])[] {
+  return Object.entries({
+    // Clients' packets arrive where no route leads back.
+    [`net.ipv4.conf.${device}.rp_filter`]: '2',
+    // Earlier versions turned it on. Their rules need it until tables arrive and ours replace them.
+    ...(tables !== undefined && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
+    // Otherwise a container with NET_RAW could become the host's router.
+    ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
+  })
+}
 
 /** Engines and firewalls drop what their own chains do not accept. What they refuse expressly stays refused. */
 function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
@@ -148,7 +166,8 @@ function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
     `-o ${device} -j ACCEPT`,
   ])
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
-  return families.flatMap((family) =>
-    forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
-  )
+  return families.flatMap((family) => [
+    firewallIptables(family),
+    ...forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
+  ])
 }

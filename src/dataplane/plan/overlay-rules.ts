@@ -16,7 +16,7 @@ export function overlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
-): Pick<WantedNamespace, 'nftables' | 'udpDestinations'> {
+): Required<Pick<WantedNamespace, 'nftables' | 'udpDestinations'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
   // A container that the managers list for this node may not have started, or have ended.
   const reachable = [...input.endpoints.values()].filter(

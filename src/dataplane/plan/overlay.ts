@@ -2,14 +2,16 @@ import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addre
 import { namespaceOf } from '../interface.js'
 import type { DataPathEndpoint, DataPathNode } from '../../model/data-path.js'
 import { broadcastRules } from './broadcast.js'
-import { routeTo } from './mesh-nodes.js'
+import { dropForgedSource } from './firewall.js'
+import { routeTo, type MeshPeer } from './mesh-nodes.js'
+import { nftChain } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
 import { mtuOf, underlayOf } from './underlay.js'
+import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import type { WantedNamespace } from './wanted.js'
 
-/** The device to other nodes, and the one that holds the gateway's and the services' addresses. */
-const vxlanDevice = 'vx0'
+/** Holds the gateway's and the services' addresses. */
 const gatewayDevice = 'gw0'
 
 /** What the namespace of an overlay network holds on this node. */
@@ -22,6 +24,7 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
   const between = betweenNodes(input, usable)
+  const { nftables, udpDestinations } = overlayRules(input, gateways, usable)
   return {
     name: namespaceOf(network.id),
     links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
@@ -41,10 +44,17 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     neighbours: [...local, ...between.neighbours],
     forwarding: between.forwarding,
     rules: [],
-    ...overlayRules(input, gateways, usable),
+    nftables: [nftables, sourceGuard, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
+    udpDestinations,
     ...(input.broadcast === true && { broadcast: broadcastRules(input.local) }),
   }
 }
+
+const sourceGuard = nftChain('sk_guard-addresses', [
+  // Before `broadcastRules` copies the packet.
+  'type filter hook prerouting priority -460; policy accept;',
+  `iifname != "${overlayDevice}" ${dropForgedSource}`,
+])
 
 const routing4 = {
   'net.ipv4.ip_forward': '1',
@@ -64,11 +74,13 @@ const routing6 = {
 function betweenNodes(
   input: OverlayInput,
   usable: (address: string) => boolean,
-): Pick<WantedNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> {
+): Pick<WantedNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> & {
+  readonly peers: readonly MeshPeer[]
+} {
   const { network, nodes, nodeId, port, underlay } = input
   const self = nodes.get(nodeId)
   // Its hardware address follows from the node's index, which only managers know.
-  if (self === undefined) return { links: [], routes: [], neighbours: [], forwarding: [] }
+  if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const remote = remoteEndpoints(input)
   const peers = [...new Set(remote.map(({ node }) => node))]
@@ -76,10 +88,11 @@ function betweenNodes(
     // A VXLAN device sends over the family of its own address only.
     .filter(({ destination }) => isIpv6(destination) === isIpv6(local))
   return {
+    peers,
     links: [
       {
         kind: 'vxlan',
-        name: vxlanDevice,
+        name: overlayDevice,
         vxlanId: network.vxlanId,
         port,
         local,
@@ -91,16 +104,16 @@ function betweenNodes(
       endpoint.addresses
         .filter(usable)
         .map((address) =>
-          routeTo(address, vxlanDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+          routeTo(address, overlayDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
         ),
     ),
     neighbours: peers.flatMap(({ index }) =>
       [nodeAddress(index), nodeAddress6(index)]
         .filter(usable)
-        .map((address) => ({ device: vxlanDevice, address, mac: nodeMac(index) })),
+        .map((address) => ({ device: overlayDevice, address, mac: nodeMac(index) })),
     ),
     forwarding: peers.map(({ index, destination }) => ({
-      device: vxlanDevice,
+      device: overlayDevice,
       mac: nodeMac(index),
       destination,
     })),

@@ -33,7 +33,7 @@ export function proxyFilter(proxied: readonly ProxiedPort[]): readonly string[] 
   if (proxied.length === 0) return []
   const ports = proxied.map(({ protocol, proxyPort }) => `${protocol} . ${proxyPort}`)
   const toProxy = `ip6 daddr ${legGateway6} meta l4proto . th dport { ${ports.join(', ')} }`
-  return [`${toProxy} ct status dnat ip6 saddr != @sk_isolated6 accept`, `${toProxy} drop`]
+  return [`${toProxy} ct status dnat iifname != @sk_internal accept`, `${toProxy} drop`]
 }
 
 /** As other clients of published ports, the proxy's pass DOCKER-USER instead of INPUT. The last rule ends up on top. */

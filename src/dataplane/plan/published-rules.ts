@@ -1,8 +1,10 @@
 import { isWildcard, legGateway6 } from '../addresses.js'
+import { isInterfaceName } from '../../model/network-labels.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
 import { groupBy } from '../../env/group-by.js'
 import { idleTimeout } from './idle-timeout.js'
+import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
 import type { ProxiedPort, UdpDestination } from './wanted.js'
@@ -51,7 +53,7 @@ function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | und
 }
 
 function translations(
-  { protocol, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort,
+  { protocol, at, targetPort, targets, balancing, idleMs, hidesClient }: PublishedPort,
   held: HeldAddresses,
   proxied: readonly ProxiedPort[],
 ): readonly string[] {
@@ -69,11 +71,23 @@ function translations(
     if (condition === undefined || addresses.length === 0) return []
     const timeout = idleTimeout(idleMs, protocol, family.ip)
     return [
+      ...onlyThrough(at),
+      ...(family.ip === 'ip' ? [leaveLoopback] : []),
       ...(hidesClient ? [`ct mark set ${hiddenClientMark}`] : []),
       ...(timeout === undefined ? [] : [timeout.statement]),
       ...balance(balancing, addresses.map(destination)),
     ].map((statement) => `${condition} meta l4proto ${protocol} ${statement}`)
   })
+}
+
+/**
+ * Linux accepts an interface's addresses on all other interfaces too. A port that is published only at interfaces must
+ * not, because users name a VPN's interface to keep the LAN out. The host and its containers still get through.
+ */
+function onlyThrough(places: readonly string[]): readonly string[] {
+  if (places.length === 0 || !places.every(isInterfaceName)) return []
+  const names = new Set(['skg*', ...places].map((name) => `"${name}"`))
+  return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
 }
 
 /** The socket that holds the port would accept connections that no container can take. */

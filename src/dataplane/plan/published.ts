@@ -148,7 +148,7 @@ export function meshAddresses(
 
 const maxOffset = 2 ** 24
 
-const isPort = (number: number) => number >= 1 && number <= 65535
+export const isPort = (number: number) => number >= 1 && number <= 65535
 
 export function protocolOf(text: string | undefined): PortMapping['protocol'] {
   return text === 'udp' || text === 'sctp' ? text : 'tcp'

@@ -16,7 +16,11 @@ export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>):
     port: 4789,
     nodes: byId([1, 2].map((index) => ({ id: `node${index}`, index, addr: `192.0.2.${index}` }))),
   }
-  const host = { ...features, silent: new Set<string>(), underlay: { address: '192.0.2.1', mtu: 1500 } }
+  const host = {
+    ...features,
+    silent: new Set<string>(),
+    underlay: { address: '192.0.2.1', device: 'eth0', mtu: 1500 },
+  }
   const mesh: MeshInput = {
     ...host,
     tables: { ...swarm, networks: new Map([[network.id, table]]) },
@@ -79,7 +83,7 @@ const table: NetworkTable = {
   network,
   services: byId([
     service('pair', 2, { idleMs: 60_000 }),
-    service('single', 3, { ingress: 'snat' }),
+    service('single', 3, { ingress: 'snat', publishAddr: ['eth0'] }),
     service('hashed', 4, { balancing: 'sourcehash' }),
     service('empty', 5, {}),
   ]),

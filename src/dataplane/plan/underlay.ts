@@ -5,7 +5,9 @@ import type { DataPathNetwork, DataPathNode } from '../../model/data-path.js'
 export interface Underlay {
   /** Address of this node that packets are sent from. */
   readonly address: string
-  /** Of the interface that has it. */
+  /** Name of the interface that has it. Absent: none, or the loopback device. */
+  readonly device?: string
+  /** Of that interface. */
   readonly mtu: number
 }
 

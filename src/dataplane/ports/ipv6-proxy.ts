@@ -7,7 +7,7 @@ import { pathThrough, startDetached } from '../../env/detached.js'
 import type { Env } from '../../env/env.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError } from '../apply/programs.js'
-import type { PublishedContainer } from '../plan/mesh.js'
+import type { ProxyCandidate } from '../plan/mesh.js'
 import type { ProxiedPort } from '../plan/wanted.js'
 
 /** Beside this file, and beside the bundled program. */
@@ -38,7 +38,7 @@ export class Ipv6Proxy {
    * Proxies exactly these ports, and replaces a proxy that has died. A failure only sets `problem`, because other
    * traffic must not suffer from it.
    */
-  async update(containers: readonly PublishedContainer[]): Promise<readonly ProxiedPort[]> {
+  async update(containers: readonly ProxyCandidate[]): Promise<readonly ProxiedPort[]> {
     const targets = new Map(
       containers.flatMap(({ leg: { addresses }, ports }) =>
         ports.map(

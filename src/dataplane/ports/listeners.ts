@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
 import { ProgramError, type Programs } from '../apply/programs.js'
-import type { PublishedContainer } from '../plan/mesh.js'
+import type { ProxyCandidate } from '../plan/mesh.js'
 
 /** The pause between two checks of a container grows with its age, within these limits. */
 const minPauseMs = 500
@@ -38,7 +38,7 @@ export class ContainerListeners {
   }
 
   /** The containers, each with only those of its ports. Checks the containers that are due. */
-  async ipv4Only(containers: readonly PublishedContainer[]): Promise<readonly PublishedContainer[]> {
+  async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
     const devices = new Set(containers.map(({ leg }) => leg.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
     const found = await Promise.all(containers.map((container) => this.#check(container)))
@@ -53,7 +53,7 @@ export class ContainerListeners {
     this.#cancelTimer()
   }
 
-  async #check({ leg, ports }: PublishedContainer): Promise<PublishedContainer> {
+  async #check({ leg, ports }: ProxyCandidate): Promise<ProxyCandidate> {
     const nowMs = this.#env.monotonicMs()
     const watched = this.#watched.get(leg.device) ?? {
       taskId: leg.taskId,

@@ -26,7 +26,7 @@ const host: Programs = {
 
 test('the interface with the address of the data path sets the MTU', async () => {
   assert.deepEqual(await findHostAddresses(host, '10.1.0.5', undefined), {
-    underlay: { address: '10.1.0.5', mtu: 9000 },
+    underlay: { address: '10.1.0.5', device: 'eth0', mtu: 9000 },
     others: ['192.0.2.5', '2001:db8::5'],
     isDockerGatewayFree: false,
   })

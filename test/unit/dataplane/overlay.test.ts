@@ -129,6 +129,18 @@ chain sk_post {
   ip saddr . ip daddr @sk_self snat ip to 10.0.2.1
   ip6 saddr . ip6 daddr @sk_self6 snat ip6 to fd00:2::1
 }
+chain sk_guard-addresses {
+  type filter hook prerouting priority -460; policy accept;
+  iifname != "vx0" fib saddr . iif oif missing drop
+}
+set sk_peers {
+  type classid
+  elements = { none, 5b01:2 }
+}
+chain sk_guard-peers {
+  type filter hook prerouting priority -470; policy accept;
+  iifname "vx0" meta priority != @sk_peers drop
+}
 `,
   )
 })

@@ -1,0 +1,102 @@
+import { probePort } from '../addresses.js'
+import { families } from './families.js'
+import type { Leg } from './mesh-legs.js'
+import { nftChain, nftSet } from './nft.js'
+import { proxyFilter } from './proxy-rules.js'
+import type { PortMapping } from '../local-endpoint.js'
+import type { ProxiedPort, WantedIptablesRule } from './wanted.js'
+
+/**
+ * Decides what may enter and leave Skep's interfaces in the host's namespace. Each chain lists what is allowed, and
+ * refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` has the resulting table.
+ */
+
+/** A container of this node, and its own ports that published ports lead to. */
+export interface PublishedContainer {
+  readonly leg: Leg
+  readonly ports: readonly { readonly protocol: PortMapping['protocol']; readonly port: number }[]
+}
+
+const toContainers = '{ "skg*", "skmesh" }'
+const neighbourDiscovery = 'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }'
+
+export function firewallRules(
+  legs: readonly Leg[],
+  published: readonly PublishedContainer[],
+  proxied: readonly ProxiedPort[],
+): readonly string[] {
+  const isolated = legs.filter((leg) => leg.isolated).map(({ device }) => `"${device}"`)
+  const targets = new Set(
+    published.flatMap(({ leg, ports }) =>
+      leg.addresses.flatMap((address) =>
+        ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),
+      ),
+    ),
+  )
+  const acceptTargets = families.map(
+    ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,
+  )
+  return [
+    nftSet('sk_internal', 'ifname', isolated),
+    ...families.map(({ name, type, is }) =>
+      nftSet(name('sk_targets'), `${type} . inet_proto . inet_service`, [...targets].filter(is)),
+    ),
+    nftChain('sk_guard-addresses', [
+      'type filter hook prerouting priority -310; policy accept;',
+      `iifname "skg*" ${dropForgedSource}`,
+      'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
+      ...families.flatMap(({ ip, ownSubnets }) =>
+        ['saddr', 'daddr'].map((field) => `${ip} ${field} { ${ownSubnets.join(', ')} } drop`),
+      ),
+    ]),
+    nftChain('sk_guard-forward', [
+      'type filter hook forward priority 0; policy accept;',
+      'iifname "skwg*" drop',
+      'oifname "skwg*" drop',
+      `iifname != ${toContainers} oifname != ${toContainers} accept`,
+      'ct state established,related accept',
+      'ct state != new drop',
+      'iifname @sk_internal drop',
+      ...acceptTargets.map((rule) => `iifname "skmesh" ct status dnat ${rule}`),
+      'iifname "skmesh" drop',
+      'ct status dnat accept',
+      // `firewallIptables` covers Docker's other bridges, whose names are unknown here.
+      'oifname != { "skg*", "skmesh", "docker0", "podman*", "cni-podman*" } accept',
+      'drop',
+    ]),
+    nftChain('sk_guard-in', [
+      'type filter hook input priority -5; policy accept;',
+      ...proxyFilter(proxied),
+      `iifname != ${toContainers} accept`,
+      'ct state established,related accept',
+      `iifname "skmesh" tcp dport ${probePort} reject with tcp reset`,
+      'iifname "skmesh" icmp type echo-request accept',
+      'iifname "skmesh" icmpv6 type echo-request accept',
+      `iifname "skg*" ${neighbourDiscovery} accept`,
+      'iifname "skg*" iifname != @sk_internal accept',
+      'drop',
+    ]),
+    // This hook knows the interface from before the translation, so clients of published ports pass the first rule.
+    nftChain('sk_guard-out', [
+      'type filter hook output priority 0; policy accept;',
+      `oifname != ${toContainers} accept`,
+      'ct state established,related accept',
+      `${neighbourDiscovery} accept`,
+      ...families.map(({ ip, nodeSubnet }) => `${ip} daddr ${nodeSubnet} accept`),
+      // For the IPv6 proxy, and for the sockets that forward clients of ::1.
+      ...acceptTargets,
+      'reject',
+    ]),
+  ]
+}
+
+/** Each container has a route of its own, so the reverse path shows whether it uses its own address. */
+export const dropForgedSource = 'fib saddr . iif oif missing drop'
+
+/** Keeps containers out of Docker's bridge networks, with the chain by which Docker separates its own. */
+export const firewallIptables = (family: 4 | 6): WantedIptablesRule => ({
+  family,
+  chain: 'FORWARD',
+  position: 'first',
+  rule: '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2',
+})

@@ -1,0 +1,101 @@
+import { tunnelAddress } from '../addresses.js'
+import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../model/data-path.js'
+import { firstVxlanId } from '../../model/reserved-ranges.js'
+import { families } from './families.js'
+import { meshDevice } from './mesh-nodes.js'
+import { nftChain, nftMap, nftSet } from './nft.js'
+import type { Underlay } from './underlay.js'
+
+/**
+ * Makes sure that only the VXLAN devices of nodes can send overlay traffic.
+ *
+ * The VXLAN ID cannot decide this. With UDP segmentation offload, any user can send many datagrams as one packet, and
+ * nftables sees only the first ID. All datagrams share the IP header and the packet's metadata, so the rules use those:
+ *
+ * 1. The sending host lowers the TTL of every packet to the VXLAN port that does not come from one of our devices.
+ * 2. The receiving host tags each packet with its sender: a node, a node inside the tunnel, or a stranger. The tag is the
+ *    packet's priority, because the kernel clears marks when a packet changes its network namespace.
+ * 3. Behind the VXLAN device, each network accepts only the tags of its own nodes.
+ */
+
+/** The VXLAN device in the namespace of an overlay network. */
+export const overlayDevice = 'vx0'
+
+/** Half of the kernel's default TTL. Nodes, and other users of the port, can be this many routers apart. */
+const foreignTtl = 32
+
+const tagOf = (index: number, isInTunnel: boolean) => `${isInTunnel ? '5b02' : '5b01'}:${index.toString(16)}`
+const strangerTag = '5b00:1'
+
+/** In the postrouting hook, a VXLAN packet has its device as input interface, and a socket's packet has none. */
+const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
+
+/** Steps 1 and 2, for the host's namespace. */
+export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
+  const { port, nodes, nodeId } = tables
+  const networks = [...tables.networks.values()].map(({ network }) => network)
+  const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
+  const inTunnel = networks.some(({ encrypted }) => encrypted) ? peers : []
+  // A map, because `nft` refuses two tags for one address.
+  const tags = new Map([
+    ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
+    ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
+  ])
+  const elements = [...tags].map(([address, tag]) => `${address} : ${tag}`)
+  const lowerTtl = families.map(
+    ({ ttl }) => `udp dport ${port} ${ttl} > ${foreignTtl} ${ttl} set ${foreignTtl}`,
+  )
+  const lowIds = networks.map(({ vxlanId }) => vxlanId).filter((id) => id < firstVxlanId)
+  return [
+    ...families.map(({ name, type, is }) =>
+      nftMap(name('sk_tags'), `${type} : classid`, elements.filter(is)),
+    ),
+    nftChain('sk_guard-vxlan-forward', ['type filter hook forward priority -2; policy accept;', ...lowerTtl]),
+    nftChain('sk_guard-vxlan-out', [
+      'type filter hook postrouting priority 105; policy accept;',
+      `${isNotOurDevice} oifname "skwg*" drop`,
+      ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
+    ]),
+    nftChain('sk_guard-vxlan-in', [
+      'type filter hook input priority -6; policy accept;',
+      `udp dport ${port} goto sk_vxlan`,
+      'iifname "skwg*" drop',
+    ]),
+    nftChain('sk_vxlan', [
+      `meta priority set ${strangerTag}`,
+      // Containers and users of this host can forge a node's address, but not the interface.
+      'iifname "skwg*" jump sk_tag',
+      ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
+      'iifname != "lo" fib saddr . iif oif exists jump sk_tag',
+      // Other users of the port on this host take IDs from below.
+      `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...lowIds].join(', ')} } drop`,
+    ]),
+    nftChain(
+      'sk_tag',
+      families.map(
+        ({ ip, ttl, name }) =>
+          `${ttl} > ${foreignTtl} meta priority set ${ip} saddr map @${name('sk_tags')} accept`,
+      ),
+    ),
+  ]
+}
+
+/**
+ * Step 3. Packets have no tag while the host's rules are missing. Then a plain network stays up, and an encrypted one
+ * stays closed.
+ * @param peers the other nodes that may send to the network.
+ */
+export function vxlanReceiverRules(
+  device: string,
+  { encrypted }: DataPathNetwork,
+  peers: readonly Pick<DataPathNode, 'index'>[],
+): readonly string[] {
+  const tags = peers.map(({ index }) => tagOf(index, encrypted))
+  return [
+    nftSet('sk_peers', 'classid', encrypted ? tags : ['none', ...tags]),
+    nftChain('sk_guard-peers', [
+      'type filter hook prerouting priority -470; policy accept;',
+      `iifname "${device}" meta priority != @sk_peers drop`,
+    ]),
+  ]
+}
