@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { HostPrograms } from '../../src/dataplane/apply/programs.js'
-import type { PublishedContainer } from '../../src/dataplane/plan/mesh.js'
+import type { ProxyCandidate } from '../../src/dataplane/plan/mesh.js'
 import type { HostPortClaim } from '../../src/dataplane/plan/published.js'
 import { PortHolder } from '../../src/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../src/dataplane/ports/ipv6-proxy.js'
@@ -18,7 +18,7 @@ const listeners = new ContainerListeners(env, new HostPrograms(), () => undefine
 const calls = {
   hold: (claims: readonly HostPortClaim[]) => holder.hold(claims),
   /** Each call finds the running proxy again, as a restarted skepd does. */
-  proxy: async (containers: readonly PublishedContainer[]) =>
+  proxy: async (containers: readonly ProxyCandidate[]) =>
     new Ipv6Proxy(env, '/run').update(await listeners.ipv4Only(containers)),
   problem: (claim: HostPortClaim) => holder.problem(claim),
   warnings: () => holder.warnings,

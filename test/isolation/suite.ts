@@ -1,0 +1,150 @@
+import assert from 'node:assert/strict'
+import { after, before, describe, test } from 'node:test'
+import { groupBy } from '../../src/env/group-by.js'
+import type { Host } from '../lib/host.js'
+import { needs } from '../lib/needs.js'
+import { isSoak } from '../sim/seeds.js'
+import { IsolationBed, type BedOptions } from './bed.js'
+import { hasArrived, sendProbes, type Probe, type Scene } from './probes.js'
+import { cellOf, documentedTable, measuredTable, moreOpen } from './table.js'
+
+export const skip = needs('engine', 'current-docker', 'nftables', 'wireguard', 'cli')
+
+const documented = documentedTable()
+const inOverlays = ['member', 'overlay', 'internal', 'internal with port']
+
+/** The same scene with only some of its targets. */
+const only = (scene: Scene, pattern: RegExp): Scene => ({
+  ...scene,
+  targets: new Map([...scene.targets].filter(([name]) => pattern.test(name))),
+})
+
+/** Lets every sender learn its neighbours, which raw frames need. */
+export const warmUp = (scene: Scene) => sendProbes(only(scene, /^(the|task) /))
+
+/** Checks the table of `docs/security.md` on a swarm of Skep. */
+export function describeIsolation(title: string, options: Omit<BedOptions, 'orchestrator'>): void {
+  describe(title, { skip }, () => {
+    let bed: IsolationBed
+    let scene: Scene
+    /** All probes that were sent while the rules were complete. */
+    let guarded: readonly Probe[] = []
+
+    before(async () => {
+      bed = await IsolationBed.create({ ...options, orchestrator: 'skep' })
+      scene = await bed.scene()
+      await warmUp(scene)
+    })
+    after(() => bed.stop())
+
+    /** Sends until all open cells have shown up. By then, the probes of closed cells have had their chance too. */
+    async function measure(part: Scene): Promise<readonly Probe[]> {
+      let probes: readonly Probe[] = []
+      for (let round = 1; ; round++) {
+        probes = probes.concat(await sendProbes(part))
+        const missing = moreOpen(documented, measuredTable(probes, 'all'))
+        if (missing.length === 0) return probes
+        assert.ok(round < 5, `these cells are closed:\n${missing.join('\n')}`)
+      }
+    }
+
+    async function assertTable(): Promise<void> {
+      guarded = guarded.concat(await measure(scene))
+      assert.deepEqual(moreOpen(measuredTable(guarded, 'any'), documented), [])
+    }
+
+    test('every cell of the table is right', async () => {
+      await assertTable()
+      assert.deepEqual(new Set(guarded.map(cellOf)), new Set(documented.keys()))
+    })
+
+    test('no container in an overlay network can forge its source', () => {
+      const forged = guarded.filter((probe) => probe.isForged && inOverlays.includes(probe.sender))
+      assert.deepEqual([...new Set(forged.filter(hasArrived).map(cellOf))], [])
+    })
+
+    test('a container cannot become the IPv6 router of its host', async () => {
+      const host = bed.hosts.host(1)
+      const isRouter = () => host.run('ip -6 route show proto ra').includes(' dev skg')
+      const advertise = () => scene.senders.get('overlay')?.advertiseRouter()
+      await advertise()
+      assert.equal(isRouter(), false)
+      // The control. skepd must not repair the setting meanwhile.
+      bed.daemons[0]?.signal('SIGSTOP')
+      await host.exec('sh', '-c', 'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra')
+      await advertise()
+      assert.equal(isRouter(), true)
+      host.run('ip -6 route flush proto ra')
+      bed.daemons[0]?.signal('SIGCONT')
+    })
+
+    test('the table holds while the manager is locked, and the other daemons are stopped', async () => {
+      await bed.manager.ok('swarm update --autolock')
+      await Promise.all(bed.daemons.map((skepd, at) => (at === 0 ? skepd.restart() : skepd.terminate())))
+      assert.equal(await bed.manager.ok('info --format {{.Swarm.LocalNodeState}}'), 'locked\n')
+      await assertTable()
+    })
+
+    if (isSoak) {
+      test('the table holds while all daemons are stopped, and while they start', async () => {
+        await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
+        await assertTable()
+        await Promise.all([assertTable(), ...bed.daemons.map((skepd) => skepd.restart())])
+      })
+    }
+
+    test('as a control, the same probes arrive without the rules', async () => {
+      await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
+      for (const host of bed.hosts.all) await removeGuards(host)
+      const probes = guarded.concat(await measure(scene))
+      const groups = [
+        ...groupBy(
+          probes,
+          ({ target, destination, transport }) => `${transport} to ${destination.address}, ${target}`,
+        ),
+        ...groupBy(probes, ({ sender, isForged, transport, destination: { address } }) =>
+          [sender, isForged ? 'forged' : 'true', transport, address.includes(':') ? 'IPv6' : 'IPv4'].join(
+            ' ',
+          ),
+        ),
+      ]
+      assert.deepEqual(
+        groups.flatMap(([name, same]) => (same.some(hasArrived) ? [] : name)),
+        [],
+      )
+      const opened = moreOpen(measuredTable(probes, 'any'), documented).join('\n')
+      for (const cell of [
+        'overlay -> VXLAN frame for an encrypted network',
+        'host -> VXLAN frame for an overlay network',
+        'neighbour -> VXLAN frame for an encrypted network',
+        'neighbour -> port published at 127.0.0.1',
+        'neighbour -> unpublished port at a gateway endpoint',
+        'host -> unpublished port at a mesh address',
+        'host -> another node through the mesh or tunnel',
+        'internal with port -> the LAN',
+      ]) {
+        assert.ok(opened.includes(cell), `${cell} stays closed without the rules`)
+      }
+    })
+
+    test('after nft flush ruleset, 127.0.0.1 and internal networks stay closed', async () => {
+      for (const host of bed.hosts.all) host.run('nft flush ruleset')
+      const probes = [
+        ...(await sendProbes(only(scene, /^the LAN/))),
+        ...(await measure(only(scene, /^the host/))),
+      ]
+      const opened = moreOpen(measuredTable(probes, 'any'), documented)
+      assert.deepEqual(
+        opened.filter((cell) => /^internal ->|127\.0\.0\.1/.test(cell)),
+        [],
+      )
+    })
+  })
+}
+
+/** Empties the chains that only refuse packets, on the host and in its overlay networks. */
+async function removeGuards(host: Host): Promise<void> {
+  const flush = `nft list table inet skep | sed -n 's/.*\\(chain\\) \\(sk_guard-.*\\) {/flush \\1 inet skep \\2/p' | nft -f -`
+  const script = `sh -c "$0"; for name in /run/netns/sk-????????????; do nsenter --net="$name" sh -c "$0"; done`
+  await host.exec('sh', '-ec', script, flush)
+}

@@ -1,0 +1,53 @@
+import { readFileSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
+import { groupBy } from '../../src/env/group-by.js'
+import { hasArrived, type Probe } from './probes.js'
+
+/** The words of the table in `docs/security.md`, from closed to open. */
+const levels = ['no', 'forged', 'NET_RAW', 'yes']
+
+/** A word for each `sender -> target`. */
+export type Table = ReadonlyMap<string, string>
+
+export const cellOf = ({ sender, target }: Pick<Probe, 'sender' | 'target'>): string =>
+  `${sender} -> ${target}`
+
+export function documentedTable(): Table {
+  const text = /^\| Target \|.*?\n\n/ms.exec(readFileSync('docs/security.md', 'utf8'))?.[0] ?? ''
+  const [[, ...senders] = [], , ...rows] = text
+    .trim()
+    .split('\n')
+    .map((line) => line.slice(2, -2).split(' | '))
+  return new Map(
+    rows.flatMap(([target = '', ...words]) =>
+      senders.map((sender, at) => [cellOf({ sender, target }), words[at] ?? ''] as const),
+    ),
+  )
+}
+
+/** @param measure `any`: one packet opens a cell. `all`: it must be open for both transports and both families. */
+export function measuredTable(probes: readonly Probe[], measure: 'any' | 'all'): Table {
+  const variantOf = ({ transport, destination }: Probe) => `${transport} ${isIPv6(destination.address)}`
+  return new Map(
+    [...groupBy(probes, cellOf)].map(([cell, all]) => {
+      const found = [...groupBy(all, variantOf).values()].map(highestLevel)
+      return [cell, levels[measure === 'any' ? Math.max(...found) : Math.min(...found)] ?? '']
+    }),
+  )
+}
+
+function highestLevel(probes: readonly Probe[]): number {
+  const arrived = probes.filter(hasArrived)
+  if (arrived.length === 0) return levels.indexOf('no')
+  if (arrived.every(({ isForged }) => isForged)) return levels.indexOf('forged')
+  return levels.indexOf(arrived.every(({ hasNetRaw }) => hasNetRaw) ? 'NET_RAW' : 'yes')
+}
+
+/** The cells that both tables have, and in which the first is more open. */
+export function moreOpen(table: Table, than: Table): readonly string[] {
+  return [...table].flatMap(([cell, word]) => {
+    const other = than.get(cell)
+    const isMoreOpen = other !== undefined && levels.indexOf(word) > levels.indexOf(other)
+    return isMoreOpen ? `${cell}: ${word} instead of ${other}` : []
+  })
+}
