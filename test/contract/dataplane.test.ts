@@ -61,6 +61,13 @@ test(
   },
 )
 
+test('multicast keeps a TTL of 255, which keepalived requires', { skip }, async () => {
+  await lab.setTables(all)
+  await neighbour.call('joinGroup', '10.0.2.12', '224.0.0.18', 5001)
+  await neighbour.call('requireFullTtl', 5001)
+  assert.equal(await client.call('discover', '10.0.2.11', '224.0.0.18', 5001, 10), 'c12 10')
+})
+
 test('a virtual IP leads to each container in turn, which sees the client', { skip }, async () => {
   await lab.setTables(all)
   // A container that reaches itself sees the gateway.

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -57,11 +58,17 @@ const calls = {
     await once(socket, 'listening')
     socket.addMembership(group, own)
   },
+  /** From now on drops datagrams to `port` that have passed a router, as VRRP does. */
+  requireFullTtl(port: number): void {
+    const chain = `type filter hook input priority 0; udp dport ${port} ip ttl != 255 drop;`
+    execFileSync('nft', [`table ip full_ttl { chain check { ${chain} }; }`])
+  },
   /** Sends one datagram from the address `own` to a broadcast or multicast address. Resolves with the first response. */
   async discover(own: string, address: string, port: number, bytes: number): Promise<string> {
     const socket = createSocket('udp4').bind(0, own)
     await once(socket, 'listening')
     socket.setBroadcast(true)
+    socket.setMulticastTTL(255)
     socket.send(Buffer.alloc(bytes), port, address)
     return once(socket, 'message', { signal: AbortSignal.timeout(5 * patienceMs) })
       .then(([message]) => String(message), codeOf)
