@@ -80,6 +80,10 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       (await manager.ok(`network create -d overlay --attachable ${rest}`)).trim()
     const run = (flags: string) => docker.ok(`run -d --name box --stop-signal KILL ${flags} whoami`)
     const api = () => cluster?.node(2).skepd ?? host
+    const clientEnv = () => [
+      `DOCKER_HOST=${cluster?.node(2).skepd.host ?? `unix://${host.socketPath}`}`,
+      `DOCKER_CONFIG=${docker.config}`,
+    ]
     const get = async <T>(path: string) => JSON.parse((await api().request('GET', path)).text) as T
     const inspect = (name = 'box') => get<Container>(`/containers/${name}/json`)
     const endpoint = async (name = 'box') => (await inspect(name)).NetworkSettings.Networks['web']
@@ -239,6 +243,19 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       assert.equal(await endpoint(), undefined)
     })
 
+    test('events name a network as inspect does', async () => {
+      await run('--network web')
+      const since = Date.now() / 1000
+      await docker.ok('run --rm --network web busybox true')
+      const range = `--since ${since} --until ${Date.now() / 1000}`
+      const format = '{{.Action}},{{.Actor.ID}},{{.Actor.Attributes.type}}'
+      const events = await docker.ok(`events ${range} --filter network=web --format ${format}`)
+      assert.deepEqual(
+        new Set(events.trim().split('\n')),
+        new Set([`connect,${networkId},overlay`, `disconnect,${networkId},overlay`]),
+      )
+    })
+
     test('Compose keeps unchanged containers, and replaces one that has a fixed address', async () => {
       const file = join(host.dir, 'compose.json')
       const networks = { default: {}, web: { ipv4_address: '10.44.0.88' } }
@@ -252,12 +269,15 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
           networks: { default: own, web: { external: true } },
         }),
       )
-      const env = [
-        `DOCKER_HOST=${cluster?.node(2).skepd.host ?? `unix://${host.socketPath}`}`,
-        `DOCKER_CONFIG=${docker.config}`,
-      ]
       const compose = async (...args: string[]) => {
-        await host.exec('env', ...env, condaProgram('docker-compose', '2.40'), '--file', file, ...args)
+        await host.exec(
+          'env',
+          ...clientEnv(),
+          condaProgram('docker-compose', '2.40'),
+          '--file',
+          file,
+          ...args,
+        )
         return docker.ok('ps -q')
       }
       const id = await compose('up', '-d')

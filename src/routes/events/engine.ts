@@ -10,7 +10,7 @@ export async function engineEvents(
   engine: HostEngine,
   query: Query,
   signal: AbortSignal,
-  onLine: (line: string) => void,
+  onLine: (line: string) => void | Promise<void>,
 ): Promise<void> {
   const search = new URLSearchParams()
   for (const name of ['since', 'until', 'filters'] as const) {
@@ -26,7 +26,7 @@ export async function engineEvents(
     const lines = (rest + chunk.toString()).split('\n')
     rest = lines.pop() ?? ''
     if (status !== 200) continue
-    for (const line of lines) if (line !== '') onLine(line)
+    for (const line of lines) if (line !== '') await onLine(line)
   }
   if (status !== 200)
     throw new SwarmError('Unknown', `the engine refused to send its events: status ${status}`)

@@ -13,6 +13,7 @@ import { withEngineNetworks } from '../swarm-filters.js'
 import { engineEvents } from './engine.js'
 import { isWanted, wantsTasks } from './filter.js'
 import { EventFormat } from './format.js'
+import { networkEventRewriter } from './networks.js'
 import { LineQueue } from './queue.js'
 import { taskHealth } from './task-health.js'
 
@@ -72,9 +73,10 @@ async function streamEvents(
     if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")
   }
   if (tasks) taskHealth(backend.engine, signal, offer).catch(onEngineEnd)
-  const engineDone = engineEvents(backend.engine, engineQuery, signal, (line) => queue.push(line)).catch(
-    onEngineEnd,
-  )
+  const rewrite = networkEventRewriter(env, backend.engine)
+  const engineDone = engineEvents(backend.engine, engineQuery, signal, async (line) =>
+    queue.push(await rewrite(line)),
+  ).catch(onEngineEnd)
   const end = () => queue.close()
   const cancelTimer = range.until === undefined ? undefined : atTime(range.until)
   stream.signal.addEventListener('abort', end, { once: true })

@@ -324,8 +324,10 @@ describe('events', () => {
     const answer = app.inject(
       `/v1.51/events?until=${until}&filters=${encodeURIComponent('{"type":{"container":true,"secret":true}}')}`,
     )
-    await eventually('a call of the engine', () => engine.calls.length === 1)
-    assert.match(engine.calls[0]?.path ?? '', /^\/events\?until=\d+&filters=/)
+    const { path } = await eventually('a call of the engine', () =>
+      engine.calls.find((call) => call.path.startsWith('/events')),
+    )
+    assert.match(path, /^\/events\?until=\d+&filters=/)
     await control.createSecret(secret('now'))
     await new Promise((resolve) => setImmediate(resolve))
     env.advance(61_000)
