@@ -154,7 +154,9 @@ export const containerShape = new Shape(
       SandboxKey: text,
       Ports: orNull(PortBindingsSchema),
       /** By the name of the network. */
-      Networks: orNull(Type.Record(Type.String(), EndpointSchema)),
+      Networks: orNull(
+        Type.Record(Type.String(), Type.Object({ ...EndpointSchema.properties, NetworkID: text })),
+      ),
     }),
   }),
 )

@@ -88,7 +88,10 @@ export interface SwarmBackend {
   connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
   /** Containers of this node that no task made, in networks of the cluster. Undefined outside of a cluster. */
   readonly attachments:
-    | Pick<ContainerAttachments, 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'networksOf'>
+    | Pick<
+        ContainerAttachments,
+        'build' | 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'networksOf'
+      >
     | undefined
 }
 

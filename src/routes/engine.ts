@@ -21,7 +21,7 @@ const passedOn: readonly (readonly [methods: readonly Method[], paths: readonly 
     [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
     [['GET', 'POST'], ['/exec/*']],
     [['GET', 'POST', 'DELETE'], ['/images/*']],
-    [['POST'], ['/build', '/build/*', '/commit', '/auth', '/session', '/grpc']],
+    [['POST'], ['/build/*', '/commit', '/auth', '/session', '/grpc']],
     [['GET', 'POST', 'DELETE', 'PUT'], ['/plugins/*']],
     [['POST'], ['/volumes/*']],
     [['GET'], ['/plugins']],

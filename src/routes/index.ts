@@ -6,6 +6,7 @@ import type { RouteContext } from './context.js'
 import { checkContentType } from './decode/body.js'
 import { diskUsageRoute } from './disk-usage.js'
 import { doctorRoute } from './doctor.js'
+import { buildRoute } from './build.js'
 import { engineRoutes } from './engine.js'
 import { containerRoutes } from './containers/index.js'
 import { eventRoutes } from './events/index.js'
@@ -97,6 +98,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   doctorRoute(app, context)
   eventRoutes(app, context)
   containerRoutes(app, context)
+  buildRoute(app, context)
   pruneRoutes(app, context)
   diskUsageRoute(app, context)
   engineRoutes(app, context)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, afterEach, before, suite, test } from 'node:test'
 import { TestCluster } from '../lib/cluster.js'
@@ -243,6 +243,29 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       assert.equal(await endpoint(), undefined)
     })
 
+    test('the steps of a build reach services', async () => {
+      const { code, stdout, stderr } = await docker.run(['build', '--network', 'web', '-'], {
+        input: `FROM busybox\n${'RUN ping -c 1 -w 30 observer\n'.repeat(2)}`,
+        env: { DOCKER_BUILDKIT: '0' },
+      })
+      assert.equal(code, 0, stdout + stderr)
+    })
+
+    test('a build holds its network until its client goes', async () => {
+      await createNetwork('site')
+      const context = join(host.dir, 'context')
+      mkdirSync(context)
+      writeFileSync(join(context, 'Dockerfile'), 'FROM busybox\nRUN sleep 1000\n')
+      const line = ['docker', 'build', '--force-rm', '--network', 'site', context]
+      const client = host.spawn('docker build', 'env', [...clientEnv(), 'DOCKER_BUILDKIT=0', ...line])
+      await eventually('the step to run', async () => (await docker.ok('ps -q')) !== '')
+      assert.match(await manager.fails('network rm site'), /is in use by task/)
+      client.signal('SIGKILL')
+      await eventually('the address to be free', () => manager.ok('network rm site'))
+      await eventually('the networks to go', async () => !/site|build/.test(await docker.ok('network ls')))
+      await eventually('the container to go', async () => (await docker.ok('ps -aq')) === '')
+    })
+
     test('events name a network as inspect does', async () => {
       await run('--network web')
       const since = Date.now() / 1000
@@ -254,6 +277,18 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
         new Set(events.trim().split('\n')),
         new Set([`connect,${networkId},overlay`, `disconnect,${networkId},overlay`]),
       )
+    })
+
+    test('a macvlan network shows its driver, and a container has its MAC address and alias there', async () => {
+      const mac = '02:11:22:33:44:66'
+      for (const node of [manager, docker])
+        await node.ok('network create --config-only --subnet 192.168.70.0/24 -o parent=eth0 lan-here')
+      await manager.ok('network create -d macvlan --scope swarm --attachable --config-from lan-here lan')
+      await run(`--network lan --network-alias nas --mac-address ${mac}`)
+      await docker.ok('restart box')
+      assert.match(await docker.ok('exec box ip link'), new RegExp(mac))
+      assert.match(await docker.ok('exec box nslookup -type=a nas'), /192\.168\.70\./)
+      assert.equal(await docker.ok('network ls --filter name=^lan$ --format {{.Driver}}'), 'macvlan\n')
     })
 
     test('Compose keeps unchanged containers, and replaces one that has a fixed address', async () => {

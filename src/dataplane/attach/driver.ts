@@ -25,7 +25,7 @@ import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Present if the routing mesh leads to the task. */
 export const publishedOption = 'skep.published'
-/** Address with its prefix, where the engine knows none. */
+/** Addresses with their prefix, joined by commas, IPv4 first. For networks in which the engine knows none. */
 export const addressOption = 'skep.address'
 /** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
 export const macOption = 'skep.mac'
@@ -115,11 +115,12 @@ export class NetworkDriver {
   }
 
   #createEndpoint(request: unknown): Promise<object> {
-    const { NetworkID, EndpointID, Interface, Options } = checkCreateEndpoint(request)
-    this.#purpose(NetworkID)
+    const { NetworkID, EndpointID, Interface, Options: given } = checkCreateEndpoint(request)
+    const purpose = this.#purpose(NetworkID)
+    const Options = { ...(purpose.kind === 'overlay' && purpose.endpoint), ...given }
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface ?? {}
-    const own = Address === '' ? textOption(Options, addressOption) : undefined
-    const addresses = [own ?? Address, AddressIPv6].flatMap((cidr) => cidr.split('/')[0] || [])
+    const [own, own6] = Address === '' ? (textOption(Options, addressOption)?.split(',') ?? []) : []
+    const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => cidr.split('/')[0] || [])
     const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
     if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac))
       throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)
@@ -139,6 +140,7 @@ export class NetworkDriver {
       Interface: {
         ...(MacAddress === '' && { MacAddress: mac }),
         ...(own !== undefined && { Address: own }),
+        ...(own6 !== undefined && { AddressIPv6: own6 }),
       },
     })
   }

@@ -19,11 +19,21 @@ const DataPathNetworkSchema = Type.Object({
 
 /** What a network of the engine is for: one of the swarm's, or the gateway legs. */
 const PurposeSchema = Type.Union([
-  Type.Object({ kind: Type.Literal('overlay'), network: DataPathNetworkSchema }),
+  Type.Object({
+    kind: Type.Literal('overlay'),
+    network: DataPathNetworkSchema,
+    endpoint: Type.Optional(Type.Record(Type.String(), Type.String())),
+  }),
   Type.Object({ kind: Type.Literal('gateway') }),
 ])
 export type NetworkPurpose =
-  { readonly kind: 'overlay'; readonly network: DataPathNetwork } | { readonly kind: 'gateway' }
+  | {
+      readonly kind: 'overlay'
+      readonly network: DataPathNetwork
+      /** Default driver options of its endpoints. */
+      readonly endpoint?: Readonly<Record<string, string>>
+    }
+  | { readonly kind: 'gateway' }
 
 const RecordsSchema = Type.Record(Type.String(), PurposeSchema)
 

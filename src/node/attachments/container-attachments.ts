@@ -3,10 +3,12 @@ import type { HostEngine } from '../../engine/interface.js'
 import type { CreateBody, EndpointSettings } from '../../engine/types.js'
 import { inTime } from '../../env/deadline.js'
 import { sleep, type Env } from '../../env/env.js'
+import { newId } from '../../env/id.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { activeStates } from '../../executor/dockerd/container-states.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { errorText, hasCode, SwarmError } from '../../model/errors.js'
+import { buildLabel, buildNetwork } from './build-network.js'
 import { dockerBody, networkRefs, splitEndpoints } from './create-body.js'
 import { EngineClient } from './engine-client.js'
 import {
@@ -19,7 +21,7 @@ import {
 } from './memberships.js'
 import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
-import { chosenSettings, engineEndpoint } from './requests.js'
+import { chosenSettings, localEndpoint } from './requests.js'
 
 /** Interval of full comparisons. They find attachments that managers deleted while this node was down. */
 const sweepMs = 60_000
@@ -53,6 +55,8 @@ export class ContainerAttachments {
   readonly #stopping = new AbortController()
   /** Containers that hold a network or have work queued, by ID. */
   readonly #entries = new Map<string, Entry>()
+  /** The running builds. Each owns an attachment under a name that no container has. */
+  readonly #builds = new Set<string>()
   #cancelSweep: () => void = () => undefined
   #watching: Promise<void> | undefined
 
@@ -90,6 +94,30 @@ export class ContainerAttachments {
     } finally {
       // The start builds a namespace of the same name, so this one must be gone first.
       await this.#reconcile(noContainer, 'release')
+    }
+  }
+
+  /**
+   * Holds an address in a network of the swarm while the engine builds an image.
+   * @param build gets the engine's network for the build's containers, and resolves when the build has ended.
+   * @returns false, without calling `build`, on Podman or if the network is not the swarm's.
+   * @throws {SwarmError} as `start`.
+   */
+  async build(ref: string, build: (network: string) => Promise<unknown>): Promise<boolean> {
+    const identity = this.#engine.isPodman ? undefined : (await this.#find([ref])).get(ref)
+    if (identity === undefined) return false
+    const owner = `skep-build-${newId(this.#env)}`
+    this.#builds.add(owner)
+    try {
+      const prepared = await this.#run(owner, (reconciler) => reconciler.prepare(identity.name, [], []))
+      if (prepared === undefined) return false
+      const own = buildNetwork(owner, prepared.attachment)
+      if (own !== undefined) await this.#engine.createNetwork(own)
+      await build(own?.Name ?? prepared.plan.NetworkMode ?? ref)
+      return true
+    } finally {
+      this.#builds.delete(owner)
+      this.#sweepAfter(0)
     }
   }
 
@@ -133,7 +161,7 @@ export class ContainerAttachments {
     const { name: network, id: networkId } = identity
     const request = { network, networkId, settings: chosenSettings(settings) }
     if (!activeStates.has(found.State.Status) && !this.#engine.isPodman) {
-      await this.#engine.connect(network, found.Id, engineEndpoint(request))
+      await this.#engine.connect(network, found.Id, localEndpoint(request))
       return true
     }
     return this.#change(found.Id, async (reconciler) => {
@@ -188,6 +216,10 @@ export class ContainerAttachments {
       if (this.#watching !== undefined || ids.size > 0) this.#sweepAfter(sweepMs)
       for (const id of ids) await this.#reconcile(id, 'keep')
       for (const { Id, State } of members) if (State === 'exited') await this.#revive(Id)
+      for (const { Id, Labels } of networks) {
+        const owner = Labels?.[buildLabel]
+        if (owner !== undefined && !this.#builds.has(owner)) await this.#engine.removeNetwork(Id)
+      }
     } catch (error) {
       this.#logFailure(error)
       this.#sweepAfter(retryMs)
@@ -257,6 +289,7 @@ export class ContainerAttachments {
 
   /** Never rejects: a sweep retries after a failure. */
   async #reconcile(id: string, stopped: 'keep' | 'release'): Promise<void> {
+    if (this.#builds.has(id)) return
     try {
       const isActive = await this.#run(id, (reconciler) => reconciler.reconcile(stopped))
       const entry = this.#entries.get(id)

@@ -1,6 +1,6 @@
 import type { NetworkIdentity } from '../../control/attachments.js'
 import type { CreateBody, EndpointSettings } from '../../engine/types.js'
-import { chosenSettings, engineEndpoint, type EndpointRequest } from './requests.js'
+import { chosenSettings, localEndpoint, type EndpointRequest } from './requests.js'
 
 /** The networks in a body, as the user wrote them. */
 export const networkRefs = ({ HostConfig, NetworkingConfig }: CreateBody): readonly string[] => [
@@ -39,7 +39,7 @@ export function splitEndpoints(
 /** Docker accepts networks that do not exist yet. At the start, they will exist under their names, but with other IDs. */
 export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)
-  const own = Object.fromEntries(requests.map((request) => [request.network, engineEndpoint(request)]))
+  const own = Object.fromEntries(requests.map((request) => [request.network, localEndpoint(request)]))
   return {
     ...body,
     ...(main !== undefined && { HostConfig: { ...body.HostConfig, NetworkMode: main.network } }),

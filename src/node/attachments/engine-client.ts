@@ -10,7 +10,7 @@ import {
 } from '../../engine/answers.js'
 import { readLines } from '../../engine/docker/multiplexed.js'
 import type { EngineRequest, HostEngine } from '../../engine/interface.js'
-import type { EndpointSettings } from '../../engine/types.js'
+import type { EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
 import { taskIdLabel } from '../../executor/container-config.js'
 import { refusal } from '../../executor/dockerd/api.js'
 import { hasCode, SwarmError } from '../../model/errors.js'
@@ -58,6 +58,14 @@ export class EngineClient {
 
   async networks(): Promise<readonly NetworkSummary[]> {
     return readAnswer(networksShape, 'GET /networks', await this.#call({ method: 'GET', path: '/networks' }))
+  }
+
+  async createNetwork(body: NetworkCreateBody): Promise<void> {
+    await this.#call({ method: 'POST', path: '/networks/create', body })
+  }
+
+  async removeNetwork(id: string): Promise<void> {
+    await this.#call({ method: 'DELETE', path: `/networks/${id}` })
   }
 
   async act(containerId: string, action: 'start' | 'stop'): Promise<void> {

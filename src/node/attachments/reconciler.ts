@@ -16,7 +16,7 @@ import {
   type NetworkMembership,
 } from './memberships.js'
 import { namespaceTask, type PreparedNetwork } from './podman.js'
-import { engineEndpoint } from './requests.js'
+import { endpointRequestOf, engineEndpoint } from './requests.js'
 
 export interface ReconcilerHost {
   readonly env: Env
@@ -113,6 +113,7 @@ export class Reconciler {
       network: networkNameOf(attachment),
       networkId: attachment.networks[0]?.network.id ?? '',
     }
+    if (addressesOf(attachment).length === 0 && (await this.#keepsMac(container, planned[0]))) return true
     // Engines cannot change an endpoint, only replace it.
     if (endpoint !== undefined) await engine.disconnect(endpoint.name, container.Id)
     try {
@@ -149,6 +150,18 @@ export class Reconciler {
         cause: error,
       })
     }
+  }
+
+  /**
+   * Whether the container has an endpoint with the user's MAC address that the engine can still use. Docker 28 accepts a
+   * MAC address only when it creates a container, so a new endpoint would lack it.
+   */
+  async #keepsMac({ NetworkSettings }: ContainerInspect, name: string): Promise<boolean> {
+    const endpoint = NetworkSettings.Networks?.[name]
+    const request = endpoint && endpointRequestOf(endpoint)
+    if ((request?.settings.MacAddress ?? '') === '') return false
+    const current = (await this.#host.engine.networks()).find(({ Name }) => Name === name)
+    return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
   }
 
   /** The engine started the container by itself, with its previous addresses. Undefined if they are taken or unknown. */

@@ -80,6 +80,10 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
   }
 }
 
+/** An endpoint that is complete for a network such as macvlan, in which the engine assigns addresses and resolves aliases. */
+export const localEndpoint = (request: EndpointRequest): EndpointSettings =>
+  engineEndpoint(request, { Aliases: [] })
+
 /** Users can write any text to labels and options, so a malformed one counts as absent. */
 function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Spec<S> | undefined {
   if (json === undefined) return undefined

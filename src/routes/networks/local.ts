@@ -1,4 +1,4 @@
-import { purposeOf } from '../../dataplane/attach/index.js'
+import { driverName, purposeOf } from '../../dataplane/attach/index.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../../engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
@@ -38,6 +38,9 @@ export async function localNetwork(
   return answer && asCurrent(contentOf(answer) as NetworkInspect)
 }
 
+/** The drivers that carry overlay networks. A node without a data path uses a bridge. */
+const overlayCarriers = new Set([driverName, 'bridge'])
+
 /** What carries a network of the cluster is shown as that one. */
 function asSeen(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
@@ -48,7 +51,7 @@ function asSeen(network: NetworkInspect): LocalNetwork {
     Id: id,
     Name: name,
     Scope: 'swarm',
-    Driver: 'overlay',
+    Driver: overlayCarriers.has(network.Driver) ? 'overlay' : network.Driver,
     Labels: labels,
   }
   return { network: carried, engineId: network.Id }

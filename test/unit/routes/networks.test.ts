@@ -335,6 +335,7 @@ describe('networks of the cluster and of the host', () => {
         told.push(`update ${container}`)
         return act()
       },
+      build: () => Promise.resolve(false),
       create: () => Promise.resolve(undefined),
       start: () => Promise.resolve(undefined),
       releaseStopped: () => Promise.resolve(0),

@@ -1,0 +1,34 @@
+import { isIpv6 } from '../../dataplane/addresses.js'
+import { addressOption, driverName, driverOptions, taskOption } from '../../dataplane/attach/index.js'
+import type { NetworkCreateBody } from '../../engine/types.js'
+import type { AssignedTask } from '../../model/assigned-task.js'
+import { dataPathNetwork } from '../../model/data-path-network.js'
+import { overlayNetworks } from '../../executor/task-networks.js'
+
+/** Label of a network that serves one build. Its value is the owner of the build's attachment. */
+export const buildLabel = 'skep.build'
+
+/**
+ * The engine's network for the containers of one build. The engine creates them without Skep, so the network itself tells
+ * the driver their addresses. They run one after the other, and share the attachment's addresses.
+ * @returns undefined unless the attachment is in an overlay network. In other networks, the engine assigns addresses.
+ */
+export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCreateBody | undefined {
+  const [place] = overlayNetworks(attachment)
+  if (place === undefined) return undefined
+  const endpoint = {
+    [taskOption]: attachment.id,
+    [addressOption]: place.addresses.toSorted((a, b) => Number(isIpv6(a)) - Number(isIpv6(b))).join(','),
+  }
+  return {
+    Name: owner,
+    CheckDuplicate: true,
+    Driver: driverName,
+    Internal: false,
+    EnableIPv6: false,
+    // The engine refuses a second network with the same subnet.
+    IPAM: { Driver: 'null', Config: [] },
+    Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(place.network), endpoint }),
+    Labels: { [buildLabel]: owner },
+  }
+}

@@ -1,0 +1,47 @@
+import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { Plain, RouteContext } from './context.js'
+import { handOver } from './engine.js'
+
+/** `version` of a request for BuildKit, which refuses all networks of users. */
+const buildKit = '2'
+
+/** `docker build`: passes to the engine. With `--network`, the build holds an address in that network of the swarm. */
+export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
+  app.post<Plain>(
+    '/build',
+    {
+      schema: { hide: true },
+      onRequest: async (request, reply) => {
+        const { pathname, searchParams } = new URL(request.url, 'http://engine')
+        const ended = endOf(reply)
+        const ref = searchParams.get('version') === buildKit ? null : searchParams.get('networkmode')
+        const isBuilt =
+          ref !== null &&
+          (await swarm.attachments?.build(ref, (network) => {
+            searchParams.set('networkmode', network)
+            if (!reply.raw.destroyed)
+              handOver(engine, request, reply, `${pathname}?${searchParams.toString()}`)
+            return ended
+          }))
+        if (isBuilt !== true) handOver(engine, request, reply)
+      },
+    },
+    (_request, reply) => reply,
+  )
+}
+
+/**
+ * Resolves when the response is complete or the client has gone. The server keeps half-closed connections, so the engine
+ * would otherwise notice Ctrl+C only at the build's next output.
+ */
+function endOf({ raw, request }: FastifyReply): Promise<void> {
+  const { socket } = request.raw
+  const cancel = () => raw.destroy()
+  socket.once('end', cancel)
+  return new Promise((resolve) =>
+    raw.once('close', () => {
+      socket.off('end', cancel)
+      resolve()
+    }),
+  )
+}
