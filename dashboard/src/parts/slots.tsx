@@ -67,15 +67,18 @@ export function TaskState({ task }: { readonly task: Task }) {
   )
 }
 
+/** Empty if the task has no container. */
+const containerId = (task: Task) => task.Status.ContainerStatus?.ContainerID ?? ''
+
 const TaskLogs = ({ task }: { readonly task: Task }) =>
-  task.Status.ContainerStatus === undefined ? null : (
+  containerId(task) === '' ? null : (
     <button type="button" class="quiet" onClick={() => showLogs({ task })}>
       Logs
     </button>
   )
 
 export function TaskButtons({ task }: { readonly task: Task }) {
-  const container = task.Status.ContainerStatus?.ContainerID ?? ''
+  const container = containerId(task)
   return (
     <>
       <TaskLogs task={task} />

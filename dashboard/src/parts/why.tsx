@@ -181,12 +181,13 @@ function describe(
 
 function Death({ service, task }: { readonly service: Service; readonly task: Task }) {
   const { Err = '', ContainerStatus } = task.Status
+  const hadContainer = ContainerStatus !== undefined && ContainerStatus.ContainerID !== ''
   const isImage = task.Status.State === 'rejected' && /image|pull/i.test(Err)
   return (
     <>
       <p>
         The last attempt ran on <a href={`/ui/nodes/${task.NodeID ?? ''}`}>{nodeName(task.NodeID)}</a>
-        {ContainerStatus !== undefined && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
+        {hadContainer && ` and ended with exit code ${ContainerStatus.ExitCode}`}.
         {ContainerStatus?.ExitCode === 137 && ' Code 137 often means that it ran out of memory.'}
       </p>
       {isImage && mayAct && (
@@ -194,7 +195,7 @@ function Death({ service, task }: { readonly service: Service; readonly task: Ta
           Change the image
         </button>
       )}
-      {ContainerStatus !== undefined && <LastLines taskId={task.ID} />}
+      {hadContainer && <LastLines taskId={task.ID} />}
     </>
   )
 }

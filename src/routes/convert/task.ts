@@ -1,7 +1,7 @@
 import { cached } from '../../env/cached.js'
-import type { Network, Task, TaskNetwork, TaskStatus } from '../../model/objects.js'
+import type { ContainerStatus, Network, Task, TaskNetwork } from '../../model/objects.js'
 import type { TaskSpec } from '../../model/spec/index.js'
-import { taskStateName } from '../../model/task-state.js'
+import { TaskState, taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { toPorts } from './endpoint.js'
 import { stringifyExact } from './json.js'
@@ -39,7 +39,7 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
     ...unlessEmpty('ServiceID', task.serviceId),
     ...unlessEmpty('Slot', task.slot),
     ...unlessEmpty('NodeID', task.nodeId),
-    Status: toTaskStatus(task.status),
+    Status: toTaskStatus(task),
     DesiredState: taskStateName(task.desiredState),
   }
   const end = {
@@ -66,8 +66,12 @@ const encodeTaskSpec = cached((spec: TaskSpec) => {
   )
 })
 
-function toTaskStatus(status: TaskStatus): object {
-  const { container } = status
+/** Docker shows this for a task that ended on a node without a container. Ansible's `docker_swarm_info` relies on it. */
+const noContainer: ContainerStatus = { containerId: '', pid: 0, exitCode: 0 }
+
+function toTaskStatus({ status, nodeId }: Task): object {
+  const endedOnNode = nodeId !== undefined && status.state > TaskState.Running
+  const container = status.container ?? (endedOnNode ? noContainer : undefined)
   return {
     Timestamp: formatTime(status.timestampMs),
     State: taskStateName(status.state),

@@ -155,7 +155,9 @@ export const taskStates = [
 export const ContainerStatusSchema = answer(
   'ContainerStatus',
   {
-    ContainerID: text('ID of the container on the engine of its node.'),
+    ContainerID: text(
+      'ID of the container on the engine of its node. Empty if the task ended without a container.',
+    ),
     PID: int('Process ID of the container’s first process on the node. 0 if it is not running.'),
     ExitCode: int('Exit code of this process. 0 while it is running.'),
   },

@@ -49,14 +49,6 @@ export const containerDifferences: readonly AcceptedDifference[] = [
     skep: /^"overlay1"$/,
   },
   {
-    name: 'no-container-no-status',
-    reason: 'A task whose container was never made has no container; dockerd shows one without an ID.',
-    steps: /^task of (no-source|(.*-)?credentials)$/,
-    at: /^body\.Status\.ContainerStatus$/,
-    docker: /"ContainerID":""/,
-    skep: /^absent$/,
-  },
-  {
     name: 'absent-privileges',
     reason: 'Privileges that nobody asked for are left out where dockerd writes null.',
     steps: /^task of (limits|(.*-)?credentials)$/,
