@@ -113,6 +113,12 @@ export function isSignedBy(certificate: Certificate, issuerKey: KeyObject): bool
   )
 }
 
+export function isSelfSigned(certificate: Certificate): boolean {
+  return (
+    certificate.issuerDer.equals(certificate.subjectDer) && isSignedBy(certificate, certificate.publicKey)
+  )
+}
+
 /**
  * Whose key signed the first certificate of `chainPem`: one of those behind it, or one of the roots. The first
  * root where it was none of them.

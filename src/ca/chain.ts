@@ -17,7 +17,7 @@ export class ChainError extends SwarmError {
   }
 }
 
-const purposeOids: Record<CertificatePurpose, string> = {
+export const purposeOids: Record<CertificatePurpose, string> = {
   server: '1.3.6.1.5.5.7.3.1',
   client: '1.3.6.1.5.5.7.3.2',
 }

@@ -10,6 +10,7 @@ import { bytesOf, children, isBoolean, oidOf } from './der.js'
 import { dnsNamesOf, organizationalUnit, type NodeIdentity } from './identity.js'
 import type { Signer } from './issue.js'
 import type { NodeCredentials } from './key-read-writer.js'
+import { trustAnchors } from './trust-anchors.js'
 
 /** Certificate authorities outside of the swarm that sign for one root, and how to speak to them. */
 export interface ExternalCaOptions {
@@ -120,7 +121,7 @@ export class ExternalCa {
     return {
       key: credentials.key.export({ type: 'pkcs8', format: 'pem' }).toString(),
       cert: credentials.certificatePem,
-      ca: [...roots],
+      ca: roots.map(trustAnchors),
       minVersion: 'TLSv1.2',
     }
   }

@@ -1,7 +1,7 @@
 import type { KeyObject } from 'node:crypto'
 import { SwarmError } from '../model/errors.js'
 import { formatTime } from '../model/time.js'
-import { isSignedBy, parseCertificates, type Certificate } from './certificate.js'
+import { parseCertificates, type Certificate } from './certificate.js'
 import { parsePrivateKey, publicKeyDer } from './keys.js'
 
 /** Go's names for the signature algorithms that are not accepted. */
@@ -16,7 +16,7 @@ const refusedAlgorithms: Readonly<Record<string, string>> = {
 const acceptedCurves: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
 
 /**
- * Checks a root that a user brings.
+ * Checks a root that a user brings. It may be an intermediate CA.
  * @param certPem in normal form. @param keyPem undefined where an external CA has the key.
  * @returns its certificates.
  * @throws {SwarmError} InvalidArgument.
@@ -34,12 +34,6 @@ export function checkImportedRoot(
       throw invalid(`unsupported signature algorithm: ${refusedAlgorithms[dotted] ?? dotted}`)
     }
     checkDates(nowMs, certificate)
-    // Docker takes an intermediate, too. OpenSSL follows a chain to its end, which nodes would not know.
-    if (!isSignedBy(certificate, certificate.publicKey)) {
-      throw invalid(
-        'error while validating Root CA Certificate: x509: certificate signed by unknown authority',
-      )
-    }
   }
   const [certificate] = certificates
   checkKeyParameters(certificate.publicKey)

@@ -1,4 +1,5 @@
 export {
+  isSelfSigned,
   isSignedBy,
   issuerOf,
   parseCertificate,

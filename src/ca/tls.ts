@@ -6,6 +6,7 @@ import { verifyChain } from './chain.js'
 import { certificateIdentity, caName, managerOu, type NodeIdentity } from './identity.js'
 import type { NodeCredentials } from './key-read-writer.js'
 import { privateKeyPem } from './keys.js'
+import { trustAnchors } from './trust-anchors.js'
 
 /** Only suites with forward secrecy and authenticated encryption. */
 const ciphers = [
@@ -67,7 +68,7 @@ export function lenientTlsOptions(options: ConnectionOptions): ConnectionOptions
  */
 export function joinTlsOptions(rootPem?: string): ConnectionOptions {
   return {
-    ...(rootPem !== undefined && { ca: [rootPem] }),
+    ...(rootPem !== undefined && { ca: [trustAnchors(rootPem)] }),
     minVersion: 'TLSv1.2',
     ecdhCurve: curves,
     servername: caName,
@@ -147,7 +148,7 @@ function common(
   return {
     key: keyPem(credentials.key),
     cert: credentials.certificatePem,
-    ca: [...roots],
+    ca: roots.map(trustAnchors),
     minVersion: 'TLSv1.2',
     ciphers,
     ecdhCurve: curves,

@@ -4,11 +4,13 @@ import {
   createSigner,
   crossSign,
   ExternalCa,
+  isSelfSigned,
   normalizePem,
   parseCertificate,
   type Certificate,
 } from '../ca/index.js'
 import type { Env } from '../env/env.js'
+import { requireNodeFeature } from '../model/cluster-version.js'
 import { SwarmError, clusterError, errorText } from '../model/errors.js'
 import type { RootCa } from '../model/objects.js'
 import type { CAConfig } from '../model/spec/index.js'
@@ -74,21 +76,25 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
     return rootCa
   }
 
-  const { publicKeyDer, subjectDer } = checkNextRoot(context.env, certPem, keyPem)
+  const desired = checkNextRoot(context.env, certPem, keyPem)
   if (keyPem === undefined) await requireExternalCa(certPem, 'desired')
   if (certPem === current) {
     return { certPem: rootCa.certPem, ...(keyPem !== undefined && { keyPem }), lastForcedRotation }
   }
   const present = parseCertificate(current)
   // Two roots with one key cannot be told apart by what they have signed.
-  if (present.publicKeyDer.equals(publicKeyDer)) {
+  if (present.publicKeyDer.equals(desired.publicKeyDer)) {
     throw invalid('Cannot update to a cert with an identical key')
   }
   // Nor can two with one name, for OpenSSL, unless the first one names its key.
-  if (present.subjectKeyId === undefined && present.subjectDer.equals(subjectDer)) {
+  if (present.subjectKeyId === undefined && present.subjectDer.equals(desired.subjectDer)) {
     throw invalid(
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )
+  }
+  // An older node could not verify any certificate under such a root.
+  if (!isSelfSigned(desired)) {
+    for (const node of context.store.view.nodes.list()) requireNodeFeature(node, 'intermediateRoot')
   }
   const { rotation } = rootCa
   if (rotation !== undefined && normalizePem(rotation.certPem) === certPem) {
@@ -154,6 +160,11 @@ async function crossSigned(
   sent: CAConfig,
 ): Promise<string> {
   const current = normalizePem(rootCa.certPem)
+  if (parseCertificate(current).maxPathLength === 0) {
+    throw invalid(
+      'the current CA certificate has the path length 0, so it cannot sign the next one: only a new swarm can have another root',
+    )
+  }
   const { certPem, keyPem } = rootCa
   if (keyPem !== undefined) {
     return orFail(context, () => crossSign(createSigner(certPem, keyPem), parseCertificate(next.certPem)))

@@ -19,6 +19,7 @@ export const features = {
   socketMounts: { since: 2, title: 'mounting the Docker socket' },
   localData: { since: 2, title: 'keeping tasks with their volumes' },
   volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
+  intermediateRoot: { since: 2, title: 'an intermediate CA as the root' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features

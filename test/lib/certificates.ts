@@ -33,6 +33,8 @@ export interface CertificateWish {
   readonly subject: Parameters<typeof distinguishedName>[0]
   readonly publicKeyDer: Uint8Array
   readonly isCa?: boolean
+  /** How many CAs may follow below this one. Default: any number. */
+  readonly maxPathLength?: number
   /** DNS names and IPv4 addresses. */
   readonly hosts?: readonly string[]
   readonly nowMs?: number
@@ -50,6 +52,7 @@ export function signCertificate(wish: CertificateWish, root: Root | { readonly s
   const names = hosts.map((host) =>
     isIPv4(host) ? implicit(7, Buffer.from(host.split('.').map(Number))) : implicit(2, Buffer.from(host)),
   )
+  const pathLength = wish.maxPathLength === undefined ? [] : [unsignedInteger(Buffer.of(wish.maxPathLength))]
   const der = signedDer(algorithm, key, [
     explicit(0, unsignedInteger(Buffer.of(2))),
     unsignedInteger(Buffer.concat([Buffer.of(1), randomBytes(15)])),
@@ -62,7 +65,7 @@ export function signCertificate(wish: CertificateWish, root: Root | { readonly s
       3,
       sequence(
         extension(extensionOids.keyUsage, flagBits(...usage)),
-        extension(extensionOids.basicConstraints, isCa ? sequence(boolean(true)) : sequence()),
+        extension(extensionOids.basicConstraints, isCa ? sequence(boolean(true), ...pathLength) : sequence()),
         ...(names.length > 0 ? [extension(extensionOids.subjectAltName, sequence(...names))] : []),
       ),
     ),
@@ -86,6 +89,13 @@ export function newImportedRoot(
     { selfKey: key },
   )
   return { certPem, keyPem: privateKeyPem(key) }
+}
+
+/** A CA that `issuer` has signed. */
+export function newIntermediate(issuer: Root, commonName: string): Root {
+  const key = newKey('ec')
+  const wish = { subject: { commonName }, isCa: true, publicKeyDer: publicKeyDer(key) }
+  return { certPem: signCertificate(wish, issuer), keyPem: privateKeyPem(key) }
 }
 
 const privateKeyEncoding = { type: 'pkcs8', format: 'pem' } as const

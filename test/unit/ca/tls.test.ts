@@ -16,8 +16,8 @@ import {
   peerIdentity,
   serverTlsOptions,
 } from '../../../src/ca/tls.js'
-import { newImportedRoot } from '../../lib/certificates.js'
-import { newNode, newRoot, temporaryFolder } from './helpers.js'
+import { newImportedRoot, newIntermediate, type Root } from '../../lib/certificates.js'
+import { aManager, newNode, newRoot, temporaryFolder } from './helpers.js'
 
 // OpenSSL compares dates with the machine's clock.
 const env = systemEnv(silentLog)
@@ -133,6 +133,25 @@ test('roots without a key identifier can be replaced like others', async (t) => 
     assert.equal(await seen(t, moved, clientTlsOptions(renewed)), 'new')
     assert.equal(await seen(t, renewed, clientTlsOptions(moved)), 'new')
     assert.match(await refusal(t, moved, clientTlsOptions(oldNode)), /certificate is not valid/)
+  }
+})
+
+test('under an intermediate CA as the root, nodes trust neither its issuer nor its siblings', async (t) => {
+  const company = newImportedRoot()
+  const [ours, sibling] = [newIntermediate(company, 'swarm'), newIntermediate(company, 'mail')]
+  const nodeOf = ({ certPem, keyPem }: Root, chainPem = '') => ({
+    ...newNode(env, createSigner(certPem, keyPem, chainPem)),
+    rootPem: ours.certPem,
+  })
+  const member = nodeOf(ours)
+  assert.deepEqual(await handshake(t, member, clientTlsOptions(nodeOf(ours))), aManager)
+  assert.equal(await handshake(t, member, joinTlsOptions(ours.certPem)), 'anonymous')
+  for (const stranger of [
+    nodeOf(company, company.certPem),
+    nodeOf(sibling, sibling.certPem + company.certPem),
+  ]) {
+    assert.match(await refusal(t, member, clientTlsOptions(stranger)), /certificate is not valid/)
+    assert.match(await refusal(t, stranger, clientTlsOptions(member)), /^client: /)
   }
 })
 

@@ -14,7 +14,8 @@ import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import type { RootCa } from '../../../src/model/objects.js'
 import type { CAConfig } from '../../../src/model/spec/index.js'
-import { newImportedRoot, type Root } from '../../lib/certificates.js'
+import { aNode } from '../../lib/builders.js'
+import { newImportedRoot, newIntermediate, type Root } from '../../lib/certificates.js'
 import { CfsslServer } from '../../lib/cfssl-server.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { newNode } from '../ca/helpers.js'
@@ -162,6 +163,24 @@ test('the certificate of a user is stored in normal form', async () => {
     assert.equal(rotating.lastForcedRotation, 2)
     assertCrossSigned(rotating)
   }
+})
+
+test('an intermediate CA becomes the root, unless a node is too old for it', async () => {
+  const { certPem, keyPem } = newIntermediate(rsa, 'swarm')
+  const sent = { SigningCACert: certPem, SigningCAKey: keyPem }
+  const context = contextOf(first)
+  assertCrossSigned(await nextRootCa(context, initial, sent))
+  const old = aNode({ id: 'old', build: { release: '0.0.1', clusterVersion: 1 } })
+  await context.store.update((tx) => void tx.create('nodes', old))
+  await assert.rejects(
+    nextRootCa(context, initial, sent),
+    /an intermediate CA as the root needs cluster version 2/,
+  )
+})
+
+test('a root that may not sign a CA refuses a rotation, which could never end', async () => {
+  const present: RootCa = { ...newImportedRoot('ec', { maxPathLength: 0 }), lastForcedRotation: 0 }
+  await assert.rejects(next(present, { ForceRotate: 1 }), /the current CA certificate has the path length 0/)
 })
 
 test('the current root cancels a rotation, and the target of a rotation changes nothing', async () => {
