@@ -72,7 +72,8 @@ export function nextRestart(
       attempts: (before?.attempts ?? 0) + 1,
       quickFailures,
       ...(counted ? { timesMs } : {}),
-      ...(failedUpdate || before?.failedUpdate === true ? { failedUpdate: true } : {}),
+      // The failure of an update must not hide a failure of its rollback.
+      ...(sameSpec && (failedUpdate || before?.failedUpdate === true) ? { failedUpdate: true } : {}),
     },
   }
 }

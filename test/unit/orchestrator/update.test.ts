@@ -268,6 +268,15 @@ test('6.19 a failing rollback is paused, and stays so', async () => {
   await h.stop()
 })
 
+test('6.19 a rollback that fails in the same slot as its update is paused', async () => {
+  const { h, id, state } = await deployed({ FailureAction: 'rollback' }, 1)
+  for (const image of ['app:1', 'app:2']) h.behaviours.set(image, { refuses: 'failed' })
+  await h.updateService(id, withImage('app:2'))
+  await h.run(60_000)
+  assert.equal(state(), 'rollback_paused')
+  await h.stop()
+})
+
 test('6.19 a rollback whose failure action is rollback is paused when it fails', async () => {
   const RollbackConfig = { Parallelism: 1, FailureAction: 'rollback' }
   const { h, id, state, message } = await deployed({}, 3, { RollbackConfig })
