@@ -36,6 +36,7 @@ export function mayChangeEligibility(before: Node | undefined, after: Node | und
     before.spec !== after.spec ||
     before.role !== after.role ||
     isLostNode(before) !== isLostNode(after) ||
+    (before.status.state === 'disconnected' && after.status.state !== 'disconnected') ||
     before.status.addr !== after.status.addr ||
     (before.description !== after.description && !sameValue(constrained(before), constrained(after)))
   )

@@ -40,6 +40,8 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
     }
   }
   if (fillingTasks(service, tasks).length > 0) return { ...planSlot(view), removeTaskIds: [] }
+  // Docker's CLI waits for every node that has a task, even after that node has gone down.
+  if (node.status.state === 'disconnected') return nothing
   const waits = tasks.some((task) => isStopping(task, nodeOf))
   return { ...nothing, create: { desiredState: waits ? TaskState.Ready : TaskState.Running } }
 }

@@ -32,6 +32,26 @@ test('4.1 every node gets one task, with its node, slot 0 and desired state RUNN
   await h.stop()
 })
 
+test('4.1 a disconnected node gets its task when it is back', async () => {
+  const h = new Harness()
+  const [away = '', other] = await h.addNodes(2)
+  await h.setNodeState(away, 'disconnected')
+  const id = await h.createService({
+    Name: 'agent',
+    Mode: { Global: {} },
+    TaskTemplate: { ContainerSpec: { Image: 'app:1' } },
+  })
+  await h.run(1000)
+  assert.deepEqual(
+    h.tasks(id).map(({ nodeId }) => nodeId),
+    [other],
+  )
+  await h.setNodeState(away, 'ready')
+  await h.run(1000)
+  assert.equal(h.running(id).length, 2)
+  await h.stop()
+})
+
 test('4.2 constraints choose the nodes, at any time', async () => {
   const { h, nodes, on } = await deployed({ Placement: { Constraints: ['node.labels.zone==a'] } })
   assert.deepEqual(on(), [])
