@@ -9,7 +9,7 @@ import type { Node, TableName } from './objects.js'
  */
 
 /** The highest cluster version that this build supports. */
-export const latestClusterVersion: number = 2
+export const latestClusterVersion: number = 3
 
 /** The version of nodes, swarms and requests that state none. */
 const firstClusterVersion = 1
@@ -19,7 +19,7 @@ export const features = {
   socketMounts: { since: 2, title: 'mounting the Docker socket' },
   localData: { since: 2, title: 'keeping tasks with their volumes' },
   volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
-  intermediateRoot: { since: 2, title: 'an intermediate CA as the root' },
+  intermediateRoot: { since: 3, title: 'an intermediate CA as the root' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features

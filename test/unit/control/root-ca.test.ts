@@ -174,7 +174,7 @@ test('an intermediate CA becomes the root, unless a node is too old for it', asy
   await context.store.update((tx) => void tx.create('nodes', old))
   await assert.rejects(
     nextRootCa(context, initial, sent),
-    /an intermediate CA as the root needs cluster version 2/,
+    /an intermediate CA as the root needs cluster version 3/,
   )
 })
 
