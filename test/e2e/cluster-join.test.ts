@@ -10,8 +10,11 @@ test('a join that takes more than 20 s continues in the background', { skip: nee
   const [one, two] = [cluster.node(1), cluster.node(2)]
   const resume = () => process.kill(one.skepd.pid, 'SIGCONT')
   t.after(async () => {
-    resume()
-    await cluster.stop()
+    try {
+      resume()
+    } finally {
+      await cluster.stop()
+    }
   })
   await cluster.init()
   const line = cluster.joinLine(2, await cluster.token('worker'))

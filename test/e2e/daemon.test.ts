@@ -192,13 +192,11 @@ describe('the daemon', () => {
     const skepd = await Skepd.start()
     t.after(() => skepd.stop())
     // Stopped, it takes both signals in one turn when it goes on.
-    process.kill(skepd.pid, 'SIGSTOP')
-    process.kill(skepd.pid, 'SIGTERM')
-    process.kill(skepd.pid, 'SIGINT')
-    process.kill(skepd.pid, 'SIGCONT')
+    const { pid } = skepd
+    for (const signal of ['SIGSTOP', 'SIGTERM', 'SIGINT', 'SIGCONT']) process.kill(pid, signal)
     await eventually(
       'the end',
-      () => !existsSync(`/proc/${skepd.pid}`) || /second signal|stopped/.test(skepd.log()),
+      () => !existsSync(`/proc/${pid}`) || /second signal|stopped/.test(skepd.log()),
     )
   })
 

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import { DaemonProcess, endProcess } from '../lib/daemon-process.js'
+import { DaemonProcess, endGroup } from '../lib/daemon-process.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
@@ -235,7 +235,7 @@ class Reader {
 }
 
 function endGroups(groups: readonly number[]): void {
-  for (const group of groups) endProcess(-group, 'SIGKILL')
+  for (const group of groups) endGroup(group, 'SIGKILL')
 }
 
 function hasLine(output: string, expected: string): boolean {

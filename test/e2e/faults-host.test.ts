@@ -77,7 +77,7 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
       const { ID } = await node.runsOnce(lives)
       const ended = await node.runsOnce(ends)
       await dockerd.kill('dockerd', signal)
-      dockerd.signalContainer(ended.Status.ContainerStatus?.PID ?? 0, 'TERM')
+      dockerd.signalContainer(ended.Status.ContainerStatus?.PID, 'TERM')
       await dockerd.startAgain()
       const { Status } = await node.ended(ended.ID)
       assert.equal(Status.State, 'failed')

@@ -7,7 +7,7 @@ import { join } from 'node:path'
  * The folder in which this user's tests keep downloads and images.
  * @throws if another user could have written to it, because tests run its programs as root.
  */
-function cacheFolder(): string {
+export function cacheFolder(): string {
   const { uid } = userInfo()
   const folder = join(tmpdir(), `skep-cache-${uid}`)
   mkdirSync(folder, { recursive: true, mode: 0o700 })

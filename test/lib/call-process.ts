@@ -41,10 +41,11 @@ export class CallProcess<C extends Calls> {
   }
 
   async kill(): Promise<void> {
-    if (this.#child.exitCode !== null || this.#child.signalCode !== null) return
+    const { pid, exitCode, signalCode } = this.#child
+    if (pid === undefined || exitCode !== null || signalCode !== null) return
     const ended = once(this.#child, 'exit')
     // `nsenter --pid` stays the parent of what it runs, and ends with it.
-    const [inner] = childrenOf(this.#child.pid ?? 0)
+    const [inner] = childrenOf(pid)
     if (inner === undefined) this.#child.kill('SIGKILL')
     else endProcess(inner, 'SIGKILL')
     await ended

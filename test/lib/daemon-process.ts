@@ -36,10 +36,17 @@ export class DaemonProcess {
     return Buffer.concat(this.#chunks).toString('utf8')
   }
 
+  /** @throws if the process has ended, because another one may have its number by now. */
   get pid(): number {
     const { pid } = this.child
     if (pid === undefined) throw new Error(`${this.#name} did not start: ${this.log()}`)
-    return (this.#hasParent && this.running ? childrenOf(pid)[0] : undefined) ?? pid
+    this.assertRunning()
+    return (this.#hasParent ? childrenOf(pid)[0] : undefined) ?? pid
+  }
+
+  /** The first process that it has started, such as the one in the namespaces of `unshare`. @throws if there is none. */
+  get childPid(): number {
+    return firstChildOf(this.pid)
   }
 
   get running(): boolean {
@@ -66,7 +73,7 @@ export class DaemonProcess {
       this.#exited,
       once(timeout, 'abort').then(() => {
         throw new Error(
-          `${this.#name} (pid ${this.pid}) still runs after ${patienceMs} ms:\n${tail(this.log())}`,
+          `${this.#name} (pid ${this.child.pid}) still runs after ${patienceMs} ms:\n${tail(this.log())}`,
         )
       }),
     ])
@@ -89,8 +96,31 @@ export function childrenOf(pid: number): number[] {
   }
 }
 
-/** Sends a signal to a process that may have ended. */
+/** @throws if `pid` has no child. */
+export function firstChildOf(pid: number): number {
+  const [child] = childrenOf(pid)
+  if (child === undefined) throw new Error(`process ${pid} has no child`)
+  return child
+}
+
+/** @throws unless `pid` names one ordinary process. `kill` takes 0 and negative numbers for whole groups, and 1 is init. */
+export function checkedPid(pid: number | undefined): number {
+  if (pid === undefined || !Number.isInteger(pid) || pid <= 1)
+    throw new Error(`${pid} is not a process to signal`)
+  return pid
+}
+
+/** Sends a signal to a process that may have ended since the caller looked it up, in the same turn of the event loop. */
 export function endProcess(pid: number, signal: NodeJS.Signals): void {
+  signalIfThere(checkedPid(pid), signal)
+}
+
+/** The same for a process group. Its number may be reused once it is empty, so call this in a test's own PID namespace. */
+export function endGroup(leaderPid: number, signal: NodeJS.Signals): void {
+  signalIfThere(-checkedPid(leaderPid), signal)
+}
+
+function signalIfThere(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal)
   } catch (error) {

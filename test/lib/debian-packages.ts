@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { cacheFolder } from './cache.js'
 
 /**
  * Unpacks the packages into $1, which appears only when it is complete. apt works on folders of its own, so it neither
@@ -44,12 +44,12 @@ export interface DebianPackages {
 }
 
 /**
- * Unpacks packages into `skep-<name>-<suite>` in the temporary folder, unless a test has done so before.
+ * Unpacks packages into `<name>-<suite>` in `cacheFolder`, unless a test has done so before.
  * @returns that folder, which all test processes share and keep.
  * @throws when the packages cannot be fetched.
  */
 export function unpackDebian(name: string, { suite, packages, alone = [] }: DebianPackages): string {
-  const folder = join(tmpdir(), `skep-${name}-${suite}`)
+  const folder = join(cacheFolder(), `${name}-${suite}`)
   if (existsSync(folder)) return folder
   const args = [folder, suite, packages.join(' '), alone.join(' ')]
   const done = spawnSync('flock', [`${folder}.lock`, 'sh', '-euc', script, 'sh', ...args], {

@@ -3,8 +3,9 @@ import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { cacheFolder } from './cache.js'
 import { removeCgroups } from './cgroups.js'
-import { childrenOf, DaemonProcess } from './daemon-process.js'
+import { DaemonProcess } from './daemon-process.js'
 import { cgroupParent } from './dockerd.js'
 import { eventually } from './eventually.js'
 
@@ -13,7 +14,7 @@ const execute = promisify(execFile)
 /** `bookworm` is Debian 12, and `trixie` is Debian 13. */
 const suite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
 /** Kept for the next run: it takes a minute to make, and 470 MB. */
-const installed = join(tmpdir(), `skep-debian-${suite}`)
+const installed = () => join(cacheFolder(), `debian-${suite}`)
 const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
 const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
 
@@ -86,13 +87,13 @@ export class Debian {
       ...line,
       cgroupParent(this.#dir),
       boot,
-      installed,
+      installed(),
       this.#dir,
     ])
   }
 
   static async boot(): Promise<Debian> {
-    if (!existsSync(installed)) install()
+    if (!existsSync(installed())) install()
     const debian = new Debian()
     try {
       await debian.#booted()
@@ -148,15 +149,15 @@ export class Debian {
   }
 
   get #initPid(): number {
-    return childrenOf(this.#process.pid)[0] ?? 0
+    return this.#process.childPid
   }
 }
 
 function install(): void {
-  const part = mkdtempSync(`${installed}-`)
+  const part = mkdtempSync(`${installed()}-`)
   const done = spawnSync('mmdebstrap', ['--variant=apt', `--include=${packages}`, suite, part], {
     encoding: 'utf8',
   })
   if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)
-  renameSync(part, installed)
+  renameSync(part, installed())
 }

@@ -6,7 +6,7 @@ import { importBusybox } from './busybox.js'
 import { removeCgroups } from './cgroups.js'
 import { currentDockerd } from './current-docker.js'
 import type { DockerVersion } from './docker-versions.js'
-import { DaemonProcess, childrenOf, endProcess } from './daemon-process.js'
+import { DaemonProcess, checkedPid, childrenOf, endProcess, firstChildOf } from './daemon-process.js'
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { findProgram } from './needs.js'
@@ -95,7 +95,7 @@ export class Dockerd {
 
   /** The host's PID of the first process in the daemon's namespaces, for `nsenter --target`. */
   get initPid(): number {
-    return initPidOf(this.#process)
+    return this.#process.childPid
   }
 
   /** Command and arguments that run `command` in the daemon's network namespace (and no other of its own). */
@@ -136,8 +136,8 @@ export class Dockerd {
     signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL',
   ): Promise<void> {
     writeFileSync(join(this.dir, killedFile), '')
-    const [shell = 0] = childrenOf(this.initPid)
-    const [dockerd = 0] = childrenOf(shell)
+    const shell = firstChildOf(this.initPid)
+    const dockerd = firstChildOf(shell)
     const others = what === 'dockerd' ? [] : descendantsOf(this.initPid).filter((pid) => pid !== shell)
     for (const pid of new Set([dockerd, ...others])) endProcess(pid, signal)
     await eventually('dockerd to be gone', () => !existsSync(`/proc/${dockerd}`))
@@ -147,8 +147,8 @@ export class Dockerd {
   }
 
   /** Ends a process of a container, by the number that the engine gives for it. */
-  signalContainer(pid: number, signal: 'TERM' | 'KILL'): void {
-    const line = ['--target', String(this.initPid), '--pid', 'sh', '-c', `kill -${signal} ${pid}`]
+  signalContainer(pid: number | undefined, signal: 'TERM' | 'KILL'): void {
+    const line = ['--target', String(this.initPid), '--pid', 'sh', '-c', `kill -${signal} ${checkedPid(pid)}`]
     const { status, stderr } = spawnSync('nsenter', line, { encoding: 'utf8' })
     if (status !== 0) throw new Error(`nsenter: ${stderr}`)
   }
@@ -246,11 +246,6 @@ export function isolated(name: string, line: readonly string[]): DaemonProcess {
     'sh',
     ...line,
   ])
-}
-
-/** The first process in the namespaces of `isolated`, by the host's numbers. */
-export function initPidOf(process: DaemonProcess): number {
-  return childrenOf(process.pid)[0] ?? 0
 }
 
 const descendantsOf = (pid: number): number[] =>

@@ -1,7 +1,7 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { childrenOf, DaemonProcess } from './daemon-process.js'
+import { DaemonProcess } from './daemon-process.js'
 import { eventually } from './eventually.js'
 import { TrafficClient, type LoadOptions, type LoadReport, type Protocol } from './traffic.js'
 import { whoamiScript } from './whoami.js'
@@ -71,7 +71,7 @@ export class Machine {
 
   /** The first process in the namespaces, as numbered outside. */
   get initPid(): number {
-    return childrenOf(this.#process.pid)[0] ?? 0
+    return this.#process.childPid
   }
 
   /** The command line that runs `command` on the machine. It dies with the test. */

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { importBusybox } from './busybox.js'
 import { removeCgroups } from './cgroups.js'
-import { DaemonProcess } from './daemon-process.js'
-import { cgroupParent, initPidOf, isolated } from './dockerd.js'
+import { checkedPid, DaemonProcess } from './daemon-process.js'
+import { cgroupParent, isolated } from './dockerd.js'
 import { documented } from './documented-answers.js'
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
@@ -42,7 +42,7 @@ export class SkepAsDockerd {
     const made = new SkepAsDockerd()
     await eventually('the namespaces', () => {
       made.#namespaces.assertRunning()
-      const mounts = readFileSync(`/proc/${initPidOf(made.#namespaces)}/mounts`, 'utf8')
+      const mounts = readFileSync(`/proc/${made.#namespaces.childPid}/mounts`, 'utf8')
       return / \/run tmpfs /.test(mounts)
     })
     return made
@@ -58,7 +58,7 @@ export class SkepAsDockerd {
       'cgroup-parent': cgroupParent(this.dir),
     }
     return new DaemonProcess('dockerd', 'nsenter', [
-      `--target=${initPidOf(this.#namespaces)}`,
+      `--target=${this.#namespaces.childPid}`,
       '--net',
       '--mount',
       '--pid',
@@ -111,12 +111,12 @@ export class SkepAsDockerd {
   /** Kills a process by its number in the namespaces. */
   kill(pid: number): void {
     const done = spawnSync('nsenter', [
-      `--target=${initPidOf(this.#namespaces)}`,
+      `--target=${this.#namespaces.childPid}`,
       '--pid',
       '--mount',
       'kill',
       '-9',
-      String(pid),
+      String(checkedPid(pid)),
     ])
     if (done.status !== 0) throw new Error(`kill ${pid}: ${done.stderr.toString('utf8')}`)
   }

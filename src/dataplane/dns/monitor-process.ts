@@ -1,4 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -59,12 +60,12 @@ export class MonitorProcess {
   ): Promise<MonitorProcess> {
     // Only one monitor at a time may change the rules in the containers.
     const earlier = await findMonitors(configPath)
-    for (const pid of earlier) signal(pid, 'SIGHUP')
+    for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
     const monitor = new MonitorProcess(env, configPath)
     await monitor.reload()
     if (!monitor.isAlive) throw new Error(monitor.#failure)
     monitor.#onFailure = onFailure
-    earlier.forEach(retireMonitor)
+    for (const pid of earlier) retireMonitor(pid, configPath)
     return monitor
   }
 
@@ -116,9 +117,9 @@ export class MonitorProcess {
 }
 
 /** Asks a monitor to finish its queries and end, even if it is suspended. */
-export function retireMonitor(pid: number): void {
-  signal(pid, 'SIGTERM')
-  signal(pid, 'SIGCONT')
+export function retireMonitor(pid: number, configPath: string): void {
+  signal(pid, configPath, 'SIGTERM')
+  signal(pid, configPath, 'SIGCONT')
 }
 
 /** PIDs of the monitors of this file. Unlike a PID file, command lines are still right after a crash at any moment. */
@@ -127,15 +128,20 @@ export async function findMonitors(configPath: string): Promise<readonly number[
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
     // The process may have ended meanwhile.
     const line = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')
-    if (line.endsWith(`/${basename(program)}\0${configPath}\0`)) found.push(pid)
+    if (isMonitor(line, configPath)) found.push(pid)
   }
   return found
 }
 
-function signal(pid: number, name: NodeJS.Signals): void {
+function isMonitor(commandLine: string, configPath: string): boolean {
+  return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
+}
+
+/** The monitor may have ended since it was found, and another process may have its number. */
+function signal(pid: number, configPath: string, name: NodeJS.Signals): void {
   try {
-    process.kill(pid, name)
+    if (isMonitor(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), configPath)) process.kill(pid, name)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+    if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
   }
 }

@@ -52,7 +52,7 @@ export class DnsSupervisor {
     return this.#work.alone(async () => {
       this.#release()
       this.#config = undefined
-      for (const pid of await findMonitors(this.#path)) retireMonitor(pid)
+      for (const pid of await findMonitors(this.#path)) retireMonitor(pid, this.#path)
       await this.#file.remove()
     })
   }
