@@ -44,8 +44,8 @@ export class Attachments {
 
   /**
    * @returns a task with addresses for the container.
-   * @throws {SwarmError} NotFound; PermissionDenied for other networks; FailedPrecondition if the address is taken, or
-   *   none is left; Unavailable if the allocator takes too long.
+   * @throws {SwarmError} NotFound; PermissionDenied for other networks; FailedPrecondition if the address is taken,
+   *   none is left, or the node has too many attachments; Unavailable if the allocator takes too long.
    * Behaviour: moby/swarmkit manager/resourceapi/allocator.go, AttachNetwork.
    */
   async attach({ nodeId, containerId, names, network: ref, addresses }: AttachmentRequest): Promise<Task> {
@@ -55,11 +55,12 @@ export class Attachments {
       if (network.spec.Attachable !== true) {
         throw clusterError('PermissionDenied', `network ${ref} not manually attachable`)
       }
+      const aliases = checkedNames(tx, nodeId, id, names)
       tx.create('tasks', {
         id,
         spec: {
           NetworkAttachmentSpec: { ContainerID: containerId },
-          Networks: [{ Target: network.id, Aliases: names }],
+          Networks: [{ Target: network.id, Aliases: aliases }],
           Runtime: 'attachment',
         },
         slot: 0,
@@ -67,7 +68,7 @@ export class Attachments {
         serviceAnnotations: { name: '', labels: {} },
         status: { state: TaskState.New, timestampMs: tx.nowMs, message: 'created' },
         desiredState: TaskState.Running,
-        networks: [{ networkId: network.id, addresses, aliases: names }],
+        networks: [{ networkId: network.id, addresses, aliases }],
       })
     })
     const task = await this.#allocated(id)
@@ -79,15 +80,16 @@ export class Attachments {
 
   /**
    * Replaces the names by which other containers find this one.
-   * @throws {SwarmError} NotFound.
+   * @throws {SwarmError} NotFound; FailedPrecondition if the node has too many names.
    */
   async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
     await this.#store.update((tx) => {
       const task = attachmentOf(tx, nodeId, id)
       if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
+      const aliases = checkedNames(tx, nodeId, id, names)
       tx.update('tasks', id, {
         spec: { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerId } },
-        networks: task.networks.map((network) => ({ ...network, aliases: names })),
+        networks: task.networks.map((network) => ({ ...network, aliases })),
       })
     })
   }
@@ -126,6 +128,27 @@ export class Attachments {
       })
     })
   }
+}
+
+/** Managers keep all attachments, and send their names to other nodes. This is enough for about 3,000 of one node. */
+const maxBytesPerNode = 1024 * 1024
+const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
+
+/**
+ * The names without those that no DNS query can contain. They would appear in responses to other nodes' containers.
+ * @throws {SwarmError} FailedPrecondition if the node's attachments take too much room with them.
+ */
+function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
+  const usable = names.filter((name) => /^[^\p{C}\p{Z}]+$/u.test(name))
+  const bytes = view.tasks
+    .by('node', nodeId)
+    .filter((task) => isAttachment(task) && task.id !== id)
+    .reduce((sum, { networks }) => sum + bytesOf(networks[0]?.aliases ?? []), bytesOf(usable))
+  if (bytes <= maxBytesPerNode) return usable
+  throw clusterError(
+    'FailedPrecondition',
+    `node ${nodeId} has too many containers and aliases in attachable networks: disconnect some`,
+  )
 }
 
 function attachmentOf(view: View, nodeId: string, id: string): Task | undefined {

@@ -22,6 +22,7 @@ import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { ContainerListeners } from './ports/listeners.js'
+import { usableNodes, type UsableNodes } from './usable-nodes.js'
 
 export interface DataplaneOptions {
   readonly env: Env
@@ -60,6 +61,8 @@ export class Dataplane implements DataPath {
   #addresses: HostAddresses
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
+  /** The result for the nodes that managers sent last. */
+  #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
   #silent: ReadonlySet<string> = new Set()
   /** Networks that the engine has, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
@@ -123,7 +126,18 @@ export class Dataplane implements DataPath {
     return mtuOf(network, this.#addresses.underlay)
   }
 
-  async setTables(tables: NetworkTables): Promise<void> {
+  /** Returns the same map for the same nodes, because a new one makes `setTables` plan every network again. */
+  #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
+    if (this.#usable?.of === sent.nodes) return this.#usable.nodes
+    const known = this.#usable?.faults ?? []
+    this.#usable = { ...usableNodes(sent), of: sent.nodes }
+    for (const what of this.#usable.faults)
+      if (!known.includes(what)) this.#env.log.warn({ what }, 'dataplane: left out a peer')
+    return this.#usable.nodes
+  }
+
+  async setTables(sent: NetworkTables): Promise<void> {
+    const tables = { ...sent, nodes: this.#usableNodes(sent) }
     const before = this.#tables
     const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
     if (addrOf(before) === addrOf(tables)) this.#tables = tables
@@ -277,6 +291,11 @@ export class Dataplane implements DataPath {
     const { problem } = this.#proxy
     return [
       ...ofParts,
+      ...this.#parts.refused,
+      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused].map((what) => ({
+        networkId: hostPart,
+        what,
+      })),
       ...(problem === undefined ? [] : [{ networkId: hostPart, what: problem }]),
       ...[...this.#failedOpens].map(([networkId, { what }]) => ({ networkId, what })),
     ]
@@ -315,6 +334,7 @@ export class Dataplane implements DataPath {
     await this.#hostLooks.idle()
     const open = [...this.#networks.keys()]
     this.#tables = undefined
+    this.#usable = undefined
     this.#networks.clear()
     this.#endpoints.clear()
     await this.#updateDns()

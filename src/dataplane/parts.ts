@@ -52,6 +52,13 @@ export class Parts {
     return this.#failures
   }
 
+  /** Ways to other nodes that the kernel refused. Their parts work without them. */
+  get refused(): readonly Drift[] {
+    return [...this.#parts].flatMap(([networkId, { namespace }]) =>
+      namespace.refused.map((what) => ({ networkId, what })),
+    )
+  }
+
   /** Brings parts to their plans. All are tried; the first error is thrown. */
   async apply(ids: readonly string[]): Promise<readonly Drift[]> {
     const done = await Promise.allSettled([...new Set(ids)].map((id) => this.#part(id).work.run()))

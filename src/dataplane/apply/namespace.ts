@@ -18,9 +18,13 @@ import { Iptables } from './iptables.js'
 import { enter, inNamespace, isOurHostDevice, readKernel } from './kernel.js'
 import { NamespaceFile } from './namespace-file.js'
 import { ProgramError, type Programs } from './programs.js'
+import { refusedOf } from './refusals.js'
 import { Ruleset } from './ruleset.js'
 import { UdpFlows } from './udp-flows.js'
 import { freeVxlanId } from './vxlan-owner.js'
+
+/** Runs the lines for `bridge` that add ways to other nodes. */
+type AddPeers = (lines: readonly string[]) => Promise<void>
 
 /**
  * Brings one network namespace to what is wanted. It remembers what it did last, so that a change costs only the
@@ -41,6 +45,8 @@ export class Namespace {
   #known: Entries | undefined
   /** Devices that the last plan named but the kernel lacks: those of containers that ended. */
   #absent: ReadonlySet<string> = new Set()
+  /** Lines for `bridge` that failed in the last repair, with the reason. Each leads to one other node. */
+  #refused: ReadonlyMap<string, string> = new Map()
 
   /**
    * @param name undefined: the host's own.
@@ -68,6 +74,11 @@ export class Namespace {
     return this.#absent.has(device)
   }
 
+  /** Ways to other nodes that the kernel refused, one sentence each. Each repair tries them again. */
+  get refused(): readonly string[] {
+    return [...this.#refused.values()].map((reason) => `cannot add the way to another node: ${reason}`)
+  }
+
   /** A device was made since the kernel was read. */
   expect(device: string): void {
     this.#absent = new Set([...this.#absent].filter((name) => name !== device))
@@ -77,7 +88,7 @@ export class Namespace {
     // Somebody may have deleted the name since, and a container's interface is made by it.
     if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
       try {
-        await this.#change(this.#known, wanted)
+        await this.#change(this.#known, wanted, (lines) => this.#batch('bridge', [], lines))
         return
       } catch (error) {
         if (!(error instanceof ProgramError)) throw error
@@ -112,11 +123,14 @@ export class Namespace {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }
     const iptables = wanted.iptables === undefined ? [] : await this.#iptables.repair(wanted.iptables)
-    await this.#change(actual, wanted)
+    await this.#change(actual, wanted, (lines) => this.#addPeersAlone(lines))
     if (before === undefined) return ruleset
     return [
       ...(isNameMissing ? [`missing namespace ${this.#name}`] : []),
-      ...differences(actual, withoutDevices(before, this.#absent)),
+      ...differences(
+        this.#withoutRefused(actual),
+        this.#withoutRefused(withoutDevices(before, this.#absent)),
+      ),
       ...ruleset,
       ...iptables,
     ]
@@ -139,6 +153,7 @@ export class Namespace {
   async remove(): Promise<void> {
     await Promise.all([this.#ruleset.settle(), this.#broadcast.settle()])
     this.#known = undefined
+    this.#refused = new Map()
     this.#udpFlows.doubt()
     if ((await this.#file?.exists()) === false) {
       await this.#file?.remove()
@@ -168,16 +183,30 @@ export class Namespace {
     return [...(await this.#ruleset.differences()), ...(await this.#broadcast.differences())]
   }
 
-  async #change(known: Entries, wanted: WantedNamespace): Promise<void> {
+  async #addPeersAlone(lines: readonly string[]): Promise<void> {
+    const refused = await refusedOf(lines, (some) => this.#batch('bridge', [], some))
+    for (const [line, error] of refused)
+      if (!this.#refused.has(line)) this.#log.warn({ error }, 'dataplane: left out a peer')
+    this.#refused = refused
+  }
+
+  /** A refused entry is missing, but nobody has deleted it. */
+  #withoutRefused(entries: Entries): Entries {
+    const lines = [...this.#refused.keys()]
+    const others = [...entries.forwarding].filter(([key]) => !lines.some((line) => line.includes(` ${key} `)))
+    return { ...entries, forwarding: new Map(others) }
+  }
+
+  async #change(known: Entries, wanted: WantedNamespace, addPeers: AddPeers): Promise<void> {
     const next = withoutDevices(wantedEntries(wanted), this.#absent)
     const changes = changesBetween(known, next)
     this.#known = undefined
     if (wanted.isIncomplete === true) {
       const isLoaded = await this.#ruleset.exists()
-      await this.#execute(additionsOf(changes), isLoaded ? undefined : wanted.nftables)
+      await this.#execute(additionsOf(changes), isLoaded ? undefined : wanted.nftables, addPeers)
       return
     }
-    await this.#execute(changes, wanted.nftables)
+    await this.#execute(changes, wanted.nftables, addPeers)
     await this.#udpFlows.update(wanted)
     if (wanted.broadcast !== undefined) await this.#broadcast.load(wanted.broadcast)
     this.#known = next
@@ -187,7 +216,7 @@ export class Namespace {
    * All steps are tried, because one wrong entry must not keep others out.
    * @param nftables undefined: they stay.
    */
-  async #execute(changes: Changes, nftables: string | undefined): Promise<void> {
+  async #execute(changes: Changes, nftables: string | undefined, addPeers: AddPeers): Promise<void> {
     const errors: Error[] = []
     const step = (work: Promise<void>) =>
       work.catch((error: unknown) => {
@@ -196,7 +225,10 @@ export class Namespace {
     await step(this.#sysctl(changes.sysctls))
     await step(this.#ip(changes.deletedLinks.map((name) => `link del ${name}`)))
     for (const [name, words] of changes.newLinks) await step(this.#addLink(name, words))
-    await step(this.#batches(changes.add))
+    await Promise.all([
+      step(this.#batches({ ...changes.add, bridge: [] })),
+      step(addPeers(changes.add.bridge)),
+    ])
     await step(this.#sysctl(changes.deviceSysctls))
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
     await step(this.#batches(changes.remove))

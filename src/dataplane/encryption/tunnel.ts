@@ -2,6 +2,7 @@ import type { Env } from '../../env/env.js'
 import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../model/data-path.js'
 import { errorText } from '../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
+import { refusedOf } from '../apply/refusals.js'
 import type { WantedNamespace } from '../plan/wanted.js'
 import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
 import { isConnected, peerNodes, peersOf, strayNodes } from './peers.js'
@@ -47,6 +48,7 @@ export class Tunnel {
   #isNeeded = false
   #routing: TunnelRouting
   #problem: string | undefined
+  #refused: readonly string[] = []
 
   private constructor({ env, programs, kind }: TunnelOptions, devices: ReadonlyMap<string, DeviceState>) {
     this.#env = env
@@ -87,6 +89,11 @@ export class Tunnel {
       : this.#problem
   }
 
+  /** Peers that WireGuard does not take, one sentence each. The others work without them. */
+  get refused(): readonly string[] {
+    return this.#refused
+  }
+
   /**
    * Makes and repairs the devices, sets their peers, and renews a key when its time has come. To be called every few
    * seconds and after each change of the tables, and `plan` after it. A failure is logged and told by `problem`: other
@@ -113,6 +120,7 @@ export class Tunnel {
   }
 
   async #removeDevices(): Promise<void> {
+    this.#refused = []
     if (this.#made.size === 0) return
     const devices = await readDevices(this.#programs)
     for (const name of this.#made)
@@ -128,6 +136,7 @@ export class Tunnel {
     this.#routing = { preferred, strays: strayNodes(nodes, preferred, devices, nowMs) }
     this.#renewKey(nowMs)
 
+    const refused: string[] = []
     for (const slot of slots) {
       const name = deviceOf(slot)
       const device = devices.get(name)
@@ -141,10 +150,13 @@ export class Tunnel {
       }
       await this.#setKey(slot, device)
       // Peers that the last skepd left are still right, until tables come.
-      if (tables !== undefined) await this.#setPeers(slot, device, nodes, nowMs)
+      if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
       this.#made.add(name)
     }
     this.#mtu = mtu
+    for (const what of refused)
+      if (!this.#refused.includes(what)) this.#env.log.warn({ what }, 'encryption: left out a peer')
+    this.#refused = refused
   }
 
   /** Only the idle slot's key may change, and only while no peer depends on that slot. */
@@ -170,20 +182,27 @@ export class Tunnel {
     await this.#configure(privateKey, 'set', deviceOf(slot), 'listen-port', String(port), 'private-key')
   }
 
+  /** @returns a sentence for each peer that was left out. */
   async #setPeers(
     slot: KeySlot,
     device: DeviceState | undefined,
     nodes: readonly DataPathNode[],
     nowMs: number,
-  ): Promise<void> {
+  ): Promise<readonly string[]> {
     const { set, remove } = peerChanges(peersOf(nodes, slot), device?.peers ?? new Map(), (peer) =>
       isConnected(peer, nowMs),
     )
     const name = deviceOf(slot)
-    if (set.length > 0) await this.#configure(peerConfig(set), 'addconf', name)
+    const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
+    const refused = await refusedOf(set, add)
+    // This throws if the device is at fault, and not the peers.
+    if (refused.size > 0) await add([])
     if (remove.length > 0) {
       await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
     }
+    return [...refused].map(
+      ([{ endpoint }, reason]) => `no encrypted traffic goes to the node at ${endpoint}: ${reason}`,
+    )
   }
 
   /**

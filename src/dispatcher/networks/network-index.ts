@@ -4,6 +4,7 @@ import { defaultDataPathPort } from '../../model/cluster-defaults.js'
 import type { DataPathNetwork, DataPathNode } from '../../model/data-path.js'
 import { isOutOfService } from '../../model/node-absence.js'
 import type { Network, Node, Service, Task } from '../../model/objects.js'
+import { peerAddress } from '../../model/peer-checks.js'
 import { TaskState } from '../../model/task-state.js'
 import type { Commit, View } from '../../store/store.js'
 import { ChangeLog } from './change-log.js'
@@ -43,6 +44,7 @@ export class NetworkIndex {
   readonly #networksOfNode = new Map<string, Set<string>>()
   readonly #claims: Claims
   readonly #disputes = new Map<string, Dispute>()
+  readonly #onLoopback = new Set<string>()
   #effect = noEffect()
 
   constructor(view: View, revision: number) {
@@ -70,9 +72,9 @@ export class NetworkIndex {
     return this.#nodes
   }
 
-  /** Whether nobody may send the node anything: its address or key is another one's. */
-  isDisputed(nodeId: string): boolean {
-    return this.#disputes.has(nodeId)
+  /** Whether nobody may send the node anything: its address or key is another one's, or its address is a loopback address. */
+  isCutOff(nodeId: string): boolean {
+    return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
   }
 
   table(networkId: string): TrackedTable | undefined {
@@ -200,6 +202,9 @@ export class NetworkIndex {
   setNode(id: string, node: Node | undefined): void {
     const row = node && nodeRow(node)
     const rivals = this.#claims.set(id, row)
+    if (row === undefined || row.simulated === true || peerAddress(row.addr) !== undefined)
+      this.#onLoopback.delete(id)
+    else this.#onLoopback.add(id)
     this.#setRow(id, row)
     for (const rival of rivals) this.#setRow(rival, this.#nodes.get(rival))
   }

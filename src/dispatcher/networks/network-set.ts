@@ -117,7 +117,7 @@ export class NetworkSet {
 
   #needs(nodeId: string, networkIds: ReadonlySet<string>): boolean {
     if (nodeId === this.#nodeId) return true
-    if (this.#index.isDisputed(nodeId)) return false
+    if (this.#index.isCutOff(nodeId)) return false
     return this.#index.needsAllNodes(this.#nodeId) || this.#index.isMember(nodeId, networkIds)
   }
 }

@@ -1,4 +1,3 @@
-import { isIP } from 'node:net'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
@@ -19,13 +18,15 @@ import {
   type TaskNetwork,
 } from '../../model/objects.js'
 import { statusAddress } from '../../model/node-address.js'
+import { checkedDataPath, hostAddress } from '../../model/peer-checks.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../model/template.js'
 
 /** Rows of the network tables, each made of the store's objects alone. */
 
-const shortIdLength = 12
+/** The node reports the ID. Any other text would let it choose a name in the network, such as `example.com`. */
+const shortId = /^[0-9a-f]{12}/
 
 /** Undefined for networks that Skep does not carry, and for those that the allocator has not seen yet. */
 export function networkRow(network: Network): DataPathNetwork | undefined {
@@ -43,7 +44,8 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
-  const { otherAddrs, publicKeys, simulated } = dataPath
+  // An older leader may have stored the description unchecked.
+  const { otherAddrs, publicKeys, simulated } = checkedDataPath(dataPath).dataPath
   return {
     id,
     index,
@@ -56,13 +58,13 @@ export function nodeRow(node: Node): DataPathNode | undefined {
 
 /** Where other nodes send packets for this one's containers. */
 export function dataPathAddress(node: Node): string | undefined {
-  return node.dataPath?.addr || seenAddress(node)
+  const named = node.dataPath?.addr ?? ''
+  return named === '' ? seenAddress(node) : hostAddress(named)
 }
 
 /** Where managers see the node. Undefined before its first session. */
 export function seenAddress(node: Node): string | undefined {
-  const address = statusAddress(node.managerAddr, node.status.addr)
-  return isIP(address) === 0 ? undefined : address
+  return hostAddress(statusAddress(node.managerAddr, node.status.addr))
 }
 
 /** Undefined where the task has no container that uses addresses: not yet, or no longer. */
@@ -95,7 +97,7 @@ export function usesAddresses({ status }: Pick<Task, 'status'>): boolean {
 /** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
 function endpointNames(task: Task, node: Node | undefined): readonly string[] {
   const containerId = task.status.container?.containerId ?? ''
-  const names = [taskName(task), containerId.slice(0, shortIdLength), hostnameOf(task, node)]
+  const names = [taskName(task), shortId.exec(containerId)?.[0] ?? '', hostnameOf(task, node)]
   return [...new Set(names)].filter((name) => name !== '')
 }
 

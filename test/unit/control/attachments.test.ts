@@ -80,3 +80,15 @@ test('containers cannot join closed, unknown and full networks', async () => {
   )
   assert.equal(store.view.tasks.size, 5)
 })
+
+test('names are printable, and those of one node take limited room', async () => {
+  const { store, attachments, attach, run } = await cluster()
+  const { id } = await attach('web')
+  await run(attachments.rename('n1', id, 'c1', ['db', '', 'a b', '\u001b[2J', 'a\0']))
+  assert.deepEqual(store.view.tasks.get(id)?.networks[0]?.aliases, ['db'])
+  const half = ['x'.repeat(600_000)]
+  await run(attachments.rename('n1', id, 'c1', half))
+  await run(attachments.rename('n1', id, 'c1', half))
+  const more = { containerId: 'c2', names: half, network: 'web', addresses: [] }
+  await assert.rejects(run(attachments.attach({ ...more, nodeId: 'n1' })), /too many containers and aliases/)
+})

@@ -95,3 +95,30 @@ test('an entry of a device that does not exist is left out', async () => {
   await namespace.apply(wanted([route(2), { ...route(4), device: 'skg2' }], 12))
   assert.ok(programs.take().every((call) => !call.includes('skg2')))
 })
+
+test('a peer that bridge refuses fails alone', async () => {
+  const added = new Set<string>()
+  const programs: Programs = {
+    run(program, args, input = '') {
+      if (program !== 'bridge' || !input.includes('replace'))
+        return new FakePrograms().run(program, args, input)
+      if (input.includes('10.77.0.3'))
+        return Promise.reject(new ProgramError('bridge', '', 1, 'Invalid argument'))
+      for (const [address] of input.matchAll(/10\.77\.0\.\d/g)) added.add(address)
+      return Promise.resolve('')
+    },
+  }
+  const namespace = new Namespace(undefined, programs, silentLog)
+  await namespace.apply(wanted([], 11))
+  const forwarding = [2, 3, 4].map((last) => ({
+    device: 'skg1',
+    mac: `02:53:00:00:00:0${last}`,
+    destination: `10.77.0.${last}`,
+  }))
+  await namespace.apply({ ...wanted([], 11), forwarding })
+  assert.deepEqual([...added], ['10.77.0.2', '10.77.0.4'])
+  assert.deepEqual(namespace.refused, ['cannot add the way to another node: bridge: Invalid argument'])
+  await namespace.repair(wanted([], 11))
+  assert.deepEqual(namespace.refused, [])
+  await namespace.close()
+})

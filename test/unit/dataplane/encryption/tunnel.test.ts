@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Programs } from '../../../../src/dataplane/apply/programs.js'
+import { ProgramError, type Programs } from '../../../../src/dataplane/apply/programs.js'
 import { keyPairOf } from '../../../../src/dataplane/encryption/keys.js'
 import { periodMs, preferredSlot } from '../../../../src/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../src/dataplane/encryption/tunnel.js'
@@ -27,6 +27,8 @@ class FakeHost implements Programs {
     const line = words.join(' ')
     if (line === 'wg show all dump') return Promise.resolve(this.#dump())
     this.commands.push(line)
+    if (input.includes('= bad'))
+      return Promise.reject(new ProgramError('wg', '', 1, 'Key is not the correct length or format'))
     const device = this.devices.get(words[2] ?? '') ?? { key: '(none)', port: '0', peers: new Map() }
     if (program === 'wireguard-go') this.devices.set(words[1] ?? '', device)
     if (line.includes('private-key')) Object.assign(device, { key: clamped(input), port: words[4] })
@@ -207,4 +209,32 @@ test('the devices end with the last encrypted network', async () => {
   await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
   assert.deepEqual(host.commands.slice(-2), ['ip link del skwg0', 'ip link del skwg1'])
   assert.equal(tunnel.plan(emptyHost), emptyHost)
+})
+
+test('a peer that wg refuses fails alone', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  const keys = ['a', 'bad', 'c', 'd']
+  const nodes = keys.map((key, at) => ({
+    id: key,
+    index: at + 2,
+    addr: `10.77.0.${at + 2}`,
+    publicKeys: [`${key}=`, `x${key}=`],
+  }))
+  const table = networkTable(
+    { id: 'safe', encrypted: true },
+    keys.map((nodeId) => endpoint(nodeId, [], { nodeId })),
+  )
+  await tunnel.update(
+    input({ ...networkTables([table]), nodes: new Map(nodes.map((node) => [node.id, node])) }),
+  )
+  assert.equal(tunnel.problem, undefined)
+  assert.deepEqual([...(host.devices.get('skwg0')?.peers.keys() ?? [])], ['a=', 'c=', 'd='])
+  assert.equal(host.devices.get('skwg1')?.peers.size, 4)
+  assert.match(
+    tunnel.refused.join(),
+    /^no encrypted traffic goes to the node at 10\.77\.0\.3:51820: wg: Key is not/,
+  )
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.deepEqual(tunnel.refused, [])
 })

@@ -84,3 +84,25 @@ test('a host that was set up again has its address as soon as its former node is
   await fixture.store.update((tx) => tx.remove('nodes', 'n2'))
   assert.deepEqual(others(), ['a2 10.1.2.4'])
 })
+
+test('another spelling of an address is the same claim', async () => {
+  const { fixture, others } = await cluster()
+  await fixture.open('n2', { addr: '' })
+  await fixture.open('n1', { addr: '::ffff:a01:204' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+})
+
+test('other nodes never hear of unusable addresses and keys', async () => {
+  const { fixture, others } = await cluster()
+  const told = (to: string) => completeTables(buildIndex(fixture.store), to).nodes.get('n1')
+  await fixture.open('n1', { addr: '224.0.0.1' })
+  assert.deepEqual(others(), [])
+  assert.match(fixture.node('n1')?.dataPath?.problem ?? '', /224\.0\.0\.1 cannot be the address of a node/)
+  await fixture.open('n1', { addr: '127.0.0.1' })
+  assert.deepEqual(others(), [])
+  assert.equal(told('n1')?.addr, '127.0.0.1')
+  const otherAddrs = ['FD00::1', 'fd00:0::1', '::1', '241.0.0.1']
+  await fixture.open('n1', { addr: '', otherAddrs, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
+  assert.deepEqual(told('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', otherAddrs: ['fd00::1'] })
+  assert.equal(fixture.node('n1')?.dataPath?.publicKeys, undefined)
+})

@@ -32,6 +32,7 @@ test('nodes are reached at the address that they name, or else where managers se
   assert.equal(addr({ status, managerAddr: '192.0.2.9:2377' }), '192.0.2.9')
   assert.equal(addr({ status, managerAddr: '[2001:db8::9]:2377' }), '2001:db8::9')
   assert.equal(addr({ managerAddr: 'manager.example:2377' }), '192.0.2.1')
+  assert.equal(addr({ status: { ...status, addr: 'fe80::1%eth0' } }), undefined)
   assert.equal(addr({ status: { ...status, addr: '::ffff:192.0.2.7' } }), '192.0.2.7')
 })
 
@@ -47,7 +48,11 @@ test('a node that cannot carry traffic has no row', () => {
 test('a node tells the others its keys and further addresses', () => {
   const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
   assert.deepEqual(nodeRow(carrier('n1', 1)), known)
-  const more = { otherAddrs: ['198.51.100.1'], publicKeys: ['key'], simulated: true as const }
+  const more = {
+    otherAddrs: ['198.51.100.1'],
+    publicKeys: [`${'k'.padEnd(43, 'A')}=`],
+    simulated: true as const,
+  }
   assert.deepEqual(nodeRow(carrier('n1', 1, { dataPath: { addr: '', ...more } })), { ...known, ...more })
 })
 
@@ -133,4 +138,11 @@ test('a service has its ports in the ingress network, and its aliases in the oth
   assert.equal(serviceRow(unseen, net), undefined, 'the allocator has not seen it')
   const onHost = { ...endpoint, ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
   assert.equal(serviceRow({ ...service, endpoint: onHost }, ingress), undefined)
+})
+
+test('a node cannot choose a name by reporting it as the ID of its container', () => {
+  assert.ok(attachment !== undefined)
+  const task = runs('t', 'n1', ['net'])
+  const status = { ...task.status, container: { containerId: 'example.com', pid: 2, exitCode: 0 } }
+  assert.equal(endpointRow({ ...task, status }, attachment, undefined)?.names.includes('example.com'), false)
 })

@@ -1,0 +1,25 @@
+import { firstError, ProgramError } from './programs.js'
+
+/**
+ * Gives a program many entries at once. If it refuses them, each half is tried alone, so that one bad entry does not keep
+ * the others out.
+ * @param run must be safe to repeat.
+ * @returns the refused entries, each with the reason in one line.
+ * @throws {ProgramError} if the program is missing or was killed.
+ */
+export async function refusedOf<T>(
+  entries: readonly T[],
+  run: (entries: readonly T[]) => Promise<void>,
+): Promise<ReadonlyMap<T, string>> {
+  if (entries.length === 0) return new Map()
+  try {
+    await run(entries)
+    return new Map()
+  } catch (error) {
+    if (!(error instanceof ProgramError) || error.exitCode === undefined) throw error
+    if (entries.length === 1) return new Map(entries.map((entry) => [entry, firstError(error)]))
+    const half = entries.length >> 1
+    const first = await refusedOf(entries.slice(0, half), run)
+    return new Map([...first, ...(await refusedOf(entries.slice(half), run))])
+  }
+}
