@@ -3,7 +3,9 @@ import type { Env } from '../env/env.js'
 import { clusterError, errorText, hasCode } from '../model/errors.js'
 import type { LogBatch, LogRequest } from '../model/logs.js'
 import type { StopScope } from '../model/node-absence.js'
+import type { NodeFacts } from '../model/node-facts.js'
 import { madeAtMs, type TaskStatus } from '../model/objects.js'
+import { checkedDataPath } from '../model/peer-checks.js'
 import { TaskState } from '../model/task-state.js'
 import type { TableChange } from '../store/apply.js'
 import type { Commit, Store, Tx } from '../store/store.js'
@@ -273,7 +275,13 @@ class Term implements SessionHost {
         break
       }
       case 'description':
-        this.#logged(session, 'description', this.#liveness.describe(session.nodeId, message))
+        session.descriptions.run(() =>
+          this.#logged(
+            session,
+            'description',
+            this.#liveness.describe(session.nodeId, this.#checked(session, message)),
+          ),
+        )
         break
       case 'resync':
         session.resync()
@@ -355,9 +363,21 @@ class Term implements SessionHost {
       this.logs.onNodeLost(nodeId)
       previous.close(CloseCode.Replaced, 'the node opened another session')
     }
-    await this.#liveness.opened(nodeId, session.addr, hello, this.#facts.heartbeatPeriodMs)
+    await this.#liveness.opened(
+      nodeId,
+      session.addr,
+      this.#checked(session, hello),
+      this.#facts.heartbeatPeriodMs,
+    )
     if (session.isClosed || this.#sessions.get(nodeId) !== session) return
     this.#queue.tell(session)
+  }
+
+  #checked({ nodeId }: Session, facts: NodeFacts): NodeFacts {
+    if (facts.dataPath === undefined) return facts
+    const { dataPath, fault } = checkedDataPath(facts.dataPath)
+    if (fault !== undefined) this.#env.log.warn({ node: nodeId, fault }, 'refused the data path of a node')
+    return { ...facts, dataPath }
   }
 
   /** Responds after the commit, so that the next leader knows of the stop. The node may be this leader itself. */

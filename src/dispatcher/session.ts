@@ -4,8 +4,8 @@ import { SwarmError, errorText } from '../model/errors.js'
 import type { View } from '../store/store.js'
 import {
   CloseCode,
+  decodeAgentLogFrame,
   decodeAgentMessage,
-  decodeLogFrame,
   encodeMessage,
   type AgentMessage,
   type AssignmentChange,
@@ -16,6 +16,7 @@ import {
 import { AssignmentSet } from './assignment-set.js'
 import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
+import { Throttle } from './throttle.js'
 
 /** An agent that says nothing for so long after it has connected is cut off. */
 export const helloTimeoutMs = 5000
@@ -44,6 +45,9 @@ export class Session {
   isOpen = false
   /** The `CloseCode` with which the connection ended. */
   closeCode: number | undefined
+  /** Each new description is a write, and may change the kernels of all other nodes. */
+  readonly descriptions: Throttle
+  readonly #resyncs: Throttle
   readonly #env: Env
   readonly #connection: Connection
   readonly #host: SessionHost
@@ -70,6 +74,8 @@ export class Session {
     this.addr = peer.addr
     this.#connection = peer.connection
     this.#host = host
+    this.descriptions = new Throttle(env)
+    this.#resyncs = new Throttle(env)
     this.#assignments = new AssignmentSet(view, peer.nodeId, (task) => host.networks.holds(task))
     this.#tables = host.networks.newSet(peer.nodeId)
     this.#cancelHello = env.after(helloTimeoutMs, () => this.close(CloseCode.Silent, 'no hello came'))
@@ -110,9 +116,11 @@ export class Session {
 
   /** The node lost the thread: it gets all again. */
   resync(): void {
-    this.#wantsComplete = true
-    this.#tables.reset()
-    this.pushChanges()
+    this.#resyncs.run(() => {
+      this.#wantsComplete = true
+      this.#tables.reset()
+      this.pushChanges()
+    })
   }
 
   /** Sends what changed since the last time: one message for the assignments, one for the network tables. */
@@ -163,7 +171,7 @@ export class Session {
     if (this.#closed) return
     try {
       if (typeof data !== 'string') {
-        this.#host.onLogFrame(this, decodeLogFrame(data))
+        this.#host.onLogFrame(this, decodeAgentLogFrame(data))
         return
       }
       const message = decodeAgentMessage(data)
@@ -181,6 +189,8 @@ export class Session {
     this.isOpen = false
     this.#cancelHello()
     this.#cancelSlow?.()
+    this.descriptions.cancel()
+    this.#resyncs.cancel()
     this.#host.onClosed(this)
   }
 }

@@ -1,6 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Task, TaskStatus } from '../model/objects.js'
 
+/** The engine may choose another number for each address family. More ports would only fill the log. */
+const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
+
 /**
  * The status that `task` gets by a report of its node, or undefined when it brings nothing: states never
  * go back, and the same again is no news. Why the cluster stopped the task stays its error, unless the node
@@ -21,7 +24,7 @@ export function reportedStatus(
     message,
     ...(why === undefined ? {} : { err: why }),
     ...(container === undefined ? {} : { container }),
-    ...(ports === undefined || ports.length === 0 ? {} : { ports }),
+    ...(ports === undefined || ports.length === 0 ? {} : { ports: ports.slice(0, mostPorts(task)) }),
     ...(localMounts === undefined ? {} : { localMounts }),
     ...(serving === undefined ? {} : { serving }),
     ...(isolated === undefined ? {} : { isolated }),

@@ -120,7 +120,7 @@ async function probe(env: Env, keys: KeyReadWriter, addr: string, nodeId: string
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
   const tls = nodeTlsOptions(keys.credentials, nodeId)
-  const { result } = await callNode(env, address, probeCall, {}, { tls })
+  const { result } = await callNode(env, address, probeCall, {}, { tls, maxAnswerBytes: 1024 })
   const answers = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
   if (answers !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
 }

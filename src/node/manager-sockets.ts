@@ -2,9 +2,9 @@ import type { WebSocket } from 'ws'
 import type { Env } from '../env/env.js'
 import type { Manager } from '../manager/manager.js'
 import { PeerClose } from '../raft/transport/index.js'
-import { CloseCode, maxManagerMessageBytes, webSocketConnection } from '../wire/index.js'
+import { asksForLogs, CloseCode, maxManagerMessageBytes, webSocketConnection } from '../wire/index.js'
 import type { SocketRoute } from './cluster-port/cluster-server.js'
-import { limitToFairShare } from './cluster-port/fair-share.js'
+import { maxWitnessFrameBytes, sessionCost, witnessCost } from './cluster-port/costs.js'
 import { relayPath } from './leader-calls.js'
 import { logsPath, serveLogs } from './log-relay.js'
 import type { ManagerRun } from './manager-run.js'
@@ -14,6 +14,10 @@ import { sessionPath } from './session-dial.js'
 import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
+/** While logs flow, the manager asks for more many times per second. */
+const wantsLogsMs = 5000
+/** A witness that asks on and on, and reads no reply, would fill the memory. */
+const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */
 type FindRun = () => ManagerRun | undefined
@@ -34,11 +38,17 @@ function sessionRoute(env: Env, run: FindRun): SocketRoute {
   return {
     roles: ['manager', 'worker', 'witness'],
     takesRemoved: true,
-    accept: (socket, peer, remoteAddress) => {
-      limitToFairShare(env, socket)
+    takesTurns: true,
+    accept: (socket, peer, remoteAddress, share) => {
+      let askedForLogsMs = -Infinity
+      const wantsLogs = () => env.monotonicMs() - askedForLogsMs < wantsLogsMs
+      share?.limit(socket, (data, isBinary) => sessionCost(data, isBinary, wantsLogs()))
+      const noteLogs = (data: string | Uint8Array) => {
+        if (asksForLogs(data)) askedForLogsMs = env.monotonicMs()
+      }
       const manager = run()?.manager
       if (manager === undefined) socket.close(CloseCode.NotLeader, startingText)
-      else manager.dispatcher.accept(webSocketConnection(socket), peer, remoteAddress)
+      else manager.dispatcher.accept(webSocketConnection(socket, noteLogs), peer, remoteAddress)
     },
   }
 }
@@ -70,8 +80,14 @@ function raftRoute(run: FindRun): SocketRoute {
   return {
     roles: ['manager', 'witness'],
     maxMessageBytes: maxManagerMessageBytes,
+    maxLimitedBytes: maxWitnessFrameBytes,
     takesExpired: true,
-    accept: (socket, { nodeId, role }) => {
+    takesTurns: true,
+    accept: (socket, { nodeId, role }, _remoteAddress, share) => {
+      share?.limit(socket, (data) => {
+        if (socket.bufferedAmount > maxUnreadBytes) socket.terminate()
+        return witnessCost(data)
+      })
       const transport = run()?.replica.transport
       if (transport === undefined) socket.close(PeerClose.NotReady, startingText)
       else transport.accept(peerConnection(socket), { nodeId, isWitness: role === 'witness' })

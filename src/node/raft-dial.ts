@@ -6,6 +6,8 @@ import { SwarmError } from '../model/errors.js'
 import { decodeMemberContext } from '../raft/index.js'
 import type { Dial } from '../raft/transport/index.js'
 import { defaultClusterPort, formatHostPort, parseHostPort } from './addresses.js'
+import { maxWitnessFrameBytes, witnessCost } from './cluster-port/costs.js'
+import { FairShare, limitedSocketOptions, refusePings } from './cluster-port/fair-share.js'
 import { peerConnection } from './cluster-port/peer-socket.js'
 
 export const raftPath = '/raft'
@@ -27,6 +29,10 @@ export function dialMember(env: Env, keys: KeyReadWriter): Dial {
       ...lenientTlsOptions(nodeTlsOptions(keys.credentials, context.nodeId)),
       perMessageDeflate: false,
       handshakeTimeout: handshakeTimeoutMs,
+      // The other end only confirms pings and snapshots, and may be a witness.
+      ...limitedSocketOptions,
+      maxPayload: maxWitnessFrameBytes,
+      allowSynchronousEvents: false,
     })
     return new Promise((resolve, reject) => {
       socket.on('error', reject)
@@ -41,7 +47,11 @@ export function dialMember(env: Env, keys: KeyReadWriter): Dial {
           socket.terminate()
         }
       })
-      socket.once('open', () => resolve(peerConnection(socket)))
+      socket.once('open', () => {
+        refusePings(socket)
+        new FairShare(env).limit(socket, witnessCost)
+        resolve(peerConnection(socket))
+      })
     })
   }
 }

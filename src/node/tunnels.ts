@@ -21,6 +21,9 @@ const askAgainMs = 100
 const openTimeoutMs = 10_000
 /** A node that connects sends the tunnel's ID first. */
 const greetingTimeoutMs = 5000
+const maxGreetingBytes = 1024
+/** A node that is turned away has so long to read why. */
+const farewellMs = 1000
 
 interface Awaited {
   readonly nodeId: string
@@ -91,12 +94,23 @@ export class Tunnels {
     socket.once('message', (data) => {
       cancelTimer()
       const awaited = this.#awaitedBy(nodeId, wholeBuffer(data))
-      if (awaited === undefined) socket.close(CloseCode.NotFound, 'nobody waits for this tunnel')
+      if (awaited === undefined) this.#refuse(socket)
       else awaited.take(tunnelStream(socket))
     })
   }
 
+  /** Reads nothing more: data in tunnels is not charged to the node. */
+  #refuse(socket: WebSocket): void {
+    socket.close(CloseCode.NotFound, 'nobody waits for this tunnel')
+    socket.pause()
+    socket.once(
+      'close',
+      this.#env.after(farewellMs, () => socket.terminate()),
+    )
+  }
+
   #awaitedBy(nodeId: string, greeting: Buffer): Awaited | undefined {
+    if (greeting.length > maxGreetingBytes) return undefined
     try {
       const said: unknown = JSON.parse(greeting.toString())
       const awaited = greetingShape.fits(said) ? this.#awaited.get(said.tunnelId) : undefined

@@ -91,49 +91,44 @@ function rangeOf(format = ''): { readonly minimum: number; readonly maximum: num
 }
 
 /** Control characters, which move the cursor of a terminal; what turns the direction of text; halves of characters. */
-const unprintable = /[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u2069]/u
-const unprintableButLineEnds = /[^\P{Cc}\t\n]|[\p{Cs}\u202a-\u202e\u2066-\u2069]/u
+const unprintable = /[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u2069]+/gu
+const unprintableButLineEnds = /[^\P{Cc}\t\n]|[\p{Cs}\u202a-\u202e\u2066-\u2069]/gu
 
 /**
  * The known members of a checked value, with printable text only. Unknown members would otherwise be stored: Go takes
  * `targetport` for `TargetPort`.
  */
 export function plain(schema: TSchema, value: unknown): unknown {
-  // Nearly all messages are, and a copy takes longer than the check.
-  return isPlain(schema, value) ? value : plainCopy(schema, value)
+  return plainValue(schema, value)
 }
 
-function isPlain(
-  { multiline, properties, additionalProperties, items = {} }: SchemaNode,
-  value: unknown,
-): boolean {
-  if (typeof value === 'string') return !unprintableIn(multiline).test(value)
-  if (typeof value !== 'object' || value === null) return true
-  if (Array.isArray(value)) return value.every((item) => isPlain(items, item))
+/** Copies only what must change: nearly all messages are plain already. */
+function plainValue(schema: SchemaNode, value: unknown): unknown {
+  if (typeof value === 'string') {
+    const pattern = unprintableIn(schema.multiline)
+    return value.search(pattern) === -1 ? value : value.replace(pattern, '')
+  }
+  if (typeof value !== 'object' || value === null) return value
+  if (!Array.isArray(value)) return plainObject(schema, value as Readonly<Record<string, unknown>>)
+  const items = value.map((item) => plainValue(schema.items ?? {}, item))
+  return items.every((item, index) => item === value[index]) ? value : items
+}
+
+function plainObject(
+  { properties, additionalProperties }: SchemaNode,
+  members: Readonly<Record<string, unknown>>,
+): unknown {
   const inner = typeof additionalProperties === 'object' ? additionalProperties : {}
-  const members = value as Readonly<Record<string, unknown>>
+  const kept: [string, unknown][] = []
+  let isSame = true
   for (const name of Object.keys(members)) {
     const schema = properties === undefined ? inner : memberOf(properties, name)
-    if (schema === undefined || !isPlain(schema, members[name])) return false
-    if (properties === undefined && unprintable.test(name)) return false
+    const plainName = properties === undefined ? name.replace(unprintable, '') : name
+    const member = schema && plainValue(schema, members[name])
+    if (schema !== undefined) kept.push([plainName, member])
+    isSame &&= plainName === name && member === members[name]
   }
-  return true
-}
-
-function plainCopy(
-  { multiline, properties, additionalProperties, items = {} }: SchemaNode,
-  value: unknown,
-): unknown {
-  if (typeof value === 'string') return value.replace(new RegExp(unprintableIn(multiline), 'gu'), '')
-  if (typeof value !== 'object' || value === null) return value
-  if (Array.isArray(value)) return value.map((item) => plainCopy(items, item))
-  const inner = typeof additionalProperties === 'object' ? additionalProperties : {}
-  const members = Object.entries(value).flatMap(([name, member]) => {
-    if (properties === undefined) return [[plainCopy({}, name), plainCopy(inner, member)] as const]
-    const known = memberOf(properties, name)
-    return known === undefined ? [] : [[name, plainCopy(known, member)] as const]
-  })
-  return Object.fromEntries(members)
+  return isSame ? members : Object.fromEntries(kept)
 }
 
 function unprintableIn(multiline = false): RegExp {

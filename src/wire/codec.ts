@@ -2,6 +2,7 @@ import type { TSchema } from 'typebox'
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { maxDescriptionBytes, plain } from './bounds.js'
+import { checkJsonWeight, jsonWeight } from './json-weight.js'
 import {
   agentMessageSchemas,
   managerMessageSchemas,
@@ -13,7 +14,13 @@ const agentShapes = shapesOf(agentMessageSchemas)
 const managerShapes = shapesOf(managerMessageSchemas)
 
 export function encodeMessage(message: AgentMessage | ManagerMessage): string {
-  return JSON.stringify(message)
+  const { type, ...rest } = message
+  return JSON.stringify({ type, ...rest })
+}
+
+/** Whether an encoded message of a manager lets a node send log data. The type comes first, so relays need not parse it. */
+export function asksForLogs(data: string | Uint8Array): boolean {
+  return typeof data === 'string' && /^\{"type":"log-(subscribe|credit)"/.test(data.slice(0, 32))
 }
 
 /**
@@ -22,11 +29,12 @@ export function encodeMessage(message: AgentMessage | ManagerMessage): string {
  * @throws {SwarmError} InvalidArgument naming the first thing that is wrong; never quoting the content.
  */
 export function decodeAgentMessage(text: string): AgentMessage | undefined {
+  checkJsonWeight(text)
   const decoded = decode(agentShapes, text)
   if (decoded === undefined) return undefined
-  const message = plain(decoded.schema, decoded.value) as AgentMessage
-  if ('description' in message) checkDescription(text)
-  return message
+  const { type } = decoded.value as AgentMessage
+  if (type === 'hello' || type === 'description') checkDescription(text)
+  return plain(decoded.schema, decoded.value) as AgentMessage
 }
 
 /** Whether a node may describe itself with so long a message. @throws {SwarmError} InvalidArgument. */
@@ -59,8 +67,14 @@ function decode(
   const shape = shapes.get(type)
   if (shape === undefined) return undefined
   if (shape.fits(value)) return { schema: shape.schema, value }
-  throw new SwarmError('InvalidArgument', `malformed ${type} message${shape.misfit(value)}`)
+  throw new SwarmError(
+    'InvalidArgument',
+    `malformed ${type} message${isSmall(text) ? shape.misfit(value) : ''}`,
+  )
 }
+
+/** The search for a fault takes a hundred times as long as the check. */
+const isSmall = (text: string) => jsonWeight(text, 2000) !== Infinity
 
 function shapesOf(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Shape> {
   return new Map(Object.entries(schemas).map(([type, schema]) => [type, new Shape(schema)]))

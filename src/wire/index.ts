@@ -1,11 +1,20 @@
 export { cutText, maxAgentMessageBytes, maxLogMessageBytes, maxManagerMessageBytes, plain } from './bounds.js'
-export { checkDescription, decodeAgentMessage, decodeManagerMessage, encodeMessage } from './codec.js'
-export { CloseCode, closeReason, type Connection } from './connection.js'
 export {
+  asksForLogs,
+  checkDescription,
+  decodeAgentMessage,
+  decodeManagerMessage,
+  encodeMessage,
+} from './codec.js'
+export { CloseCode, closeReason, type Connection } from './connection.js'
+export { checkJsonWeight, jsonWeight, maxJsonWeight } from './json-weight.js'
+export {
+  decodeAgentLogFrame,
   decodeLogFrame,
   decodeLogStarts,
   encodeLogFrame,
   encodeLogStarts,
+  logFrameHeader,
   LogStartsSchema,
   type LogFrame,
 } from './log-frame.js'

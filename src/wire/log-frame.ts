@@ -3,6 +3,7 @@ import type { LogBatch, LogPosition, LogSource, LogStart, LogStarts } from '../m
 import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { plain } from './bounds.js'
+import { checkJsonWeight } from './json-weight.js'
 
 /**
  * A binary frame of log messages: length of the header (4 bytes, big-endian) and the header as JSON; for each
@@ -80,19 +81,34 @@ export function encodeLogFrame({ subscriptionId, messages, positions, absent }: 
   return Buffer.concat([length, head, records, ...messages.map(({ data }) => data)])
 }
 
+/** An agent sends a frame as soon as it has 512 messages. */
+const maxAgentMessages = 4096
+
+/** The JSON at the start of a frame, or what the frame has of it. */
+export function logFrameHeader(frame: Buffer): string {
+  return frame.length < 4 ? '' : frame.toString('utf8', 4, 4 + frame.readUInt32BE(0))
+}
+
+/** Like `decodeLogFrame`, but refuses a frame that would take long to decode. */
+export function decodeAgentLogFrame(frame: Buffer): LogFrame {
+  checkJsonWeight(logFrameHeader(frame))
+  return decodeLogFrame(frame, maxAgentMessages)
+}
+
 /** @throws {SwarmError} InvalidArgument when the frame is not one. */
-export function decodeLogFrame(frame: Buffer): LogFrame {
+export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame {
   if (frame.length < 4) throw malformed('no header')
   const headEnd = 4 + frame.readUInt32BE(0)
   if (headEnd > frame.length) throw malformed('the header is cut off')
   let content: unknown
   try {
-    content = JSON.parse(frame.toString('utf8', 4, headEnd))
+    content = JSON.parse(logFrameHeader(frame))
   } catch (error) {
     throw malformed('the header is no JSON', { cause: error })
   }
   if (!header.fits(content)) throw malformed('unknown header')
   const { subscriptionId, count, sources, positions, absent } = plain(HeaderSchema, content) as typeof content
+  if (count > maxMessages) throw malformed('too many messages')
   let dataAt = headEnd + count * recordBytes
   if (dataAt > frame.length) throw malformed('messages are cut off')
   const messages = Array.from({ length: count }, (_, index) => {

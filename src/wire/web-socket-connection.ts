@@ -4,20 +4,23 @@ import { CloseCode, closeReason, type Connection } from './connection.js'
 /**
  * An open WebSocket as a connection. Errors of the socket end it: they are followed by `close`, whose
  * reason then names the error.
+ * @param onSend sees each message that is sent.
  */
-export function webSocketConnection(socket: WebSocket): Connection {
-  return new WebSocketConnection(socket)
+export function webSocketConnection(socket: WebSocket, onSend?: Connection['send']): Connection {
+  return new WebSocketConnection(socket, onSend)
 }
 
 class WebSocketConnection implements Connection {
   readonly #socket: WebSocket
+  readonly #onSend: Connection['send'] | undefined
   #early: (string | Buffer)[] = []
   #onMessage: ((data: string | Buffer) => void) | undefined
   #onClose: ((code: number, reason: string) => void) | undefined
   #closed: { readonly code: number; readonly reason: string } | undefined
   #error = ''
 
-  constructor(socket: WebSocket) {
+  constructor(socket: WebSocket, onSend: Connection['send'] | undefined) {
+    this.#onSend = onSend
     this.#socket = socket
     socket.on('message', (data: RawData, isBinary: boolean) => {
       const bytes = wholeBuffer(data)
@@ -37,6 +40,7 @@ class WebSocketConnection implements Connection {
   }
 
   send(data: string | Uint8Array): void {
+    this.#onSend?.(data)
     // A failure to send is one of the connection: it closes, and `onClose` tells.
     if (this.#socket.readyState === this.#socket.OPEN) this.#socket.send(data, () => undefined)
   }

@@ -7,9 +7,10 @@ import { systemEnv } from '../../src/env/system.js'
 import { Attacker, closed, stolenCredentials } from '../lib/attacker.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
+import { evilHello as hello, floods } from '../lib/floods.js'
 import { needs } from '../lib/needs.js'
 import { seededRandom } from '../lib/simulated-env.js'
-import { firstSeed, seedCount } from '../sim/seeds.js'
+import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
 
 // `npm run attack` plays more seeds.
 
@@ -23,8 +24,8 @@ const withFewFiles = (command: string, ...args: string[]): [string, string[]] =>
   ['-c', `ulimit -n ${openFiles} && exec "$@"`, 'sh', command, ...args],
 ]
 
+const floodMs = isSoak ? 2000 : 300
 const longest = 64 * 1024 * 1024
-const hello = { type: 'hello', protocol: 1, description: { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } } }
 
 interface Json {
   readonly ID: string
@@ -87,14 +88,6 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
       return tasks.split('\n').length === 4
     })
     const addresses = managers.map(({ address }) => ({ host: address, port: cluster.port }))
-    const steal = async (role: 'worker' | 'manager', witness?: true) =>
-      stolenCredentials(env, {
-        address: { host: cluster.node(1).address, port: cluster.port },
-        token: await cluster.token(role),
-        availability: 'drain',
-        state: { listenAddr: '127.0.0.1:0' },
-        ...(witness && { witness }),
-      })
     const stolen = { worker: await steal('worker'), witness: await steal('manager', true) }
     attackers.set(
       'stranger',
@@ -112,6 +105,18 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     for (const attacker of all()) attacker.release()
     await cluster?.stop()
   })
+
+  const firstManager = () => ({ host: cluster.node(1).address, port: cluster.port })
+
+  async function steal(role: 'worker' | 'manager', witness?: true) {
+    return stolenCredentials(env, {
+      address: firstManager(),
+      token: await cluster.token(role),
+      availability: 'drain',
+      state: { listenAddr: '127.0.0.1:0' },
+      ...(witness && { witness }),
+    })
+  }
 
   async function runningTasks(): Promise<string> {
     return (await cluster.node(1).docker.ok('service ps web -q --filter desired-state=running')).trim()
@@ -166,12 +171,44 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     )
   }
 
+  /** Writes that the leader commits for one client in that time. */
+  async function countWrites(ms: number): Promise<number> {
+    const { skepd } = cluster.node(1)
+    let count = 0
+    for (const untilMs = performance.now() + ms; performance.now() < untilMs; count++) {
+      const body = { Name: `count-${process.hrtime.bigint()}`, Data: 'AA==' }
+      assert.equal((await skepd.request('POST', '/configs/create', { body })).status, 201)
+    }
+    return count
+  }
+
+  // Only the long form judges the speed: it needs an idle machine.
+  for (const [name, flood] of Object.entries(floods).slice(0, isSoak ? undefined : 1)) {
+    test(`the leader keeps writing under a flood of ${name}`, async (t) => {
+      // A new node, whose share is not used up yet.
+      const attacker = new Attacker(firstManager(), await steal('worker'))
+      t.after(() => attacker.release())
+      for (const other of all()) other.release()
+      let calm = 0
+      let attacked = 0
+      for (let round = 0; round < (isSoak ? 2 : 1); round++) {
+        calm += await countWrites(floodMs)
+        const stop = new AbortController()
+        const flooding = flood(attacker, stop.signal)
+        attacked += await countWrites(floodMs).finally(() => stop.abort())
+        await flooding
+      }
+      t.diagnostic(`${name}: ${attacked} writes instead of ${calm}, ${Math.round((100 * attacked) / calm)}%`)
+      if (isSoak) assert.ok(attacked > calm * 0.6)
+    })
+  }
+
   test('a session that sends too much', async () => {
     for (const attacker of attackers.get('worker') ?? []) {
       const socket = await attacker.open('/session')
       assert.ok(socket)
       socket.send(JSON.stringify(hello))
-      await flood(socket, JSON.stringify({ type: 'heartbeat' }), 5000)
+      await flood(socket, JSON.stringify({ type: 'heartbeat' }), 600)
       const status = { state: 512, timestampMs: 0, message: 'x'.repeat(4000) }
       const updates = Array.from({ length: 100 }, (_, index) => ({ taskId: `t${index}`, status }))
       await flood(socket, JSON.stringify({ type: 'status', report: 1, updates }), 10)

@@ -49,6 +49,8 @@ export interface CallOptions {
   readonly agent?: Agent
   /** Looks at the other end when the handshake is over; what it throws ends the call. */
   readonly verify?: (socket: TLSSocket) => void
+  /** The longest response. Set it if the other end may not be a manager. */
+  readonly maxAnswerBytes?: number
   /** Set where a manager passes on somebody's call. */
   readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'>
 }
@@ -71,7 +73,7 @@ export function callNode(
   address: HostPort,
   name: string,
   args: unknown,
-  { tls, timeoutMs = defaultTimeoutMs, agent, verify, origin }: CallOptions,
+  { tls, timeoutMs = defaultTimeoutMs, agent, verify, origin, maxAnswerBytes = Infinity }: CallOptions,
 ): Promise<CallAnswer> {
   const body = Buffer.from(JSON.stringify(args ?? null))
   return new Promise((resolve, reject) => {
@@ -111,7 +113,12 @@ export function callNode(
     })
     request.on('response', (response) => {
       const chunks: Buffer[] = []
-      response.on('data', (chunk: Buffer) => chunks.push(chunk))
+      let length = 0
+      response.on('data', (chunk: Buffer) => {
+        length += chunk.length
+        if (length <= maxAnswerBytes) chunks.push(chunk)
+        else request.destroy(clusterError('Internal', `the answer to ${name} is too long`))
+      })
       response.on('error', (error) => {
         cancelTimer()
         reject(error instanceof SwarmError ? error : unreachable(address, error))

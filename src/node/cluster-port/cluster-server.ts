@@ -13,25 +13,39 @@ import {
   type NodeIdentity,
   type NodeRole,
 } from '../../ca/index.js'
-import type { Env } from '../../env/env.js'
+import { sleep, type Env } from '../../env/env.js'
 import { SwarmError, errorText } from '../../model/errors.js'
-import { CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
+import { checkJsonWeight, CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
 import type { HostPort } from '../addresses.js'
 import { callPrefix, decodeOrigin, encodeError, originHeader, type Caller } from './cluster-calls.js'
 import { ConnectionCounter, connectionLimits, type ConnectionLimits } from './connection-limits.js'
+import { bytesCost, callCost } from './costs.js'
+import { FairShares, limitedSocketOptions, refusePings, type FairShare } from './fair-share.js'
 import { listen } from './listen.js'
 import { keepAliveMs } from './open-socket.js'
 
-/** Takes over a WebSocket whose other end has proven who it is. */
-export type SocketHandler = (socket: WebSocket, identity: NodeIdentity, remoteAddress: string) => void
+/**
+ * Takes over a WebSocket whose other end has proven who it is.
+ * @param share of the node on this path. Undefined for a manager.
+ */
+export type SocketHandler = (
+  socket: WebSocket,
+  identity: NodeIdentity,
+  remoteAddress: string,
+  share: FairShare | undefined,
+) => void
 
 /** One path of the cluster port. */
 export interface SocketRoute {
   /** Roles that may open it. */
   readonly roles: readonly NodeRole[]
   readonly accept: SocketHandler
-  /** The longest message. Default: what nodes say that are no managers. */
+  /** The longest message of a manager. Default: `maxAgentMessageBytes`. */
   readonly maxMessageBytes?: number
+  /** The same for other nodes. */
+  readonly maxLimitedBytes?: number
+  /** Gets one message of those nodes per turn of the event loop. One read can contain thousands. */
+  readonly takesTurns?: true
   /** Also open to certificates whose time is over: raft elects a leader before anybody can get a new one. */
   readonly takesExpired?: true
   /** Tells removed nodes so in its own way. Elsewhere they are refused. */
@@ -66,6 +80,10 @@ const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
 /** Managers pass on what clients write. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
+/** For callers that are not managers. The heaviest call has the 256 names of a container. */
+const maxBodyWeight = 1024
+/** A call that would wait longer for its node's share is refused. Callers give up after 5 seconds. */
+const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
 /** For the TLS handshake, and then for the head of a request: as long as an agent waits for a busy manager. */
 const patienceMs = 20_000
@@ -90,7 +108,10 @@ export class ClusterServer {
   readonly #connections: ConnectionCounter
   #rootPem: string
   /** By path. */
-  readonly #webSockets: ReadonlyMap<string, WebSocketServer>
+  readonly #webSockets: ReadonlyMap<string, Record<'managers' | 'limited', WebSocketServer>>
+  readonly #shares: FairShares
+  /** Connections that may not make a call now. */
+  readonly #busy = new WeakSet<Socket>()
   readonly #opened = new Map<WebSocket, Opened>()
   /** Cancel what is to come. */
   readonly #timers = new Set<() => void>()
@@ -118,12 +139,8 @@ export class ClusterServer {
     })
     this.#server.maxConnections = limits.all
     this.#connections = new ConnectionCounter(limits)
-    this.#webSockets = new Map(
-      [...routes.sockets].map(([path, { maxMessageBytes: maxPayload = maxAgentMessageBytes }]) => [
-        path,
-        new WebSocketServer({ noServer: true, clientTracking: false, perMessageDeflate: false, maxPayload }),
-      ]),
-    )
+    this.#shares = new FairShares(env)
+    this.#webSockets = new Map([...routes.sockets].map(([path, route]) => [path, webSocketServers(route)]))
     this.#server.on('connection', (socket: Socket) => this.#connections.arrived(socket))
     this.#server.on('secureConnection', (socket) => this.#greet(socket))
     this.#server.on('request', (request, response) => this.#call(request, response))
@@ -240,11 +257,25 @@ export class ClusterServer {
       refuse(socket, '403 Forbidden', errorText(error))
       return
     }
-    webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-      this.#opened.set(webSocket, { route, certificate })
-      webSocket.once('close', () => this.#opened.delete(webSocket))
-      route.accept(webSocket, identity, request.socket.remoteAddress ?? '')
-    })
+    const share = this.#shareOf(identity, request.url ?? '')
+    webSockets[share === undefined ? 'managers' : 'limited'].handleUpgrade(
+      request,
+      socket,
+      head,
+      (webSocket) => {
+        // A route that turns the node away does not listen, and a bad frame would end the process.
+        webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
+        if (share !== undefined) refusePings(webSocket)
+        this.#opened.set(webSocket, { route, certificate })
+        webSocket.once('close', () => this.#opened.delete(webSocket))
+        route.accept(webSocket, identity, request.socket.remoteAddress ?? '', share)
+      },
+    )
+  }
+
+  /** Managers have no limit. Neither have strangers, who pay for each call with a TLS handshake. */
+  #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
+    return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
 
   /** @throws {SwarmError} PermissionDenied, Unauthenticated. */
@@ -281,29 +312,60 @@ export class ClusterServer {
     request.on('error', (error) =>
       this.#env.log.debug({ err: error.message }, 'a call from another node was interrupted'),
     )
+    const { socket } = request
+    // No node sends a call before the last one has its response, or a body in chunks. One read could hold thousands.
+    if (this.#busy.has(socket) || request.headers['transfer-encoding'] !== undefined) {
+      socket.destroy()
+      return
+    }
+    this.#busy.add(socket)
+    const respond = (status: number, body: string, isLast: boolean) => {
+      if (isLast) response.setHeader('Connection', 'close')
+      else this.#busy.delete(socket)
+      sendJson(response, status, body)
+    }
     // A node that joins asks once or twice, and needs no connection for more.
-    if (this.#connections.isStranger(request.socket)) response.setHeader('Connection', 'close')
+    const isStranger = this.#connections.isStranger(socket)
     const url = request.url ?? ''
     const name = url.startsWith(callPrefix) ? url.slice(callPrefix.length) : ''
     const handler = this.#routes.calls.get(name)
     if (handler === undefined || request.method !== 'POST') {
-      response.writeHead(404).end()
+      response.writeHead(404, { Connection: 'close' }).end()
       return
     }
     this.#answer(name, handler, request).then(
-      (result) => sendJson(response, 200, { result: result ?? null }),
+      (body) => respond(200, body, isStranger),
       (error: unknown) => {
         if (!(error instanceof SwarmError)) {
           this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
         }
-        sendJson(response, 400, encodeError(error))
+        // A call that was refused before its body was read has not been charged.
+        respond(400, JSON.stringify(encodeError(error)), isStranger || !request.readableEnded)
       },
     )
   }
 
-  async #answer(name: string, handler: CallHandler, request: IncomingMessage): Promise<unknown> {
+  /** @returns the response as JSON. */
+  async #answer(name: string, handler: CallHandler, request: IncomingMessage): Promise<string> {
     const caller = this.#caller(request, this.#routes.expiredMayCall?.has(name) === true)
-    return handler(await readJson(request, maxBodyBytes(caller.sender)), caller)
+    const share = this.#shareOf(caller.sender, callPrefix)
+    if (share !== undefined) await this.#awaitShare(share, Number(request.headers['content-length'] ?? 0))
+    const result = await handler(await readJson(request, caller.sender), caller)
+    const body = JSON.stringify({ result: result ?? null })
+    share?.spend(bytesCost(body.length))
+    return body
+  }
+
+  /** @throws {SwarmError} Unavailable. */
+  async #awaitShare(share: FairShare, bytes: number): Promise<void> {
+    const { waitMs } = share
+    if (waitMs > maxCallWaitMs) {
+      // Without the wait, the node would ask again at once.
+      await sleep(this.#env, farewellMs)
+      throw new SwarmError('Unavailable', 'this node makes too many calls: try again later')
+    }
+    share.spend(callCost + bytesCost(Math.min(bytes, maxNodeBodyBytes)))
+    if (waitMs > 0) await sleep(this.#env, waitMs)
   }
 
   /**
@@ -342,6 +404,23 @@ export class ClusterServer {
   }
 }
 
+function webSocketServers({
+  maxMessageBytes = maxAgentMessageBytes,
+  maxLimitedBytes = maxAgentMessageBytes,
+  takesTurns,
+}: SocketRoute) {
+  const options = { noServer: true, clientTracking: false, perMessageDeflate: false }
+  return {
+    managers: new WebSocketServer({ ...options, maxPayload: maxMessageBytes }),
+    limited: new WebSocketServer({
+      ...options,
+      ...limitedSocketOptions,
+      maxPayload: maxLimitedBytes,
+      allowSynchronousEvents: takesTurns !== true,
+    }),
+  }
+}
+
 function removedText({ nodeId }: NodeIdentity): string {
   return `node ${nodeId} was removed from swarm`
 }
@@ -352,7 +431,8 @@ function maxBodyBytes(sender: NodeIdentity | undefined): number {
 }
 
 /** @throws {SwarmError} InvalidArgument. */
-async function readJson(request: IncomingMessage, maxBytes: number): Promise<unknown> {
+async function readJson(request: IncomingMessage, sender: NodeIdentity | undefined): Promise<unknown> {
+  const maxBytes = maxBodyBytes(sender)
   const chunks: Buffer[] = []
   let length = 0
   for await (const chunk of request as AsyncIterable<Buffer>) {
@@ -360,15 +440,17 @@ async function readJson(request: IncomingMessage, maxBytes: number): Promise<unk
     if (length > maxBytes) throw new SwarmError('InvalidArgument', 'the request body is too long')
     chunks.push(chunk)
   }
+  const text = Buffer.concat(chunks).toString()
+  if (sender?.role !== 'manager') checkJsonWeight(text, maxBodyWeight)
   try {
-    return JSON.parse(Buffer.concat(chunks).toString()) as unknown
+    return JSON.parse(text) as unknown
   } catch (error) {
     throw new SwarmError('InvalidArgument', 'the request body is not JSON', { cause: error })
   }
 }
 
-function sendJson(response: ServerResponse, status: number, body: unknown): void {
-  const bytes = Buffer.from(JSON.stringify(body))
+function sendJson(response: ServerResponse, status: number, json: string): void {
+  const bytes = Buffer.from(json)
   response
     .writeHead(status, { 'Content-Type': 'application/json', 'Content-Length': bytes.length })
     .end(bytes)

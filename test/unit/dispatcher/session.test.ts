@@ -375,3 +375,18 @@ test('a tunnel is requested on the session of its node, or the caller learns why
   await cluster.dispatcher.stop()
   assert.throws(() => cluster.dispatcher.openTunnel('n1', tunnel), /this manager does not lead the swarm/)
 })
+
+test('a flood of resyncs and descriptions costs one of each per second, and the last one counts', async () => {
+  const cluster = await Fixture.start()
+  const agent = await cluster.open()
+  for (let turn = 0; turn < 100; turn++) {
+    agent.say({ type: 'resync' })
+    agent.say({ type: 'description', description: { Hostname: `h${turn}` } })
+  }
+  await cluster.run(10)
+  const seen = () => [agent.of('assignments').length, cluster.node()?.description?.Hostname]
+  assert.deepEqual(seen(), [5, 'h3'])
+  await cluster.run(1100)
+  assert.deepEqual(seen(), [6, 'h99'])
+  await cluster.dispatcher.stop()
+})

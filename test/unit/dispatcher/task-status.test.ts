@@ -41,3 +41,8 @@ test('a container that begins to serve keeps the time of its start', () => {
     appliedBy: 'another',
   })
 })
+
+test('a node cannot report many more ports than the task has', () => {
+  const ports = Array.from({ length: 1000 }, (_, TargetPort) => ({ TargetPort }))
+  assert.equal(reportedStatus(aTask({ id: 't' }), { ...running, ports }, applied)?.ports?.length, 64)
+})

@@ -25,6 +25,7 @@ import {
 import type { ConnectionLimits } from '../../../src/node/cluster-port/connection-limits.js'
 import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
 import { CloseCode } from '../../../src/wire/index.js'
+import { Attacker, closed } from '../../lib/attacker.js'
 import { eventually } from '../../lib/eventually.js'
 import { findProgram } from '../../lib/needs.js'
 import { aManager, newNode, newRoot } from '../ca/helpers.js'
@@ -36,7 +37,12 @@ const node = (fields: Partial<NodeIdentity> & { readonly expiryMs?: number }) =>
 const expired = { expiryMs: -60_000 }
 
 /** A cluster port with a path and a call of each kind, to which the node `gone` was removed. */
-async function listen(t: TestContext, own: NodeCredentials = node(aManager), limits?: ConnectionLimits) {
+async function listen(
+  t: TestContext,
+  own: NodeCredentials = node(aManager),
+  limits?: ConnectionLimits,
+  clock: Env = env,
+) {
   const route = (fields: Partial<SocketRoute>): SocketRoute => ({
     roles: ['manager'],
     accept: (socket) => socket.close(),
@@ -57,7 +63,7 @@ async function listen(t: TestContext, own: NodeCredentials = node(aManager), lim
     expiredMayCall: new Set(['next']),
     roleOf: ({ nodeId, role }) => (nodeId === 'gone' ? undefined : role),
   }
-  const server = new ClusterServer(env, aManager.clusterId, own, routes, limits)
+  const server = new ClusterServer(clock, aManager.clusterId, own, routes, limits)
   t.after(() => server.close())
   const address = await server.listen({ host: '127.0.0.1', port: 0 })
   const open = async (path: string, credentials: NodeCredentials) => {
@@ -246,4 +252,52 @@ test('when anonymous clients hold too many connections, the oldest are closed, a
     ;(await openSession('worker1')).terminate()
     return true
   })
+})
+
+test('a worker that sends pings or fragments loses its connection', async (t) => {
+  const { address } = await listen(t)
+  const attacker = new Attacker(address, node({ role: 'worker' }))
+  const sockets = await Promise.all([1, 2, 3].map(() => attacker.open('/session')))
+  sockets[0]?.ping()
+  sockets[1]?.pong()
+  for (let sent = 0; sent < 10; sent++) sockets[2]?.send('', { fin: false })
+  assert.equal(attacker.held, 3)
+  await eventually('the connections to end', () => attacker.held === 0)
+})
+
+test('pipelined and chunked calls get no response', async (t) => {
+  const { address } = await listen(t)
+  const attacker = new Attacker(address, node({ role: 'worker' }))
+  const head = 'POST /call/other HTTP/1.1\r\nHost: a\r\n'
+  const call = `${head}Content-Length: 1\r\n\r\n1`
+  for (const text of [call + call, `${head}Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n`]) {
+    const socket = attacker.holdTls(text)
+    const answered = new Promise((resolve) => socket.once('data', resolve))
+    assert.equal(await Promise.race([closed(socket), answered]), undefined)
+  }
+})
+
+test('only managers may make heavy calls, and a worker waits after many calls', async (t) => {
+  const waits: number[] = []
+  const frozen: Env = {
+    ...env,
+    monotonicMs: () => 0,
+    after: (ms, fn) => {
+      waits.push(ms)
+      return env.after(0, fn)
+    },
+  }
+  const { address } = await listen(t, node(aManager), undefined, frozen)
+  const call = (role: NodeRole, args: unknown) =>
+    callNode(env, address, 'other', args, { tls: clientTlsOptions(node({ role })), timeoutMs: 20_000 })
+  const heavy = Array.from({ length: 2000 }, () => 0)
+  await call('manager', heavy)
+  await assert.rejects(call('worker', heavy), /too many values/)
+  // Each costs 12 ms. The burst has 500 ms, and 4 seconds of waiting are worth 200 ms.
+  const large = () => call('worker', 'x'.repeat(200_000))
+  for (let made = 0; made < 40; made++) await large()
+  assert.equal(waits.length, 0)
+  for (let made = 0; made < 18; made++) await large()
+  assert.equal(waits.length, 16)
+  await assert.rejects(large(), /too many calls/)
 })

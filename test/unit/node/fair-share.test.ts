@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { limitToFairShare } from '../../../src/node/cluster-port/fair-share.js'
+import { sessionCost } from '../../../src/node/cluster-port/costs.js'
+import { FairShares } from '../../../src/node/cluster-port/fair-share.js'
+import { asksForLogs, encodeLogFrame, encodeMessage } from '../../../src/wire/index.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
@@ -8,7 +10,7 @@ import { webSocketPair } from '../../lib/web-socket-pair.js'
 test('a node that sends without end is read more slowly, and loses nothing', async (t) => {
   const env = new SimulatedEnv()
   const { near, far } = await webSocketPair(t)
-  limitToFairShare(env, far)
+  new FairShares(env).of('n1', '/session').limit(far, () => 12)
   let heard = 0
   far.on('message', () => heard++)
   const count = 100
@@ -16,7 +18,47 @@ test('a node that sends without end is read more slowly, and loses nothing', asy
   await eventually('the node to be paused', () => far.isPaused)
   assert.ok(heard > 30 && heard < count, `${heard} of ${count} messages were read at once`)
   await eventually('all of it to be read a while later', () => {
-    env.advance(100)
+    env.advance(2000)
     return heard === count
   })
+})
+
+test('all connections of a node use one share, which a new connection does not refill', async (t) => {
+  const env = new SimulatedEnv()
+  const shares = new FairShares(env)
+  const open = async (nodeId: string) => {
+    const pair = await webSocketPair(t)
+    shares.of(nodeId, '/session').limit(pair.far, () => 10_500)
+    return pair
+  }
+  const [loud, quiet, other] = [await open('n1'), await open('n1'), await open('n2')]
+  loud.near.send('x')
+  await eventually('both connections to be paused', () => loud.far.isPaused && quiet.far.isPaused)
+  assert.equal(other.far.isPaused, false)
+  env.advance(199_000)
+  const later = await open('n1')
+  assert.equal(later.far.isPaused, true)
+  env.advance(1000)
+  assert.deepEqual(
+    [loud, quiet, later].map(({ far }) => far.isPaused),
+    [false, false, false],
+  )
+})
+
+const costOf = (text: string) => sessionCost(Buffer.from(text), false, false)
+
+test('a message costs by its structure, not only by its length', () => {
+  assert.ok(costOf(`[${'{},'.repeat(10_000)}0]`) > 10 * costOf(`"${'x'.repeat(30_000)}"`))
+  const ack = encodeMessage({ type: 'network-ack', revision: 7 })
+  assert.ok(10 * costOf(ack) < costOf('{"type":"resync"}'))
+  assert.ok(costOf(ack.replace('}', ',"type":"resync"}')) > costOf('{"type":"resync"}'))
+})
+
+test('log data is cheap only if a manager has asked for it', () => {
+  const source = { nodeId: 'n', serviceId: 's', taskId: 't', stream: 'stdout', attrs: {} } as const
+  const messages = [{ source, timestampNs: 0n, data: Buffer.alloc(32 * 1024) }]
+  const frame = encodeLogFrame({ subscriptionId: 's', messages })
+  assert.ok(sessionCost(frame, true, false) > 30 * sessionCost(frame, true, true))
+  assert.ok(asksForLogs(encodeMessage({ subscriptionId: 's', bytes: 1, type: 'log-credit' })))
+  assert.ok(!asksForLogs(encodeMessage({ type: 'log-unsubscribe', subscriptionId: 's' })))
 })
