@@ -44,15 +44,16 @@ const packets = (counter: string) =>
   Number(/packets (\d+)/.exec(lab.run(1, `nft list counter inet wire ${counter}`))?.[1])
 
 /** Managers tell all hosts the present keys of all. */
-async function tellKeys(): Promise<void> {
-  const nodes = new Map<string, DataPathNode>()
+async function tellKeys(...more: readonly DataPathNode[]): Promise<void> {
+  const nodes = new Map(more.map((node) => [node.id, node]))
   for (const [index, node] of [...lab.nodes.values()].entries()) {
     const { publicKeys } = (await lab.hosts[index]?.call('description')) ?? {}
     assert.ok(publicKeys !== undefined)
     nodes.set(node.id, { ...node, publicKeys })
   }
+  const theirs = more.map(({ id, index }) => ({ ...endpoint(2, 20 + index), nodeId: id }))
   for (const [index, host] of lab.hosts.entries()) {
-    const tables = lab.tables(index + 1, [endpoint(1, 11), endpoint(2, 12)], service)
+    const tables = lab.tables(index + 1, [endpoint(1, 11), endpoint(2, 12), ...theirs], service)
     const networks = new Map(
       [...tables.networks].map(([id, table]) => [id, { ...table, network: encrypted }] as const),
     )
@@ -70,6 +71,20 @@ test('packets of an encrypted network leave the host only inside the tunnel', { 
   assert.equal(await client.call('request', server, port), 'c12 10.0.2.11')
   assert.ok(packets('encrypted') > 0)
   assert.equal(packets('plain'), 0)
+})
+
+test('a peer with a key that wg refuses fails alone', { skip }, async () => {
+  const [first] = lab.hosts
+  assert.ok(first !== undefined)
+  const publicKeys = ['B', 'C'].map((letter) => `${letter.repeat(43)}=`)
+  await tellKeys({ id: 'evil', index: 9, addr: '10.77.0.9', publicKeys })
+  const another = { ...encrypted, id: 'second00000000000000000a', vxlanId: 8_000_004 }
+  await first.call('openNetwork', another)
+  await first.call('closeNetwork', another.id)
+  assert.equal(await client.call('request', server, port), 'c12 10.0.2.11')
+  const said = JSON.stringify(await first.call('diff'))
+  assert.match(said, /no encrypted traffic goes to the node at 10\.77\.0\.9:51820: .*Key is not/)
+  await tellKeys()
 })
 
 /** The hosts notice one after the other that it is later. */

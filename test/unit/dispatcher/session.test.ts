@@ -172,7 +172,7 @@ test('a status that is too large for the log is refused, so that the node does n
   await cluster.addTask('t')
   await cluster.addTask('u')
   const agent = await cluster.open()
-  const ports = Array.from({ length: 1000 }, () => ({ Name: 'x'.repeat(1800) }))
+  const ports = Array.from({ length: 30 }, () => ({ Name: 'x'.repeat(60_000) }))
   const updates = [
     { taskId: 't', status: { ...running, ports } },
     { taskId: 'u', status: running },
