@@ -357,7 +357,10 @@ export class Dataplane implements DataPath {
   #lookAtHost(next?: NetworkTables): Promise<void> {
     return this.#hostLooks.run(async () => {
       const { nodes, nodeId } = next ?? this.#tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-      const peer = [...nodes.values()].find(({ id, simulated }) => id !== nodeId && simulated !== true)
+      // The oldest one, so that a new node cannot choose this node's source address by reporting an odd one of its own.
+      const [peer] = [...nodes.values()]
+        .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
+        .sort((a, b) => a.index - b.index)
       const own = nodes.get(nodeId)?.addr ?? this.#addr
       const [addresses, firewalls] = await Promise.all([
         findHostAddresses(this.#programs, own, peer?.addr),
