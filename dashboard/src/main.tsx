@@ -51,6 +51,7 @@ function Page() {
 
 function App() {
   const { value } = connection
+  if (value.state === 'denied') return <Denied reason={value.reason} />
   if (value.state === 'refused') return <Refused reason={value.reason} />
   const [current = ''] = route.value.parts
   return (
@@ -109,6 +110,16 @@ function Refused({ reason }: { readonly reason: string }) {
       <p>{reason}</p>
       <p>This page continues by itself as soon as the node is a manager.</p>
       {reason.includes('docker swarm init') && <Command text="docker swarm init" />}
+    </main>
+  )
+}
+
+function Denied({ reason }: { readonly reason: string }) {
+  return (
+    <main class="refused">
+      <img src={calmIcon} alt="" width="64" height="64" />
+      <h1>This browser has no access</h1>
+      <p>{reason}</p>
     </main>
   )
 }

@@ -16,7 +16,7 @@ import { SwarmDirectory } from '../node/state-file.js'
 import type { Metrics } from '../metrics/index.js'
 import { BrowserGuard } from '../routes/http/browsers.js'
 import { banner, formatAddress } from './banner.js'
-import type { DaemonConfig, ListenAddress } from './config.js'
+import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
 import { createDoctor } from './doctor.js'
 import { hostNetwork, networkBackend, openNetwork } from './network.js'
 import { claimDataFormat } from './data-format.js'
@@ -259,7 +259,8 @@ async function start(
     const text = () =>
       metrics.text(env, backend, () => prepared.spawned?.metrics() ?? Promise.resolve(undefined))
     const page = { contentType: metrics.contentType, text }
-    const served = await serveMetrics(env, config.metrics, page)
+    const rules = { ...config.browsers, takesPrivateNames: !isLoopback(config.metrics.host) }
+    const served = await serveMetrics(env, config.metrics, new BrowserGuard(rules), page)
     cleanup.add('the metrics', served.close)
     env.log.info({ port: served.port }, 'serving metrics')
   }

@@ -1,6 +1,7 @@
 import { createServer, type ServerResponse } from 'node:http'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
+import type { BrowserGuard } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
 import { OptionError } from './options.js'
 
@@ -11,16 +12,25 @@ interface Page {
 }
 
 /**
- * Serves `GET /metrics` in plain HTTP, as dockerd does. Needs no guard: it shows names and numbers, and changes nothing.
+ * Serves `GET /metrics` in plain HTTP, as dockerd does.
+ * @param guard keeps web pages from reading the names of services and nodes.
  * @returns the port that was bound, and what closes it.
  * @throws {OptionError} when the address cannot be had.
  */
 export async function serveMetrics(
   env: Env,
   { host, port }: TcpAddress,
+  guard: BrowserGuard,
   page: Page,
 ): Promise<{ readonly port: number; readonly close: () => void }> {
-  const server = createServer(({ method = '', url = '' }, response) => {
+  const server = createServer((request, response) => {
+    try {
+      guard.check(request, false)
+    } catch (error) {
+      response.writeHead(403, { 'Content-Type': 'text/plain' }).end(`${errorText(error)}\n`)
+      return
+    }
+    const { method = '', url = '' } = request
     const isPage = url.split('?')[0] === '/metrics' && ['GET', 'HEAD'].includes(method)
     if (isPage) void answer(env, page, response)
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('see /metrics\n')
@@ -43,7 +53,8 @@ export async function serveMetrics(
 
 async function answer(env: Env, { contentType, text }: Page, response: ServerResponse): Promise<void> {
   try {
-    response.writeHead(200, { 'Content-Type': contentType }).end(await text())
+    const body = await text()
+    response.writeHead(200, { 'Content-Type': contentType }).end(body)
   } catch (error) {
     env.log.error({ err: errorText(error) }, 'cannot collect the metrics')
     response.writeHead(500, { 'Content-Type': 'text/plain' }).end(`${errorText(error)}\n`)

@@ -150,7 +150,7 @@ export const optionSpecs = [
     configKey: 'allowed-hosts',
     type: 'list',
     value: 'NAME',
-    help: 'Host name that clients may use for the API over TCP (may be repeated)',
+    help: 'Host name that clients may use for the API and the metrics (may be repeated)',
   },
   {
     flag: 'allowed-origin',

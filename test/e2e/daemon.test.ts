@@ -52,6 +52,10 @@ describe('the daemon', () => {
     assert.match(page, /^swarm_manager_leader 1$/m)
     assert.match(page, /^swarm_raft_transaction_latency_seconds_count [1-9]/m)
     assert.equal((await fetch(`http://127.0.0.1:${port}/info`)).status, 404)
+    const statusAs = async (Host: string) =>
+      (await request({ host: '127.0.0.1', port: Number(port) }, 'GET', '/metrics', { headers: { Host } }))
+        .status
+    assert.deepEqual(await Promise.all(['localhost', 'evil.example', 'nas'].map(statusAs)), [200, 403, 403])
   })
 
   test('writes its pid, opens its socket to the group only, reads a configuration file', async (t) => {

@@ -9,6 +9,7 @@ import { eventually } from '../lib/eventually.js'
 import { request } from '../lib/http-client.js'
 import { needs } from '../lib/needs.js'
 import { skepPath } from '../lib/programs.js'
+import { startUi } from '../lib/ui-process.js'
 
 const firstLoadBytes = 100_000
 const gib = 2 ** 30
@@ -58,14 +59,8 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   const web = await create('web')
   const search = await create('search', { memoryBytes: 500 * gib })
 
-  const flags = ['--no-browser', '--format', 'json', '--host', skepd.host]
-  const ui = new DaemonProcess('skep ui', process.execPath, [skepPath, 'ui', ...flags])
+  const { ui, url, origin, code, endpoint } = await startUi(skepd.host)
   t.after(() => ui.signal('SIGKILL'))
-  const url = await eventually(
-    'skep ui to say where it is',
-    () => /\{"url":"(.*)"\}/.exec(ui.log())?.[1] ?? false,
-  )
-  const { origin, port } = new URL(url)
   const browser = await TestBrowser.start()
   t.after(() => browser.stop())
   const { page } = browser
@@ -76,7 +71,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   const stateIs = (state: string) => page.locator('main > header', { hasText: state }).waitFor()
 
   await t.test('a code opens the page once, and the page loads less than 100 KB', async () => {
-    const refused = await request({ host: '127.0.0.1', port: Number(port) }, 'GET', '/info')
+    const refused = await request(endpoint, 'GET', '/info')
     assert.equal(refused.status, 403)
     await page.goto(url)
     await page.locator('main', { hasText: 'search' }).waitFor()
@@ -85,9 +80,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
         .reduce((sum, { encodedBodySize }) => sum + encodedBodySize, 0)`,
     )
     assert.ok(Number(bytes) > 10_000 && Number(bytes) < firstLoadBytes, `${String(bytes)} bytes`)
-    const again = { host: '127.0.0.1', port: Number(port) }
-    const code = url.replace(/.*#/, '')
-    assert.equal((await request(again, 'POST', '/skep-ui/enter', { body: code })).status, 403)
+    assert.equal((await request(endpoint, 'POST', '/skep-ui/enter', { body: code })).status, 403)
   })
 
   await t.test('every page loads without errors, in light and dark', async () => {
@@ -209,7 +202,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
 
   await t.test('requests of other sites and by DNS rebinding are refused', async () => {
     const [, tcpPort] = /tcp:\/\/127\.0\.0\.1:(\d+)/.exec(skepd.log()) ?? []
-    for (const at of [Number(port), Number(tcpPort)]) {
+    for (const at of [endpoint.port, Number(tcpPort)]) {
       const daemon = { host: '127.0.0.1', port: at }
       const statusOf = async (method: string, path: string, headers: Record<string, string>) =>
         (await request(daemon, method, path, { headers })).status

@@ -9,6 +9,26 @@ export class ApiError extends Error {
   }
 }
 
+/** `skep ui` leaves a secret under this name, and wants it with every call. skepd itself needs none. */
+const sessionName = 'skep-ui-session'
+
+function session(): string | null {
+  try {
+    return localStorage.getItem(sessionName)
+  } catch {
+    // A browser that blocks site data throws here.
+    return null
+  }
+}
+
+/** A WebSocket of the public API, at the address that served this page. */
+export function openSocket(path: string): WebSocket {
+  const address = new URL(path, location.href)
+  address.protocol = address.protocol.replace('http', 'ws')
+  const secret = session()
+  return new WebSocket(address, secret === null ? [] : [sessionName, secret])
+}
+
 /**
  * One call of the public API, at the address that served this page.
  * @param signal ends the call, also while its answer is read.
@@ -20,15 +40,17 @@ export async function open(
   body?: unknown,
   signal?: AbortSignal,
 ): Promise<Response> {
+  const secret = session()
   let response: Response
   try {
     response = await fetch(path, {
       method,
       ...(signal !== undefined && { signal }),
-      ...(body !== undefined && {
-        headers: { 'Content-Type': 'application/json' },
-        body: JSON.stringify(body),
-      }),
+      headers: {
+        ...(secret !== null && { [sessionName]: secret }),
+        ...(body !== undefined && { 'Content-Type': 'application/json' }),
+      },
+      ...(body !== undefined && { body: JSON.stringify(body) }),
     })
   } catch {
     throw new ApiError(0, 'The daemon cannot be reached.')

@@ -1,5 +1,5 @@
 import { batch, signal, type Signal } from '@preact/signals'
-import { ApiError, get } from './http.js'
+import { ApiError, get, openSocket } from './http.js'
 import type { Kind, Objects, SwarmState, Volume, WatchMessage } from './types.js'
 
 /** The swarm as this page knows it: all objects, kept up to date over one WebSocket. */
@@ -19,11 +19,14 @@ export const tables: { readonly [K in Kind]: Signal<Table<K>> } = {
 /** Undefined until the first answer. */
 export const swarm = signal<SwarmState | undefined>(undefined)
 
-/** `lost`: what the page shows is as old as `since`. `refused`: the daemon has nothing to show, and says why. */
+/**
+ * `lost`: what the page shows is as old as `since`. `refused`: the daemon has nothing to show, and says why.
+ * `denied`: this browser may not use the API.
+ */
 export type Connection =
   | { readonly state: 'connecting' | 'live' }
   | { readonly state: 'lost'; readonly since: Date }
-  | { readonly state: 'refused'; readonly reason: string }
+  | { readonly state: 'refused' | 'denied'; readonly reason: string }
 
 export const connection = signal<Connection>({ state: 'connecting' })
 
@@ -41,10 +44,7 @@ let retryMs = 250
 let current: WebSocket | undefined
 
 export function connect(): void {
-  const address = new URL('/skep/v1/watch', location.href)
-  address.protocol = address.protocol.replace('http', 'ws')
-  if (version !== undefined) address.searchParams.set('since', String(version))
-  const socket = new WebSocket(address)
+  const socket = openSocket(`/skep/v1/watch${version === undefined ? '' : `?since=${version}`}`)
   current = socket
   const isCurrent = () => socket === current
   let wasOpen = false
@@ -80,6 +80,8 @@ async function explainLoss(wasOpen: boolean): Promise<void> {
   try {
     await get<SwarmState>('/skep/v1/status')
   } catch (error) {
+    if (error instanceof ApiError && error.status === 403)
+      connection.value = { state: 'denied', reason: error.message }
     // No manager, or a locked one: what was known may belong to another swarm.
     if (!(error instanceof ApiError) || error.status !== 503) return
     version = undefined

@@ -72,10 +72,12 @@ export function SwarmPage() {
         />
       </section>
       <Examination />
-      <section aria-labelledby="join">
-        <h2 id="join">Add a node</h2>
-        <Join address={leader?.ManagerStatus?.Addr ?? ''} />
-      </section>
+      {mayAct && (
+        <section aria-labelledby="join">
+          <h2 id="join">Add a node</h2>
+          <Join address={leader?.ManagerStatus?.Addr ?? ''} />
+        </section>
+      )}
     </>
   )
 }

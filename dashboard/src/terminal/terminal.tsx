@@ -1,7 +1,7 @@
 import { FitAddon } from '@xterm/addon-fit'
 import { Terminal as Xterm } from '@xterm/xterm'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { call } from '../api/http.js'
+import { call, openSocket } from '../api/http.js'
 import { withAdoptedStyles } from './styles.js'
 
 /** The best shell that the image has. */
@@ -61,9 +61,7 @@ async function connect(terminal: Xterm, containerId: string, signal: AbortSignal
     Cmd: shell,
   })
   if (signal.aborted) return
-  const address = new URL(`/skep/v1/exec/${Id}/ws`, location.href)
-  address.protocol = address.protocol.replace('http', 'ws')
-  const socket = new WebSocket(address)
+  const socket = openSocket(`/skep/v1/exec/${Id}/ws`)
   socket.binaryType = 'arraybuffer'
   signal.addEventListener('abort', () => socket.close(), { once: true })
   const resize = () =>

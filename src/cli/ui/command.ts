@@ -1,13 +1,13 @@
-import { spawn } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
 import { findEndpoint } from '../endpoint.js'
 import { parseCommand, wholeNumber } from '../flags.js'
-import { Door } from './door.js'
+import { DashboardFiles } from './dashboard-files.js'
+import { Door, newSecret } from './door.js'
 import { forwarder } from './forward.js'
+import { openBrowser } from './open-browser.js'
 
 const usage = `Usage: skep ui [OPTIONS]
 
@@ -40,8 +40,11 @@ export const uiCommand = {
     const port = wholeNumber('port', values.port, 0)
     const endpoint = findEndpoint(values.host, process.env)
     await mustHaveDashboard(values.host)
-    const code = randomBytes(32).toString('base64url')
-    const door = new Door(code, forwarder(endpoint))
+    const code = newSecret()
+    const daemon = forwarder(endpoint)
+    let deleteCode: (() => void) | undefined
+    const files = new DashboardFiles(daemon.download)
+    const door = new Door({ code, forwarder: daemon, files, onEnter: () => deleteCode?.() })
     const server = createServer((request, response) => door.answer(request, response))
     server.on('upgrade', (request, socket, head) => door.upgrade(request, socket, head))
     server.listen(port, address)
@@ -52,8 +55,9 @@ export const uiCommand = {
         ? JSON.stringify({ url })
         : `The dashboard of ${endpoint.url} is at\n\n  ${url}\n\nThe address works once. End with Ctrl+C.`,
     )
-    if (!values['no-browser']) openBrowser(url)
-    await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
+    if (!values['no-browser']) deleteCode = openBrowser(url)
+    await Promise.race(['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => once(process, signal)))
+    deleteCode?.()
     process.exit(0)
   },
 }
@@ -68,16 +72,4 @@ async function mustHaveDashboard(host: string | undefined): Promise<void> {
       cause: error,
     })
   }
-}
-
-/** Starts a browser. If there is none, users can open the printed address. */
-function openBrowser(url: string): void {
-  const programs: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> = {
-    darwin: ['open'],
-    win32: ['cmd', '/c', 'start', ''],
-  }
-  const [program, ...args] = programs[process.platform] ?? ['xdg-open']
-  const child = spawn(program, [...args, url], { stdio: 'ignore', detached: true })
-  child.once('error', () => undefined)
-  child.unref()
 }

@@ -2,8 +2,12 @@ import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { refusedUpgrade } from '../../engine/docker/upgrade-request.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, SwarmError } from '../../model/errors.js'
 import { BrowserGuard } from '../../routes/http/browsers.js'
+import { httpStatus } from '../../routes/http/errors.js'
+import type { DashboardFiles } from './dashboard-files.js'
+import { enterPage, enterPath, enterScript, enterScriptPath, sessionName } from './enter-page.js'
+import { isShownByDashboard } from './reads.js'
 
 /** Hands requests on to the daemon. */
 export interface Forwarder {
@@ -11,111 +15,115 @@ export interface Forwarder {
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
 }
 
-const enterPath = '/skep-ui/enter'
-const scriptPath = '/skep-ui/enter.js'
-
-const page = `<!doctype html>
-<html lang="en">
-  <head><meta charset="utf-8"><meta name="color-scheme" content="light dark"><title>Skep</title></head>
-  <body>
-    <p id="text">Opening the dashboard…</p>
-    <script src="${scriptPath}"></script>
-  </body>
-</html>
-`
-
-/** The code stands in the fragment, which browsers send to nobody. */
-const script = `const code = location.hash.slice(1)
-history.replaceState(null, '', '/')
-fetch('${enterPath}', { method: 'POST', body: code }).then(({ ok }) => {
-  if (ok) location.replace('/ui')
-  else document.getElementById('text').textContent =
-    'This address has been used, or is incomplete. End skep ui with Ctrl+C, and run it again.'
-})
-`
+export interface DoorOptions {
+  /** The secret in the printed address. */
+  readonly code: string
+  readonly forwarder: Forwarder
+  readonly files: DashboardFiles
+  /** Called when a browser has used the code. */
+  readonly onEnter: () => void
+}
 
 const headers = {
   'Content-Security-Policy': "default-src 'self'; frame-ancestors 'none'",
+  'X-Content-Type-Options': 'nosniff',
+  'Cross-Origin-Resource-Policy': 'same-origin',
+  'Referrer-Policy': 'no-referrer',
   'Cache-Control': 'no-store',
 }
 
+/** 256 random bits, as text for a URL. */
+export const newSecret = (): string => randomBytes(32).toString('base64url')
+
 /**
- * Lets one browser in. Every program of this machine can reach the port, so a request needs a cookie, which the browser gets
- * for a code that works once. Pages of other ports of this machine could send the cookie along: see `BrowserGuard`.
+ * Lets one browser in. Every program of this machine can reach the port, so a call of the API needs the session's secret,
+ * which the browser gets for a code that works once. The page keeps the secret in `localStorage`, which belongs to one
+ * origin. A cookie would go to every port of the host.
  */
 export class Door {
-  readonly #forwarder: Forwarder
-  readonly #session = randomBytes(32).toString('base64url')
+  readonly #options: DoorOptions
+  readonly #session = newSecret()
   readonly #guard = new BrowserGuard({
     hosts: [],
     isCertified: () => false,
     takesPrivateNames: false,
     origins: [],
   })
-  #code: string | undefined
+  #isCodeUsed = false
 
-  constructor(code: string, forwarder: Forwarder) {
-    this.#code = code
-    this.#forwarder = forwarder
+  constructor(options: DoorOptions) {
+    this.#options = options
   }
 
   answer(request: IncomingMessage, response: ServerResponse): void {
-    const end = (status: number, type: string, text: string, more = {}) =>
-      response.writeHead(status, { ...headers, 'Content-Type': `${type}; charset=utf-8`, ...more }).end(text)
-    try {
-      this.#guard.check(request, false)
-    } catch (error) {
-      end(403, 'text/plain', errorText(error))
-      return
-    }
-    const { method, url } = request
-    if (method === 'POST' && url === enterPath) void this.#enter(request, end)
-    else if (url === scriptPath) end(200, 'text/javascript', script)
-    else if (url === '/') end(200, 'text/html', page)
-    // Browsers ask for it by themselves, also before they are let in.
-    else if (url === '/favicon.ico') response.writeHead(204, headers).end()
-    else if (this.#isInside(request)) this.#forwarder.answer(request, response)
-    else end(403, 'text/plain', 'Run skep ui, and open the address that it prints.\n')
+    this.#answer(request, response).catch((error: unknown) =>
+      send(response, httpStatus(error), 'application/json', JSON.stringify({ message: errorText(error) })),
+    )
   }
 
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     socket.on('error', () => socket.destroy())
-    try {
-      this.#guard.check(request, true)
-      if (!this.#isInside(request)) throw new Error('Run skep ui, and open the address that it prints.')
-    } catch (error) {
-      socket.end(refusedUpgrade('403 Forbidden', errorText(error)))
-      return
-    }
-    this.#forwarder.upgrade(request, socket, head)
+    this.#upgrade(request, socket, head).catch((error: unknown) =>
+      socket.end(refusedUpgrade('403 Forbidden', errorText(error)), () => socket.destroy()),
+    )
   }
 
-  async #enter(
-    request: IncomingMessage,
-    end: (status: number, type: string, text: string, more?: object) => void,
-  ): Promise<void> {
+  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    this.#guard.check(request, false)
+    const { method, url = '' } = request
+    if (method === 'POST' && url === enterPath) send(response, 200, 'text/plain', await this.#enter(request))
+    else if (url === enterScriptPath) send(response, 200, 'text/javascript', enterScript)
+    else if (url === '/') send(response, 200, 'text/html', enterPage)
+    else if (url === '/favicon.ico') response.writeHead(204, headers).end()
+    // A browser adds no secret when it loads a page. The files hold no data of the swarm.
+    else if (method === 'GET' && /^\/ui($|[/?])/.test(url)) {
+      const { type, encoding, body } = await this.#options.files.at(url)
+      response.writeHead(200, { ...headers, 'Content-Type': type, 'Content-Encoding': encoding }).end(body)
+    } else {
+      await this.#admit(request, request.headers[sessionName])
+      if (!request.socket.destroyed) this.#options.forwarder.answer(request, response)
+    }
+  }
+
+  /** A page cannot set headers of a WebSocket. So it offers two subprotocols: `sessionName`, and the secret. */
+  async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    this.#guard.check(request, true)
+    const [, secret] = (request.headers['sec-websocket-protocol'] ?? '').split(',')
+    await this.#admit(request, secret?.trim())
+    request.headers['sec-websocket-protocol'] = sessionName
+    if (!socket.destroyed) this.#options.forwarder.upgrade(request, socket, head)
+  }
+
+  /** @returns the session's secret. */
+  async #enter(request: IncomingMessage): Promise<string> {
+    const { code, onEnter } = this.#options
     let given = ''
     for await (const chunk of request as AsyncIterable<Buffer>) {
       given += chunk.toString()
-      if (given.length > this.#session.length) break
+      if (given.length > code.length) break
     }
-    if (this.#code === undefined || !isEqual(given, this.#code)) {
-      end(403, 'text/plain', 'invalid code')
-      return
-    }
-    this.#code = undefined
-    const cookie = `${cookieName(request)}=${this.#session}; HttpOnly; SameSite=Strict; Path=/`
-    end(200, 'text/plain', '', { 'Set-Cookie': cookie })
+    if (this.#isCodeUsed || !isEqual(given, code)) throw new SwarmError('PermissionDenied', 'invalid code')
+    this.#isCodeUsed = true
+    onEnter()
+    return this.#session
   }
 
-  #isInside(request: IncomingMessage): boolean {
-    const cookies = (request.headers.cookie ?? '').split(/; */)
-    return cookies.some((cookie) => isEqual(cookie, `${cookieName(request)}=${this.#session}`))
+  /** @throws {SwarmError} PermissionDenied, Unavailable. */
+  async #admit({ method = '', url = '' }: IncomingMessage, secret: unknown): Promise<void> {
+    if (typeof secret !== 'string' || !isEqual(secret, this.#session))
+      throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
+    // Asks each time, because skepd may have restarted with another mode.
+    if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
+    throw new SwarmError(
+      'PermissionDenied',
+      'The dashboard is read-only, because skepd runs with --ui read. Use the docker CLI instead.',
+    )
   }
 }
 
-/** Ports of one host share their cookies. */
-const cookieName = ({ socket }: IncomingMessage): string => `skep-ui-${socket.localPort ?? 0}`
+function send(response: ServerResponse, status: number, type: string, text: string): void {
+  response.writeHead(status, { ...headers, 'Content-Type': `${type}; charset=utf-8` }).end(text)
+}
 
 function isEqual(a: string, b: string): boolean {
   const [left, right] = [Buffer.from(a), Buffer.from(b)]

@@ -1,21 +1,25 @@
+import { once } from 'node:events'
 import { Agent, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http'
 import { Agent as TlsAgent, request as httpsRequest } from 'node:https'
 import type { Duplex } from 'node:stream'
+import { readAll } from '../../engine/docker/connection.js'
 import { refusedUpgrade } from '../../engine/docker/upgrade-request.js'
-import { errorText } from '../../model/errors.js'
+import { errorText, SwarmError } from '../../model/errors.js'
 import type { DaemonEndpoint } from '../endpoint.js'
+import type { DownloadFile } from './dashboard-files.js'
 import type { Forwarder } from './door.js'
+import { sessionName } from './enter-page.js'
 
 /** Headers about this command's own port, or about one connection only. */
-const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive']
+const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', sessionName]
 
 /** Sends requests to the daemon over connections that are used again: one by SSH takes a second to open. */
-export function forwarder(endpoint: DaemonEndpoint): Forwarder {
+export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly download: DownloadFile } {
   const { options, tls } = endpoint
   const send = tls === undefined ? httpRequest : httpsRequest
   const agent = tls === undefined ? agentFor(options) : new TlsAgent({ keepAlive: true })
   const open = (
-    { method, url, headers }: IncomingMessage,
+    { method, url, headers }: Pick<IncomingMessage, 'method' | 'url' | 'headers'>,
     connection: RequestOptions,
     added: Readonly<Record<string, string>> = {},
   ) => {
@@ -32,7 +36,22 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder {
     })
   }
   const failure = (error: unknown) => `Cannot connect to the daemon at ${endpoint.url}: ${errorText(error)}`
+  const get = async (url: string) => {
+    const outgoing = open({ method: 'GET', url, headers: { 'accept-encoding': 'gzip' } }, { agent })
+    // A later error also ends the answer, which reports it.
+    outgoing.on('error', () => undefined)
+    const [answer] = (await once(outgoing.end(), 'response')) as [IncomingMessage]
+    return { status: answer.statusCode, headers: answer.headers, body: await readAll(answer) }
+  }
   return {
+    download: async (path) => {
+      const { status, headers, body } = await get(path).catch((error: unknown) => {
+        throw new SwarmError('Unavailable', failure(error), { cause: error })
+      })
+      if (status !== 200) throw new SwarmError('NotFound', `the daemon at ${endpoint.url} has no ${path}`)
+      const encoding = headers['content-encoding'] === 'gzip' ? 'gzip' : 'identity'
+      return { type: headers['content-type'] ?? 'text/plain', encoding, body }
+    },
     answer: (request, response) => {
       const outgoing = open(request, { agent })
       outgoing.once('response', (answer) => {
@@ -40,7 +59,7 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder {
         answer.pipe(response)
         answer.once('error', () => response.destroy())
       })
-      outgoing.once('error', (error) => {
+      outgoing.on('error', (error) => {
         if (response.headersSent) response.destroy()
         else
           response
@@ -55,11 +74,13 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder {
       const alone = options.createConnection === undefined ? { agent: false } : {}
       const outgoing = open(request, alone, { Connection: 'Upgrade' })
       outgoing.once('upgrade', (answer, far, first) => join(answer, { far, first }, { socket, head }))
+      const refuse = (status: string, text: string) =>
+        socket.end(refusedUpgrade(status, text), () => socket.destroy())
       outgoing.once('response', (answer) => {
         answer.resume()
-        socket.end(refusedUpgrade(`${answer.statusCode} ${answer.statusMessage}`, 'refused by the daemon'))
+        refuse(`${answer.statusCode} ${answer.statusMessage}`, 'refused by the daemon')
       })
-      outgoing.once('error', (error) => socket.end(refusedUpgrade('502 Bad Gateway', failure(error))))
+      outgoing.on('error', (error) => refuse('502 Bad Gateway', failure(error)))
       socket.once('close', () => outgoing.destroy())
       outgoing.end()
     },

@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { readPage, type Asset, type Page } from './page.js'
 
-/** `read` shows no actions. It does not limit what the API allows. */
+/** `read` shows no actions, and `skep ui` then refuses them. It does not limit what the API allows. */
 export type UiMode = 'read' | 'full'
 
 export interface UiOptions {

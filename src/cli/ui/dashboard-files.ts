@@ -1,0 +1,77 @@
+import { promisify } from 'node:util'
+import { gunzip } from 'node:zlib'
+import { SwarmError } from '../../model/errors.js'
+
+export interface DashboardFile {
+  readonly type: string
+  readonly encoding: 'gzip' | 'identity'
+  readonly body: Buffer
+}
+
+/** @throws {SwarmError} NotFound if the daemon lacks the file, Unavailable if it cannot be reached. */
+export type DownloadFile = (path: string) => Promise<DashboardFile>
+
+interface Dashboard {
+  readonly html: string
+  readonly document: DashboardFile
+  /** By path. */
+  readonly assets: ReadonlyMap<string, DashboardFile>
+}
+
+const assetPaths = /\/ui\/assets\/[\w-]+\.\w+/g
+
+/**
+ * A copy of the daemon's dashboard. Anyone on this machine can ask for these files, so no part of such a request reaches
+ * the daemon, and at most one download runs at a time.
+ */
+export class DashboardFiles {
+  readonly #download: DownloadFile
+  #known: Dashboard | undefined
+  #refreshing: Promise<Dashboard> | undefined
+
+  constructor(download: DownloadFile) {
+    this.#download = download
+  }
+
+  /** @param url below `/ui`. Every address that is no asset shows the page. @throws {SwarmError} NotFound, Unavailable. */
+  async at(url: string): Promise<DashboardFile> {
+    if (!url.startsWith('/ui/assets/')) return (await this.#refresh()).document
+    const asset = this.#known?.assets.get(url)
+    if (asset === undefined) throw new SwarmError('NotFound', 'no such file: reload the page')
+    return asset
+  }
+
+  /** Whether the daemon runs with `--ui full` now. @throws {SwarmError} NotFound, Unavailable. */
+  async allowsChanges(): Promise<boolean> {
+    return (await this.#refresh()).html.includes('data-mode="full"')
+  }
+
+  #refresh(): Promise<Dashboard> {
+    this.#refreshing ??= this.#load().finally(() => (this.#refreshing = undefined))
+    return this.#refreshing
+  }
+
+  async #load(): Promise<Dashboard> {
+    const document = await this.#download('/ui')
+    const html = await textOf(document)
+    // The names of assets change with their content.
+    if (html !== this.#known?.html) this.#known = { html, document, assets: await this.#assetsOf(html) }
+    return this.#known
+  }
+
+  /** The files that `html` names, and those that they name in turn. */
+  async #assetsOf(html: string): Promise<ReadonlyMap<string, DashboardFile>> {
+    const assets = new Map<string, DashboardFile>()
+    const paths = new Set(html.match(assetPaths))
+    for (const path of paths) {
+      const asset = await this.#download(path)
+      assets.set(path, asset)
+      for (const named of (await textOf(asset)).match(assetPaths) ?? []) paths.add(named)
+    }
+    return assets
+  }
+}
+
+async function textOf({ encoding, body }: DashboardFile): Promise<string> {
+  return (encoding === 'gzip' ? await promisify(gunzip)(body) : body).toString()
+}

@@ -1,0 +1,17 @@
+/**
+ * The paths that a read-only dashboard calls. Other reads stay closed, because some return the join tokens, the unlock key,
+ * a backup or a container's files, and some attach to a process.
+ */
+const shownPaths = [
+  /^\/(nodes|services|tasks|secrets|configs|networks|volumes|events)$/,
+  /^\/(services|tasks)\/\w[\w-]*\/logs$/,
+  /^\/skep\/v1\/(watch|status|doctor)$/,
+  /^\/skep\/v1\/services\/\w[\w-]*\/history$/,
+  /^\/skep\/v1\/tasks\/\w[\w-]*\/explain$/,
+]
+
+/** Whether `skep ui` forwards this request under `--ui read`. @param url as in the request line. */
+export function isShownByDashboard(method: string, url: string): boolean {
+  const [path = ''] = url.split('?')
+  return method === 'GET' && shownPaths.some((shown) => shown.test(path))
+}

@@ -1,0 +1,15 @@
+import { DaemonProcess } from './daemon-process.js'
+import { eventually } from './eventually.js'
+import { skepPath } from './programs.js'
+
+/** Starts `skep ui` for the daemon at `host`, and waits until it has printed its address. */
+export async function startUi(host: string, flags: readonly string[] = ['--no-browser'], env = {}) {
+  const line = [skepPath, 'ui', '--format', 'json', '--host', host, ...flags]
+  const ui = new DaemonProcess('skep ui', process.execPath, line, { ...process.env, ...env })
+  const url = await eventually('skep ui to say where it is', () => {
+    ui.assertRunning()
+    return /\{"url":"(.*)"\}/.exec(ui.log())?.[1] ?? false
+  })
+  const { origin, port, hash } = new URL(url)
+  return { ui, url, origin, code: hash.slice(1), endpoint: { host: '127.0.0.1', port: Number(port) } }
+}
