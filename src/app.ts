@@ -2,6 +2,7 @@ import { posix } from 'node:path'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Env } from './env/env.js'
+import { limitRequests } from './env/http-limits.js'
 import type { Backend } from './routes/backend.js'
 import type { RouteContext } from './routes/context.js'
 import { docsRoutes } from './routes/docs/index.js'
@@ -79,6 +80,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   const remote = new RemoteContainers(env, backend.swarm)
   const webSockets = new WebSockets(env, app.server, backend.swarm, options.guard)
   acceptUpgrades(env, app.server, backend.engine, remote, webSockets, options.guard)
+  limitRequests(app.server)
 
   useOwnCompilers(app)
   app.decorateRequest('apiVersion', maxApiVersion)

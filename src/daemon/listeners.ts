@@ -3,6 +3,7 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import type { Server as HttpServer } from 'node:http'
 import { dirname } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
+import { strangerCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { formatAddress } from './banner.js'
 import type { ListenAddress, TlsFiles } from './config.js'
@@ -24,6 +25,7 @@ export class Listeners {
   readonly #socketGroup: number | undefined
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
+  readonly #handshakes = strangerCounter()
 
   /** @param socketGroup group ID of unix sockets. */
   constructor(http: HttpServer, guard: BrowserGuard, tls: TlsFiles | undefined, socketGroup?: number) {
@@ -45,7 +47,8 @@ export class Listeners {
       if (isUnix) this.#guard.trust(socket)
       this.#http.emit('connection', socket)
     }
-    const accept = address.kind === 'tcp' && this.#tls !== undefined ? secured(this.#tls, serve) : serve
+    const accept =
+      address.kind === 'tcp' && this.#tls !== undefined ? secured(this.#tls, this.#handshakes, serve) : serve
     // Clients half-close after their last request, and still wait for the answer.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
@@ -80,9 +83,17 @@ export class Listeners {
 }
 
 /** @returns what takes a connection, and hands it to `serve` after the TLS handshake. */
-function secured(tls: TlsFiles, serve: (socket: Socket) => void): (socket: Socket) => void {
-  const server = createTlsServer(tlsOptions(tls)).on('secureConnection', serve)
+function secured(
+  tls: TlsFiles,
+  handshakes: ConnectionCounter,
+  serve: (socket: Socket) => void,
+): (socket: Socket) => void {
+  const server = createTlsServer(tlsOptions(tls)).on('secureConnection', (socket) => {
+    handshakes.admitted(socket)
+    serve(socket)
+  })
   return (socket) => {
+    handshakes.arrived(socket)
     socket.on('error', () => socket.destroy())
     socket.setTimeout(handshakeTimeoutMs, () => socket.destroy())
     socket.once('readable', () => {

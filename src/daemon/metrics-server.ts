@@ -1,6 +1,8 @@
 import { createServer, type ServerResponse } from 'node:http'
 import type { Env } from '../env/env.js'
+import { limitRequests } from '../env/http-limits.js'
 import { errorText } from '../model/errors.js'
+import { strangerCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
 import { OptionError } from './options.js'
@@ -23,6 +25,9 @@ export async function serveMetrics(
   guard: BrowserGuard,
   page: Page,
 ): Promise<{ readonly port: number; readonly close: () => void }> {
+  // Scrapes that overlap share one page, because anyone can ask for many at once.
+  let collecting: Promise<string> | undefined
+  const text = () => (collecting ??= page.text().finally(() => (collecting = undefined)))
   const server = createServer((request, response) => {
     try {
       guard.check(request, false)
@@ -32,9 +37,12 @@ export async function serveMetrics(
     }
     const { method = '', url = '' } = request
     const isPage = url.split('?')[0] === '/metrics' && ['GET', 'HEAD'].includes(method)
-    if (isPage) void answer(env, page, response)
+    if (isPage) void answer(env, { ...page, text }, response)
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('see /metrics\n')
   })
+  limitRequests(server)
+  const strangers = strangerCounter()
+  server.on('connection', (socket) => strangers.arrived(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) =>
       reject(new OptionError(`cannot serve metrics on ${host}:${port}: ${error.message}`)),

@@ -91,9 +91,10 @@ export function acceptUpgrades(
   webSockets: WebSockets,
   guard: BrowserGuard | undefined,
 ): void {
+  const onError = (error: Error) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Without a listener an early hang-up would end the process.
-    socket.on('error', (error) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted'))
+    // Without a listener an early hang-up would end the process. One connection can come here many times.
+    socket.off('error', onError).on('error', onError)
     try {
       guard?.check(request, true)
     } catch (error) {

@@ -1,6 +1,8 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { limitRequests } from '../../env/http-limits.js'
+import { strangerCounter } from '../../node/cluster-port/connection-limits.js'
 import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
 import { findEndpoint } from '../endpoint.js'
 import { parseCommand, wholeNumber } from '../flags.js'
@@ -44,9 +46,12 @@ export const uiCommand = {
     const daemon = forwarder(endpoint)
     let deleteCode: (() => void) | undefined
     const files = new DashboardFiles(daemon.download)
-    const door = new Door({ code, forwarder: daemon, files, onEnter: () => deleteCode?.() })
+    const strangers = strangerCounter()
+    const door = new Door({ code, forwarder: daemon, files, strangers, onEnter: () => deleteCode?.() })
     const server = createServer((request, response) => door.answer(request, response))
     server.on('upgrade', (request, socket, head) => door.upgrade(request, socket, head))
+    server.on('connection', (socket) => strangers.arrived(socket))
+    limitRequests(server)
     server.listen(port, address)
     await once(server, 'listening')
     const url = `http://${address}:${(server.address() as AddressInfo).port}/#${code}`

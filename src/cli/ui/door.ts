@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { refusedUpgrade } from '../../engine/docker/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
+import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
 import { BrowserGuard } from '../../routes/http/browsers.js'
 import { httpStatus } from '../../routes/http/errors.js'
 import type { DashboardFiles } from './dashboard-files.js'
@@ -20,6 +21,8 @@ export interface DoorOptions {
   readonly code: string
   readonly forwarder: Forwarder
   readonly files: DashboardFiles
+  /** Limits the connections that have not shown the secret. */
+  readonly strangers: ConnectionCounter
   /** Called when a browser has used the code. */
   readonly onEnter: () => void
 }
@@ -109,9 +112,10 @@ export class Door {
   }
 
   /** @throws {SwarmError} PermissionDenied, Unavailable. */
-  async #admit({ method = '', url = '' }: IncomingMessage, secret: unknown): Promise<void> {
+  async #admit({ method = '', url = '', socket }: IncomingMessage, secret: unknown): Promise<void> {
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
+    this.#options.strangers.admitted(socket)
     // Asks each time, because skepd may have restarted with another mode.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(

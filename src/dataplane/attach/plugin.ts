@@ -3,7 +3,7 @@ import { chmod, mkdir, rm } from 'node:fs/promises'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { connect } from 'node:net'
 import { dirname } from 'node:path'
-import { text } from 'node:stream/consumers'
+import { limitRequests } from '../../env/http-limits.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { HostPrograms, type Programs } from '../apply/programs.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
@@ -12,6 +12,8 @@ import { NetworkRecords } from './network-records.js'
 /** Docker finds a driver by the name of its socket in this folder. */
 export const driverName = 'skep'
 export const pluginSocketPath = `/run/docker/plugins/${driverName}.sock`
+/** Enough for a container that publishes all ports of TCP and UDP. */
+const maxCallLength = 16 * 1024 * 1024
 
 export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
   readonly socketPath?: string
@@ -55,6 +57,7 @@ export class NetworkPlugin {
     })
     // Docker keeps its connections, and waits a second before it repeats a request on one that was just closed.
     server.keepAliveTimeout = 0
+    limitRequests(server)
     await mkdir(dirname(socketPath), { recursive: true })
     if (await isServed(socketPath)) {
       throw new SwarmError(
@@ -82,9 +85,23 @@ export class NetworkPlugin {
 async function answer(driver: NetworkDriver, request: IncomingMessage): Promise<object> {
   const name = request.url?.slice(1) ?? ''
   const call = Object.hasOwn(driver.calls, name) ? driver.calls[name] : undefined
-  const body = await text(request)
+  const body = await readCall(request)
   if (call === undefined) throw new SwarmError('Unimplemented', `the driver ${driverName} has no ${name}`)
   return call(body === '' ? {} : (JSON.parse(body) as unknown))
+}
+
+/** @throws {SwarmError} InvalidArgument if it is too long. */
+async function readCall(request: IncomingMessage): Promise<string> {
+  let body = ''
+  for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
+    body += chunk
+    if (body.length > maxCallLength)
+      throw new SwarmError(
+        'InvalidArgument',
+        `a call of the driver ${driverName} exceeds ${maxCallLength} bytes`,
+      )
+  }
+  return body
 }
 
 function send(response: ServerResponse, body: object): void {

@@ -25,7 +25,12 @@ export class Channel<Request, Response> {
   ) {
     if (peer.send === undefined) throw new Error('this program has no IPC channel: only skepd can start it')
     this.#peer = peer as ChildProcess
-    this.#peer.on('message', (envelope: Envelope, socket: SendHandle) => {
+    this.#peer.on('message', (envelope: unknown, socket: SendHandle) => {
+      // The monitor runs as root, and must not trust the server.
+      if (!isEnvelope(envelope)) {
+        closeSocket(socket)
+        return
+      }
       const { id } = envelope
       if ('request' in envelope) {
         handle?.({ body: envelope.request, socket }).then(
@@ -62,6 +67,15 @@ export class Channel<Request, Response> {
     this.#pending.get(id)?.(result)
     this.#pending.delete(id)
   }
+}
+
+function isEnvelope(message: unknown): message is Envelope {
+  if (typeof message !== 'object' || message === null) return false
+  return (
+    'id' in message &&
+    typeof message.id === 'number' &&
+    (!('error' in message) || typeof message.error === 'string')
+  )
 }
 
 export function closeSocket(socket: SendHandle): void {

@@ -4,23 +4,27 @@
 // of skepd must keep this format. After an empty request, the proxy ends with its last connection.
 import { once } from 'node:events'
 import { fstatSync, openSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { createServer, isIPv4 } from 'node:net'
 import { silentLog } from '../../env/log.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { systemEnv } from '../../env/system.js'
+import { ownTurn } from '../../env/turns.js'
 import { legGateway6 } from '../addresses.js'
 import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 const nobody = 65534
 const checkIntervalMs = 1000
+/** Enough for all ports of TCP and UDP. */
+const maxRequestLength = 4 * 1024 * 1024
 
 const env = systemEnv(silentLog)
 const sockets = new Map<string, ForwardingSocket>()
 const requests = new SerialQueue()
 
 async function setTargets(targets: readonly string[]): Promise<string> {
+  const wanted = new Set(targets)
   for (const [target, socket] of sockets) {
-    if (targets.includes(target)) continue
+    if (wanted.has(target)) continue
     socket.close()
     sockets.delete(target)
   }
@@ -29,9 +33,12 @@ async function setTargets(targets: readonly string[]): Promise<string> {
   return targets.map((target) => sockets.get(target)?.port).join(' ')
 }
 
-function open(target: string): Promise<ForwardingSocket> {
+async function open(target: string): Promise<ForwardingSocket> {
   const [protocol, host = '', port] = target.split('/')
   const to = { host, port: Number(port) }
+  if (!isIPv4(host) || !Number.isInteger(to.port) || to.port < 1 || to.port > 65_535)
+    throw new Error(`invalid target ${target}: it must be PROTOCOL/ADDRESS/PORT`)
+  await ownTurn()
   return openForwarding(env, {
     protocol: protocol === 'udp' ? 'udp' : 'tcp',
     address: legGateway6,
@@ -43,7 +50,10 @@ function open(target: string): Promise<ForwardingSocket> {
 const control = createServer({ allowHalfOpen: true }, (skepd) => {
   let request = ''
   skepd.on('error', () => skepd.destroy())
-  skepd.on('data', (chunk) => (request += chunk.toString()))
+  skepd.on('data', (chunk) => {
+    request += chunk.toString()
+    if (request.length > maxRequestLength) skepd.destroy()
+  })
   skepd.on('end', () => {
     // skepd died before it had sent the whole line.
     if (!request.endsWith('\n')) {

@@ -9,9 +9,12 @@ import { readAll } from './connection.js'
  * the request's head: `head`, and the socket.
  */
 
+/** Such a body holds a few options. */
+const maxBodyBytes = 1024 * 1024
+
 /**
  * The request for an engine, with its whole body and whatever came behind that.
- * @throws {Error} when the client hangs up in the middle.
+ * @throws {Error} when the client hangs up in the middle, or announces a body that is too large.
  */
 export async function requestForEngine(
   request: IncomingMessage,
@@ -22,6 +25,7 @@ export async function requestForEngine(
   const parsed = await readAll(request)
   let rest = head
   const missing = parsed.length > 0 ? 0 : Number(request.headers['content-length'] ?? 0)
+  if (missing > maxBodyBytes) throw new Error(`the body of an upgrade request exceeds ${maxBodyBytes} bytes`)
   while (rest.length < missing) {
     if (!socket.readable) throw new Error('the client hung up within its request')
     const chunk = socket.read() as Buffer | null

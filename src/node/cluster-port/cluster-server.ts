@@ -14,6 +14,7 @@ import {
   type NodeRole,
 } from '../../ca/index.js'
 import { sleep, type Env } from '../../env/env.js'
+import { limitRequests } from '../../env/http-limits.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import { checkJsonWeight, CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
 import type { HostPort } from '../addresses.js'
@@ -147,6 +148,7 @@ export class ClusterServer {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       this.#upgrade(request, socket, head)
     })
+    limitRequests(this.#server)
     this.#server.on('tlsClientError', (error) =>
       env.log.debug({ err: error.message }, 'TLS handshake failed'),
     )

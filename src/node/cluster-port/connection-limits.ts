@@ -16,6 +16,7 @@ export interface ConnectionLimits {
 
 /** A stranger's TLS connection takes some 50 KB of memory. */
 const mostStrangers = 8192
+const fewStrangers = 256
 const maxPerNode = 256
 
 /** The limits for this process: a quarter of its descriptors stays for everything else. */
@@ -26,6 +27,15 @@ export function connectionLimits(): ConnectionLimits {
     strangers: Math.min(Math.floor(files / 8), mostStrangers),
     perNode: maxPerNode,
   }
+}
+
+/** Limits the connections of unknown clients on a port that has few clients, such as that of the metrics. */
+export function strangerCounter(): ConnectionCounter {
+  const limits = connectionLimits()
+  return new ConnectionCounter({
+    ...limits,
+    strangers: Math.min(Math.ceil(limits.strangers / 4), fewStrangers),
+  })
 }
 
 /** Node.js raises the soft limit to the hard one when it starts. Without procfs: macOS's default. */
@@ -57,8 +67,11 @@ export class ConnectionCounter {
   arrived(socket: Socket): void {
     const { remoteAddress = '', remotePort = 0 } = socket
     const sameAddress = this.#strangers.get(remoteAddress) ?? new Map<number, Socket>()
+    // One port can reach several addresses of this host, and connections that were reset have no port at all.
+    const twin = sameAddress.get(remotePort)
+    if (twin === undefined) this.#strangerCount++
+    else twin.destroy()
     this.#strangers.set(remoteAddress, sameAddress.set(remotePort, socket))
-    this.#strangerCount++
     socket.once('close', () => {
       // The port may be in use again.
       if (sameAddress.get(remotePort) === socket) this.#forget(socket)
@@ -78,6 +91,11 @@ export class ConnectionCounter {
       else this.#nodes.set(nodeId, left)
     })
     return count <= this.#limits.perNode
+  }
+
+  /** The other end has shown a credential that is not a node's. */
+  admitted(socket: Socket): void {
+    this.#forget(socket)
   }
 
   isStranger({ remoteAddress = '', remotePort = 0 }: Socket): boolean {

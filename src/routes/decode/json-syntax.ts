@@ -121,6 +121,8 @@ class Parser {
       if (char === undefined || char < ' ') throw this.#unexpected('in string literal')
       if (char === '\\') this.#escape()
       else this.at++
+      validRun.lastIndex = this.at
+      if (validRun.test(this.#text)) this.at = validRun.lastIndex
     }
     this.at++
     return JSON.parse(this.#text.slice(start, this.at)) as string
@@ -170,11 +172,9 @@ class Parser {
   }
 
   #skipSpace(): void {
-    for (;;) {
-      const char = this.#text[this.at]
-      if (char !== ' ' && char !== '\t' && char !== '\n' && char !== '\r') return
-      this.at++
-    }
+    if (this.#text.charCodeAt(this.at) > 0x20) return
+    spaces.lastIndex = this.at
+    if (spaces.test(this.#text)) this.at = spaces.lastIndex
   }
 
   #take(char: string): boolean {
@@ -190,7 +190,10 @@ class Parser {
   }
 }
 
+const spaces = /[ \t\n\r]+/y
 const plainCharacters = /[^"\\\p{Cc}]*/uy
+/** Bounded, because each repetition takes room on the stack of the regular expression. */
+const validRun = /(?:\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}|[ !#-[\]-\uffff]){1,1000}/y
 
 function isDigit(char: string | undefined): boolean {
   return char !== undefined && char >= '0' && char <= '9'

@@ -103,7 +103,7 @@ export class RemoteContainers {
     const path = `/v${request.apiVersion}${call.path}`
     const response = await sendThrough(door, { method: 'GET', path }, closed.signal)
     try {
-      return { ...response, body: await readBody(this.#env, response.body, maxResponseBytes) }
+      return { ...response, body: await readBody(this.#env, response.body, maxResponseBytes, Infinity) }
     } catch (error) {
       throw door.unreachable(new Error('its response is incomplete or too large', { cause: error }))
     }

@@ -1,0 +1,89 @@
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+
+/** Docker's clients and browsers send one request at a time. */
+const maxUnanswered = 16
+const tinyChunkBytes = 16
+const maxTinyChunksPerTurn = 2048
+
+/**
+ * Closes connections that are cheap for a client and expensive for a server. Node.js parses megabytes of one connection in
+ * one turn of the event loop, starts all requests in them at once, and keeps them in memory.
+ * Call this after the server has got its handlers.
+ */
+export function limitRequests(server: Server): void {
+  const unanswered = new WeakMap<Duplex, Set<ServerResponse>>()
+  const admit = (request: IncomingMessage, response: ServerResponse): boolean => {
+    const responses = unanswered.get(request.socket) ?? new Set()
+    if (responses.size >= maxUnanswered) {
+      cutOff(request.socket)
+      return false
+    }
+    unanswered.set(request.socket, responses.add(response))
+    response.once('close', () => responses.delete(response))
+    if (request.headers['transfer-encoding'] !== undefined) limitTinyChunks(request, response)
+    return true
+  }
+  const refuse = (response: ServerResponse, status: number) =>
+    response.writeHead(status, { Connection: 'close' }).end()
+
+  // Node.js would refuse these two kinds of requests itself, without a limit.
+  Object.assign(server, { requireHostHeader: false })
+  server.on('checkExpectation', (request, response) => admit(request, response) && refuse(response, 417))
+  const handle = takeListeners(server, 'request')
+  server.on('request', (request, response) => {
+    if (!admit(request, response)) return
+    if (request.httpVersion === '1.1' && request.headers.host === undefined) refuse(response, 400)
+    else handle(request, response)
+  })
+
+  if (server.listenerCount('upgrade') === 0) return
+  const upgrade = takeListeners(server, 'upgrade')
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    const start = () => socket.destroyed || upgrade(request, socket, head)
+    // Node.js has removed its own handler.
+    socket.off('error', ignoreError).on('error', ignoreError)
+    // An earlier response may still own the connection.
+    const last = [...(unanswered.get(socket) ?? [])].at(-1)
+    if (last === undefined) start()
+    else last.once('close', () => setImmediate(start))
+  })
+}
+
+/** The socket closes after an error, and its users notice that. */
+const ignoreError = () => undefined
+
+/** Also stops the parser, which would go through thousands of requests that it has already read. */
+function cutOff(socket: Duplex): void {
+  const stopParsing = 2
+  // Node.js has no public way to do this.
+  if ('parser' in socket) Object.assign(socket.parser ?? {}, { onIncoming: () => stopParsing })
+  socket.destroy()
+}
+
+function limitTinyChunks(request: IncomingMessage, response: ServerResponse): void {
+  const { socket } = request
+  const push = request.push.bind(request)
+  let count = 0
+  // A listener for `data` would start the stream before its reader is there.
+  request.push = (chunk: Buffer | null) => {
+    if (chunk === null || chunk.length >= tinyChunkBytes) return push(chunk)
+    if (count++ === 0) setImmediate(() => (count = 0))
+    if (count <= maxTinyChunksPerTurn) return push(chunk)
+    socket.destroy()
+    return false
+  }
+  // Node.js would skip an unread body without `push`.
+  response.prependListener('finish', () => {
+    if (request.readableFlowing === null) request.resume().read()
+  })
+}
+
+/** Removes the listeners of an event. @returns a function that calls them. */
+function takeListeners(server: Server, event: string): (...args: readonly unknown[]) => void {
+  const listeners = server.listeners(event)
+  server.removeAllListeners(event)
+  return (...args) => {
+    for (const listener of listeners) listener.apply(server, args)
+  }
+}

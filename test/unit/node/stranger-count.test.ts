@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { Socket } from 'node:net'
+import { test } from 'node:test'
+import { ConnectionCounter } from '../../../src/node/cluster-port/connection-limits.js'
+
+test('connections from one address and port do not use up the places of strangers forever', async () => {
+  const counter = new ConnectionCounter({ all: 100, strangers: 2, perNode: 1 })
+  const arrive = () => {
+    const socket = new Socket()
+    counter.arrived(socket)
+    return socket
+  }
+  for (let round = 0; round < 3; round++) {
+    const twins = [arrive(), arrive()]
+    await Promise.all(twins.map((socket) => once(socket.destroy(), 'close')))
+  }
+  assert.equal(arrive().destroyed, false)
+})
