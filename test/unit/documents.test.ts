@@ -4,7 +4,14 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { containerLabelNames, serviceLabelNames, swarmSettingLabels } from '../../src/model/skep-labels.js'
 
-const pages = ['README.md', 'CONTRIBUTING.md', 'ARCHITECTURE.md', 'test/README.md', ...filesIn('docs', '.md')]
+const pages = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  'ARCHITECTURE.md',
+  'test/README.md',
+  ...filesIn('docs', '.md'),
+]
 
 function filesIn(folder: string, ending: string): readonly string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
