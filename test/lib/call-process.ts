@@ -32,6 +32,13 @@ export class CallProcess<C extends Calls> {
     })
   }
 
+  /** The process that `wrap` starts. */
+  get pid(): number {
+    const { pid } = this.#child
+    if (pid === undefined) throw new Error('the process did not start')
+    return pid
+  }
+
   call<K extends keyof C & string>(name: K, ...args: Parameters<C[K]>): Promise<Awaited<ReturnType<C[K]>>> {
     return new Promise((resolve, reject) => {
       const id = ++this.#lastId

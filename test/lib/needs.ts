@@ -10,7 +10,7 @@ import { networkTools } from './network-tools.js'
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
- * `musl`, `python`, `go`, `java`, `rust`: their tools.
+ * `schedstat`: the processor time of a thread; `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
@@ -24,6 +24,7 @@ export type Need =
   | 'registry'
   | 'wireguard'
   | 'sctp'
+  | 'schedstat'
   | 'prometheus'
   | 'chromium'
   | 'packages'
@@ -81,6 +82,8 @@ function lacking(need: Need): string | undefined {
       return without('docker')
     case 'sctp':
       return existsSync('/proc/net/sctp') ? undefined : 'the kernel module sctp'
+    case 'schedstat':
+      return existsSync('/proc/thread-self/schedstat') ? undefined : '/proc/thread-self/schedstat not found'
     case 'prometheus':
       return without('promtool')
     case 'chromium':

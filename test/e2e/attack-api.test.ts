@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { sessionName } from '../../src/cli/ui/enter-page.js'
+import { relaySocket, upstreamSocket } from '../../src/executor/socket-mounts/sources.js'
+import { newImportedRoot } from '../lib/certificates.js'
+import { DaemonProcess } from '../lib/daemon-process.js'
+import { eventually } from '../lib/eventually.js'
+import { apiSamples, costlyApiRequests, endlessApiRequests } from '../lib/fuzz/api-samples.js'
+import { allOf, fuzz } from '../lib/fuzz/fuzz.js'
+import { installGauges } from '../lib/fuzz/gauge.js'
+import { httpProtocol, httpRequest, type HttpSample } from '../lib/fuzz/http.js'
+import { streamAttacks } from '../lib/fuzz/stream-attacks.js'
+import { dialTls, handshakeProtocol, respondsOverTls } from '../lib/fuzz/tls.js'
+import { request, type Endpoint } from '../lib/http-client.js'
+import { needs } from '../lib/needs.js'
+import { skepdPath } from '../lib/programs.js'
+import { Skepd } from '../lib/skepd.js'
+import { startUi } from '../lib/ui-process.js'
+
+// `npm run attack` plays more seeds. It finds this file by the name of sim/seeds.js.
+
+const maxStrangers = 256
+const dial = (to: Endpoint) => () => ({ socket: connect('port' in to ? to : { path: to.socketPath }) })
+const answers =
+  (to: Endpoint, path: string, headers = {}) =>
+  async () =>
+    assert.equal((await request(to, 'GET', path, { headers })).status, 200)
+
+test('the API and the sockets around it withstand any input', { skip: needs('schedstat') }, async (t) => {
+  const { folder, gaugeOf } = await installGauges(t)
+  const { certPem, keyPem } = newImportedRoot()
+  const [cert, key] = [join(folder, 'cert.pem'), join(folder, 'key.pem')]
+  writeFileSync(cert, certPem)
+  writeFileSync(key, keyPem)
+  const flags = `--host tcp://127.0.0.1:0 --tls --tlscert ${cert} --tlskey ${key} --metrics-addr 127.0.0.1:0`
+  const skepd = await Skepd.start({ args: flags.split(' ') })
+  t.after(() => skepd.kill().then(() => skepd.stop()))
+  await skepd.request('POST', '/swarm/init', {
+    body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' },
+  })
+  const portAt = async (pattern: RegExp) => ({
+    host: '127.0.0.1',
+    port: Number(await eventually('the port', () => pattern.exec(skepd.log())?.[1])),
+  })
+  const daemon = { gauges: [await gaugeOf(skepd.pid)], log: () => skepd.log() }
+  const api = httpProtocol(await apiSamples(skepd))
+
+  await fuzz(t, 'API over a unix socket', {
+    ...daemon,
+    attacks: streamAttacks(dial({ socketPath: skepd.socketPath }), {
+      ...api,
+      endless: { ...api.endless, ...endlessApiRequests },
+      costly: costlyApiRequests(),
+    }),
+    serves: answers({ socketPath: skepd.socketPath }, '/services'),
+  })
+
+  const tcp = await portAt(/tcp:\/\/127\.0\.0\.1:(\d+)/)
+  await fuzz(t, 'API over TCP', {
+    ...daemon,
+    attacks: allOf(
+      streamAttacks(dial(tcp), await handshakeProtocol(), maxStrangers),
+      streamAttacks(dialTls(tcp), api, 'no flood'),
+    ),
+    serves: () => respondsOverTls(tcp, { line: 'GET /services' }),
+  })
+
+  const metrics = await portAt(/serving metrics.*port=(\d+)/)
+  await fuzz(t, 'metrics', {
+    ...daemon,
+    attacks: streamAttacks(dial(metrics), httpProtocol([{ line: 'GET /metrics' }]), maxStrangers),
+    serves: answers(metrics, '/metrics'),
+  })
+
+  const relayFolder = join(folder, 'relay')
+  mkdirSync(relayFolder)
+  symlinkSync(skepd.socketPath, join(folder, upstreamSocket))
+  const relayProgram = join(dirname(skepdPath), 'relay-main.js')
+  const relay = new DaemonProcess('relay', 'env', ['-C', relayFolder, process.execPath, relayProgram])
+  t.after(() => relay.signal('SIGKILL'))
+  await eventually('the relay to listen', () => relay.log().includes('ready'))
+  const relayed = { socketPath: join(relayFolder, relaySocket) }
+  await fuzz(t, 'socket mount', {
+    gauges: [await gaugeOf(relay.pid)],
+    log: () => relay.log(),
+    attacks: streamAttacks(dial(relayed), {
+      ...api,
+      endless: { requests: ['', httpRequest({ line: 'GET /events' })] },
+    }),
+    serves: answers(relayed, '/services'),
+  })
+
+  const { ui, code, endpoint } = await startUi(skepd.host)
+  t.after(() => ui.signal('SIGKILL'))
+  const secret = (await request(endpoint, 'POST', '/skep-ui/enter', { body: code })).text
+  const headers = [`${sessionName}: ${secret}`]
+  const samples: readonly HttpSample[] = [
+    ...['/ui', '/', '/ui/assets/a.js', '/skep-ui/enter.js', '/info'].map((path) => ({ line: `GET ${path}` })),
+    { line: 'POST /skep-ui/enter', body: code },
+    ...['/services', '/events', '/info'].map((path) => ({ line: `GET ${path}`, headers })),
+    { line: 'POST /configs/create', headers, body: { Name: 'ui', Data: 'AA==' } },
+    { line: 'GET /skep/v1/watch', messages: [{}] },
+    {
+      line: 'GET /skep/v1/watch',
+      headers: [`Sec-WebSocket-Protocol: ${sessionName}, ${secret}`],
+      messages: [{}],
+    },
+  ]
+  await fuzz(t, '`skep ui`', {
+    gauges: [await gaugeOf(ui.pid)],
+    log: () => ui.log(),
+    attacks: streamAttacks(dial(endpoint), httpProtocol(samples), maxStrangers),
+    serves: answers(endpoint, '/services', { [sessionName]: secret }),
+  })
+})

@@ -1,0 +1,297 @@
+import assert from 'node:assert/strict'
+import { execFileSync, fork } from 'node:child_process'
+import { createSocket } from 'node:dgram'
+import { Resolver } from 'node:dns/promises'
+import { once } from 'node:events'
+import { existsSync, writeFileSync } from 'node:fs'
+import { connect, createServer, type NetConnectOpts } from 'node:net'
+import { dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { test, type TestContext } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { encode } from 'dns-packet'
+import { legGateway6, resolverAddress } from '../../src/dataplane/addresses.js'
+import { pluginSocketPath } from '../../src/dataplane/attach/index.js'
+import { driverOptions } from '../../src/dataplane/attach/network-records.js'
+import { BootFile } from '../../src/dataplane/boot-file.js'
+import { Channel } from '../../src/dataplane/dns/channel.js'
+import type { DnsConfig } from '../../src/dataplane/dns/config.js'
+import { nodeFlags, type MonitorRequest, type MonitorStatus } from '../../src/dataplane/dns/protocol.js'
+import { CallProcess } from '../lib/call-process.js'
+import { childrenOf, DaemonProcess, endProcess } from '../lib/daemon-process.js'
+import { eventually } from '../lib/eventually.js'
+import { datagramAttacks } from '../lib/fuzz/datagram-attacks.js'
+import { dnsFrame, dnsQuery } from '../lib/fuzz/dns-messages.js'
+import { allOf, fuzz, type Attack } from '../lib/fuzz/fuzz.js'
+import { installGauges } from '../lib/fuzz/gauge.js'
+import { httpProtocol } from '../lib/fuzz/http.js'
+import { below, mutateBytes, mutateJson, pick, randomBytes, type Grammar } from '../lib/fuzz/mutations.js'
+import { streamAttacks, type StreamProtocol } from '../lib/fuzz/stream-attacks.js'
+import { request } from '../lib/http-client.js'
+import { needs } from '../lib/needs.js'
+import { endpoint, networkTable, service } from '../lib/network-tables.js'
+import type { NodeNetworkCalls } from '../lib/node-network-process.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
+import type { PortHolderCalls } from '../lib/port-holder-process.js'
+import { skepdPath } from '../lib/programs.js'
+import { seededRandom } from '../lib/simulated-env.js'
+import { firstSeed } from '../sim/seeds.js'
+
+const skip = needs('nftables', 'schedstat')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+/** Each of these keeps a socket until its timeout. */
+const maxUdpClients = 1024
+const maxForwardedQueries = 1024
+
+const helper = (name: string) => fileURLToPath(new URL(`../lib/${name}.js`, import.meta.url))
+const program = (name: string) => join(dirname(skepdPath), `${name}.js`)
+const here = (command: string, ...args: string[]): [string, string[]] => [command, args]
+const dial = (to: NetConnectOpts) => () => ({ socket: connect(to) })
+const ip = (line: string) => execFileSync('ip', line.split(' '))
+const anyBytes: Grammar = (random) => randomBytes(random, below(random, 3000))
+const anyStream: StreamProtocol = { grammar: anyBytes, endless: { bytes: ['', 'x'] } }
+
+/** A server for TCP and UDP, which ends with the test. */
+async function serve(t: TestContext, host: string, port: number, respond: (input: Buffer) => Buffer) {
+  const udp = createSocket('udp4').bind(port, host)
+  udp.on('message', (input, from) => udp.send(respond(input), from.port, from.address, () => undefined))
+  const tcp = createServer((socket) => {
+    socket.on('error', () => socket.destroy()).on('drain', () => socket.resume())
+    socket.unref().on('data', (input) => socket.write(respond(input)) || socket.pause())
+  }).listen(port, host)
+  t.after(() => {
+    udp.close()
+    tcp.close()
+  })
+  await Promise.all([once(udp, 'listening'), once(tcp, 'listening')])
+}
+
+/** Attacks on the TCP and the UDP port of a process that forwards to a server that echoes. */
+function forwarding(host: string, tcpPort: number, udpPort: number) {
+  const serves = async () => {
+    assert.equal(await text(connect(tcpPort, host).end('hello')), 'hello')
+    const socket = createSocket('udp6')
+    let answer = ''
+    socket.on('message', (message) => (answer = message.toString()))
+    await eventually('an echo', () => {
+      socket.send('hello', udpPort, host)
+      return answer === 'hello'
+    }).finally(() => socket.close())
+  }
+  const attacks = allOf(
+    streamAttacks(dial({ host, port: tcpPort }), anyStream),
+    datagramAttacks(host, udpPort, anyBytes),
+  )
+  return { serves, attacks, keptFiles: maxUdpClients }
+}
+
+test('the sockets of the data path withstand any input', { skip }, async (t) => {
+  const { folder, gaugeOf } = await installGauges(t)
+  const network = new CallProcess<NodeNetworkCalls>(here, helper('node-network-process'), folder)
+  t.after(() => endProcess(network.pid, 'SIGKILL'))
+  await eventually('the plugin to listen', () => existsSync(pluginSocketPath))
+  const gauges = [await gaugeOf(network.pid)]
+  const serves = async () =>
+    assert.match(
+      (await request({ socketPath: pluginSocketPath }, 'POST', '/Plugin.Activate')).text,
+      /NetworkDriver/,
+    )
+
+  const ids = { NetworkID: 'n', EndpointID: 'e' }
+  const ports = [{ Proto: 6, Port: 80, HostIP: '', HostPort: 8080, HostPortEnd: 8080 }]
+  const bodies = {
+    CreateNetwork: {
+      NetworkID: 'n',
+      Options: {
+        'com.docker.network.generic': driverOptions({
+          kind: 'overlay',
+          network: networkTable({ id: 'shop' }).network,
+        }),
+      },
+    },
+    CreateEndpoint: { ...ids, Interface: { Address: '10.0.1.3/24', MacAddress: '' }, Options: {} },
+    Join: { ...ids, SandboxKey: '/run/netns/none' },
+    ProgramExternalConnectivity: { ...ids, Options: { 'com.docker.network.portmap': ports } },
+    ...Object.fromEntries(
+      ['RevokeExternalConnectivity', 'Leave', 'DeleteEndpoint', 'DeleteNetwork'].map((name) => [name, ids]),
+    ),
+  }
+  const calls = httpProtocol(
+    Object.entries(bodies).map(([name, body]) => ({ line: `POST /NetworkDriver.${name}`, body })),
+  )
+  await fuzz(t, 'network plugin', {
+    gauges,
+    serves,
+    attacks: streamAttacks(dial({ path: pluginSocketPath }), calls),
+  })
+
+  const lock = { path: '\0skep-dataplane' }
+  await fuzz(t, 'lock of the data path', {
+    gauges,
+    serves: () => text(connect(lock)),
+    attacks: streamAttacks(dial(lock), anyStream, 0),
+  })
+})
+
+test('the sockets of published ports withstand any input', { skip }, async (t) => {
+  const { folder, gaugeOf } = await installGauges(t)
+  await serve(t, '127.0.0.1', 7, (input) => input)
+
+  const holder = new CallProcess<PortHolderCalls>(here, helper('port-holder-process'))
+  t.after(() => endProcess(holder.pid, 'SIGKILL'))
+  const claim = { port: 8080, at: [], container: { host: '127.0.0.1', port: 7 } }
+  await holder.call('hold', [
+    { ...claim, protocol: 'tcp' },
+    { ...claim, protocol: 'udp' },
+  ])
+  const forwarded = forwarding('::1', 8080, 8080)
+  const refused = streamAttacks(dial({ host: '127.0.0.1', port: 8080 }), anyStream, 0)
+  await fuzz(t, 'published port', {
+    ...forwarded,
+    gauges: [await gaugeOf(holder.pid)],
+    attacks: allOf(forwarded.attacks, refused),
+  })
+
+  ip(`address add ${legGateway6}/128 dev lo nodad`)
+  const proxy = new DaemonProcess('proxy', 'env', [
+    '-C',
+    folder,
+    process.execPath,
+    program('ipv6-proxy-main'),
+    'control',
+  ])
+  t.after(() => proxy.signal('SIGKILL'))
+  await eventually('the proxy to listen', () => proxy.log().includes('ready'))
+  const control = { path: join(folder, 'control') }
+  const targets = 'tcp/127.0.0.1/7 udp/127.0.0.1/7'
+  const setTargets = async (list: string) =>
+    (await text(connect(control).end(`${list}\n`))).split(' ').map(Number)
+  const [tcpPort = 0, udpPort = 0] = await setTargets(targets)
+  const inProxy = { gauges: [await gaugeOf(proxy.pid)], log: () => proxy.log() }
+  await fuzz(t, 'IPv6 proxy', { ...inProxy, ...forwarding(legGateway6, tcpPort, udpPort) })
+
+  const oddTargets = ['tcp/127.0.0.1/99999', 'udp/127.0.0.1/0', 'tcp//', 'udp/a/b', '/', 'sctp/::/7']
+  const useTarget: Attack = {
+    name: 'clients of invalid targets',
+    run: async (victim) => {
+      for (const target of oddTargets) {
+        const [port = NaN] = await setTargets(target)
+        if (Number.isNaN(port)) continue
+        const [tcp, udp] = [connect(port, legGateway6).on('error', () => undefined), createSocket('udp6')]
+        udp.send('x', port, legGateway6, () => udp.close())
+        await victim.settle()
+        tcp.destroy()
+      }
+    },
+  }
+  const requests = streamAttacks(dial(control), {
+    grammar: (random) => Buffer.from(`${targets} ${pick(random, oddTargets)}\n`),
+    endless: { targets: ['', 'tcp/127.0.0.1/7 '] },
+    costly: { 'many targets': `${Array.from({ length: 50_000 }, (_, n) => `x/${n}`).join(' ')}\n` },
+  })
+  await fuzz(t, 'control socket of the IPv6 proxy', {
+    ...inProxy,
+    attacks: { ...requests, fixed: [useTarget, ...requests.fixed] },
+    serves: async () => assert.equal((await setTargets(targets)).filter((port) => port > 0).length, 2),
+  })
+})
+
+test('the sockets of the DNS server withstand any input', { skip }, async (t) => {
+  const { folder, gaugeOf } = await installGauges(t)
+  // This process is the container.
+  ip(`netns attach container ${process.pid}`)
+  const sandbox = '/run/netns/container'
+  const endpoints = Array.from({ length: 200 }, (_, n) =>
+    endpoint(`web.${n}`, [`10.0.1.${n + 10}`], { serviceId: 'web' }),
+  )
+  const configPath = join(folder, 'dns.json')
+  await new BootFile<DnsConfig>(configPath).write({
+    zones: [{ networkId: 'shop', name: 'shop', endpoints, services: [service('web', ['10.0.1.2'])] }],
+    sandboxes: [
+      {
+        path: sandbox,
+        taskId: undefined,
+        networkIds: ['shop'],
+        addresses: [],
+        hasEngineResolver: true,
+        servers: [],
+        isInternal: false,
+      },
+    ],
+  })
+  const startMonitor = async (PATH = process.env['PATH']) => {
+    const child = fork(program('dns-monitor'), [configPath], {
+      execArgv: nodeFlags,
+      env: { ...process.env, PATH },
+    })
+    t.after(() => child.kill('SIGKILL'))
+    const channel = new Channel<MonitorRequest, MonitorStatus>(child)
+    const gauge = await gaugeOf(child.pid ?? 0)
+    assert.deepEqual((await channel.request({ type: 'reload' })).body.problems, {})
+    return {
+      gauge,
+      serverPid: childrenOf(child.pid ?? 0)[0] ?? 0,
+      ping: () => channel.request({ type: 'ping' }),
+    }
+  }
+
+  // A container can take the place of its upstream server, too.
+  const upstreamRandom = seededRandom(firstSeed)
+  await serve(t, resolverAddress, 53, (query) => {
+    const response = Buffer.from(query)
+    // The flag of a response: in UDP, or behind the length in TCP.
+    for (const at of [2, 4])
+      if (query.length > 4 && (at === 4) === (query.readUInt16BE(0) === query.length - 2)) response[at] = 0x81
+    return upstreamRandom() < 0.2 ? mutateBytes(upstreamRandom, response) : response
+  })
+  const monitor = await startMonitor()
+  const resolver = new Resolver()
+  resolver.setServers([resolverAddress])
+  const ask = (name: string) => dnsFrame(encode({ questions: [{ type: 'A', name }] }))
+  const overTcp = streamAttacks(
+    dial({ host: resolverAddress, port: 53 }),
+    {
+      grammar: (random) =>
+        Buffer.concat([dnsFrame(dnsQuery(random)), dnsFrame(mutateBytes(random, dnsQuery(random)))]),
+      endless: {
+        queries: ['', ask('tasks.web')],
+        'forwarded queries': ['', ask('a.example')],
+        'empty messages': ['', '\0\0'],
+      },
+    },
+    128,
+  )
+  await fuzz(t, 'DNS server', {
+    gauges: [monitor.gauge, await gaugeOf(monitor.serverPid)],
+    attacks: allOf(overTcp, datagramAttacks(resolverAddress, 53, dnsQuery)),
+    serves: () =>
+      eventually(
+        'a response',
+        async () => assert.deepEqual(await resolver.resolve4('web'), ['10.0.1.2']) ?? true,
+      ),
+    keptFiles: maxForwardedQueries,
+  })
+
+  const path = join(folder, 'false-server')
+  const script = `#!/bin/sh\nexec '${process.execPath}' '${helper('fuzz/false-dns-server')}' '${path}'\n`
+  writeFileSync(join(folder, 'unshare'), script, { mode: 0o755 })
+  const deceived = await startMonitor(`${folder}:${process.env['PATH']}`)
+  const grammar: Grammar = (random) => {
+    const request = { sandbox, transport: pick(random, ['udp', 'tcp']), index: 0, isSingleLabel: true }
+    const envelope = () =>
+      pick(random, [
+        { id: 1, request },
+        { id: 1, response: {} },
+        { id: 1, error: 'no' },
+      ])
+    return Buffer.from(
+      Array.from({ length: 10 }, () => `${JSON.stringify(mutateJson(random, envelope()))}\n`).join(''),
+    )
+  }
+  await fuzz(t, 'channel of the DNS server', {
+    gauges: [deceived.gauge],
+    attacks: streamAttacks(dial({ path }), { grammar, endless: {} }, 'no flood'),
+    serves: deceived.ping,
+  })
+})

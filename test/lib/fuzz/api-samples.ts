@@ -1,0 +1,59 @@
+import { readFileSync } from 'node:fs'
+import { maxJsonValues } from '../../../src/routes/http/body.js'
+import { examples } from '../../../src/routes/schema/examples/index.js'
+import { isSoak } from '../../sim/seeds.js'
+import type { Skepd } from '../skepd.js'
+import { httpRequest, type HttpSample } from './http.js'
+import { costlyJson, manyLabels } from './mutations.js'
+import type { StreamProtocol } from './stream-attacks.js'
+
+type Paths = Readonly<Record<string, Readonly<Record<string, { readonly operationId?: string }>>>>
+
+/** Valid requests to these paths take the swarm away from the other attacks. */
+const endsSwarm = /^POST .*\/(swarm\/|restore|recover)/
+
+/** A request for each operation of the API, from its example. */
+export async function apiSamples(skepd: Skepd): Promise<readonly HttpSample[]> {
+  const { paths } = JSON.parse(readFileSync('openapi/openapi.json', 'utf8')) as { paths: Paths }
+  const operations = Object.entries(paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, { operationId = '' }]) => {
+      const { id = 'web', query = {}, body } = examples[operationId] ?? {}
+      const search = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
+      const url = `${path.replaceAll(/\{\w+\}/g, id)}${search.length > 0 ? `?${search.join('&')}` : ''}`
+      return { line: `${method.toUpperCase()} ${url}`, body }
+    }),
+  )
+  const web = { Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } }
+  await skepd.request('POST', '/services/create', { body: web })
+  return [
+    { line: 'GET /services' },
+    { line: 'POST /services/create', body: web },
+    { line: 'GET /skep/v1/watch', messages: [{}] },
+    { line: 'GET /skep/v1/exec/abc/ws', messages: ['ls'] },
+    { line: 'POST /containers/web/attach?stream=1', headers: ['Connection: Upgrade', 'Upgrade: tcp'] },
+    ...operations.filter(({ line }) => !endsSwarm.test(line)),
+  ]
+}
+
+const offer = ['Connection: Upgrade', 'Upgrade: h2c']
+
+export const endlessApiRequests: StreamProtocol['endless'] = {
+  'upgrades behind a stream': [
+    httpRequest({ line: 'GET /events' }),
+    httpRequest({ line: 'GET /info', headers: offer }),
+  ],
+  'body of an attach': [
+    httpRequest({ line: 'POST /containers/web/attach', headers: [...offer, 'Content-Length: 100000000'] }),
+    ' ',
+  ],
+}
+
+/** Bodies just below each limit, for Skep's own decoder and for a request that goes on to the engine. */
+export function costlyApiRequests(): Readonly<Record<string, Buffer>> {
+  const lines = ['POST /services/create', ...(isSoak ? ['POST /containers/create'] : [])]
+  const longest = Object.entries(costlyJson(8_000_000)).flatMap(([shape, text]) =>
+    lines.map((line) => [`${shape} in ${line}`, httpRequest({ line }, text)] as const),
+  )
+  const labels = httpRequest({ line: 'POST /configs/create' }, manyLabels(maxJsonValues - 10))
+  return { ...Object.fromEntries(longest), 'as many labels as allowed': labels }
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+
+/** For each file, one entry for each call that makes a server or a UDP socket: its rows in docs/sockets.md. */
+const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  'src/app.ts': [['API over a unix socket', 'API over TCP']],
+  'src/cli/ui/command.ts': [['`skep ui`']],
+  'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
+  'src/daemon/metrics-server.ts': [['metrics']],
+  'src/dataplane/apply/lock.ts': [['lock of the data path']],
+  'src/dataplane/attach/plugin.ts': [['network plugin']],
+  'src/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],
+  'src/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],
+  'src/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
+  'src/executor/socket-mounts/relay-main.ts': [['socket mount']],
+  'src/node/cluster-port/cluster-server.ts': [['cluster port', 'port of a witness'], ['cluster port']],
+  'src/routes/web-sockets.ts': [['API over a unix socket']],
+  // Never listens: it gets its connections from the node's own tunnel to a manager.
+  'src/agent/engine-gate.ts': [[]],
+  // Never listens: it only writes the OpenAPI document.
+  'src/routes/openapi.ts': [[]],
+  // A client, which reads no datagram.
+  'src/dataplane/peers/host-probe.ts': [[]],
+  // These close the port at once. They only check that it is free.
+  'src/engine/spawn/open.ts': [[]],
+  'src/node/cluster-port/listen.ts': [[]],
+}
+
+const makesServer = /\b(create\w*Server|createSocket|new (\w+\.)?(Tls|Http|WebSocket)?Server|Fastify)\(/g
+const read = (file: string) => readFileSync(file, 'utf8')
+
+test('each place that makes a server is known', () => {
+  const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) =>
+    file.endsWith('.ts'),
+  )
+  const found = files.flatMap(
+    (file) =>
+      read(join('src', file))
+        .match(makesServer)
+        ?.map(() => `src/${file}`) ?? [],
+  )
+  const known = Object.entries(rowsByCall).flatMap(([file, calls]) => calls.map(() => file))
+  assert.deepEqual(found.sort(), known.sort())
+})
+
+test('each socket has a row in docs/sockets.md, and each row has a fuzzer', () => {
+  const rows = (read('docs/sockets.md').match(/(?<=^\| ).+?(?= \|)/gm) ?? []).slice(1)
+  const withoutRow = Object.values(rowsByCall)
+    .flat(2)
+    .filter((name) => !rows.includes(name))
+  assert.deepEqual(withoutRow, [])
+  const fuzzed = readdirSync('test/e2e')
+    .filter((file) => file.startsWith('attack-'))
+    .flatMap((file) => read(join('test/e2e', file)).match(/(?<=await fuzz\(t, ')[^']+/g) ?? [])
+  assert.deepEqual(fuzzed.sort(), rows.sort())
+})
