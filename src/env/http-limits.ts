@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 
 /** Docker's clients and browsers send one request at a time. */
 const maxUnanswered = 16
+const maxUpgradeDelayMs = 2000
 const tinyChunkBytes = 16
 const maxTinyChunksPerTurn = 2048
 
@@ -40,14 +41,26 @@ export function limitRequests(server: Server): void {
   if (server.listenerCount('upgrade') === 0) return
   const upgrade = takeListeners(server, 'upgrade')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    const start = () => socket.destroyed || upgrade(request, socket, head)
-    // Node.js has removed its own handler.
+    // Node.js has removed its own handlers. One connection can come here many times.
     socket.off('error', ignoreError).on('error', ignoreError)
-    // An earlier response may still own the connection.
+    socket.off('finish', skipUnread).on('finish', skipUnread)
     const last = [...(unanswered.get(socket) ?? [])].at(-1)
-    if (last === undefined) start()
-    else last.once('close', () => setImmediate(start))
+    if (last === undefined) {
+      upgrade(request, socket, head)
+      return
+    }
+    // An earlier response still owns the connection. Until it ends, nothing notices that the client has gone.
+    const timer = setTimeout(() => socket.destroy(), maxUpgradeDelayMs).unref()
+    last.once('close', () => {
+      clearTimeout(timer)
+      setImmediate(() => socket.destroyed || upgrade(request, socket, head))
+    })
   })
+}
+
+/** After a refusal, unread bytes would hide the end of the connection forever. */
+function skipUnread(this: Duplex): void {
+  if (this.listenerCount('data') === 0) this.resume()
 }
 
 /** The socket closes after an error, and its users notice that. */

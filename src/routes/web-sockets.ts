@@ -67,7 +67,7 @@ export class WebSockets {
    */
   async #attachToExec(id: string, socket: WebSocket): Promise<void> {
     // Keeps what comes before the process is there.
-    const terminal = createWebSocketStream(socket)
+    const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
     const [near, far] = duplexPair()
     this.#guard?.trust(far)
     this.#server.emit('connection', far)

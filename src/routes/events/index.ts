@@ -79,7 +79,8 @@ async function streamEvents(
   ).catch(onEngineEnd)
   const end = () => queue.close()
   const cancelTimer = range.until === undefined ? undefined : atTime(range.until)
-  stream.signal.addEventListener('abort', end, { once: true })
+  if (stream.signal.aborted) end()
+  else stream.signal.addEventListener('abort', end, { once: true })
 
   for (let lines = await queue.take(); lines !== undefined; lines = await queue.take()) {
     await stream.write(lines.map((line) => format.encode(line)).join(''))

@@ -21,6 +21,8 @@ export class ResponseStream {
     const { socket } = request.raw
     socket.once('end', hangUp)
     reply.raw.once('close', () => socket.off('end', hangUp))
+    // The client may have gone while the route prepared its answer.
+    if (socket.readableEnded || socket.destroyed) hangUp()
     reply.raw.writeHead(200, { 'Content-Type': contentType })
     reply.raw.flushHeaders()
   }
