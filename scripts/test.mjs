@@ -25,7 +25,7 @@ const files = (await compileChanged(out))
   .filter((file) =>
     soakAt === -1
       ? !file.endsWith(soakOnly) || args.length > 0
-      : file.endsWith(soakOnly) || /\/(seeds|docker-versions)\.js/.test(readFileSync(file, 'utf8')),
+      : file.endsWith(soakOnly) || /\/(seeds|docker-versions|fuzz)\.js/.test(readFileSync(file, 'utf8')),
   )
   .sort((a, b) => (a < b ? -1 : 1))
 if (files.length === 0) {

@@ -20,8 +20,6 @@ import { skepdPath } from '../lib/programs.js'
 import { Skepd } from '../lib/skepd.js'
 import { startUi } from '../lib/ui-process.js'
 
-// `npm run attack` plays more seeds. It finds this file by the name of sim/seeds.js.
-
 const maxStrangers = 256
 const dial = (to: Endpoint) => () => ({ socket: connect('port' in to ? to : { path: to.socketPath }) })
 const answers =

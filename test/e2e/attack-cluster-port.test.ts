@@ -14,8 +14,6 @@ import { dialTls, handshakeProtocol, respondsOverTls } from '../lib/fuzz/tls.js'
 import { needs } from '../lib/needs.js'
 import { WitnessProcess } from '../lib/witness-process.js'
 
-// `npm run attack` plays more seeds. It finds this file by the name of sim/seeds.js.
-
 const probe = { line: 'POST /call/probe', body: {} }
 const description = { Hostname: 'evil', Resources: { NanoCPUs: 1e9 } }
 const status = { state: 512, timestampMs: 0, message: 'started' }

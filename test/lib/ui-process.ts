@@ -6,10 +6,10 @@ import { skepPath } from './programs.js'
 export async function startUi(host: string, flags: readonly string[] = ['--no-browser'], env = {}) {
   const line = [skepPath, 'ui', '--format', 'json', '--host', host, ...flags]
   const ui = new DaemonProcess('skep ui', process.execPath, line, { ...process.env, ...env })
-  const url = await eventually('skep ui to say where it is', () => {
-    ui.assertRunning()
-    return /\{"url":"(.*)"\}/.exec(ui.log())?.[1] ?? false
-  })
+  const printed = () => /\{"url":"(.*)"\}/.exec(ui.log())?.[1]
+  await eventually('skep ui to say where it is', () => printed() !== undefined || !ui.running)
+  ui.assertRunning()
+  const url = printed() ?? ''
   const { origin, port, hash } = new URL(url)
   return { ui, url, origin, code: hash.slice(1), endpoint: { host: '127.0.0.1', port: Number(port) } }
 }

@@ -42,6 +42,7 @@ export const endlessApiRequests: StreamProtocol['endless'] = {
     httpRequest({ line: 'GET /events' }),
     httpRequest({ line: 'GET /info', headers: offer }),
   ],
+  'invalid frames for a terminal': [httpRequest({ line: 'GET /skep/v1/exec/abc/ws', messages: [] }), '\t\0'],
   'body of an attach': [
     httpRequest({ line: 'POST /containers/web/attach', headers: [...offer, 'Content-Length: 100000000'] }),
     ' ',
@@ -55,5 +56,10 @@ export function costlyApiRequests(): Readonly<Record<string, Buffer>> {
     lines.map((line) => [`${shape} in ${line}`, httpRequest({ line }, text)] as const),
   )
   const labels = httpRequest({ line: 'POST /configs/create' }, manyLabels(maxJsonValues - 10))
-  return { ...Object.fromEntries(longest), 'as many labels as allowed': labels }
+  const events = httpRequest({ line: 'GET /events?since=0' })
+  return {
+    ...Object.fromEntries(longest),
+    'a stream whose client leaves at once': events,
+    'as many labels as allowed': labels,
+  }
 }

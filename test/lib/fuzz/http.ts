@@ -19,26 +19,20 @@ const webSocket = [
   'Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==',
 ]
 const oddHeaders = [
-  ...[
-    'Content-Length: 99999999999',
-    'Content-Length: -1',
-    'Transfer-Encoding: chunked',
-    'Expect: 100-continue',
-  ],
-  ...[
-    'Expect: x',
-    'Connection: Upgrade\r\nUpgrade: tcp',
-    'Connection: Upgrade\r\nUpgrade: h2c',
-    'Connection: close',
-  ],
-  ...[
-    'Host: [',
-    'Origin: null',
-    'Content-Type: ;',
-    'X-Registry-Auth: bnVsbA',
-    'Sec-WebSocket-Protocol: ,',
-    'Trailer: a',
-  ],
+  'Content-Length: 99999999999',
+  'Content-Length: -1',
+  'Transfer-Encoding: chunked',
+  'Expect: 100-continue',
+  'Expect: x',
+  'Connection: Upgrade\r\nUpgrade: tcp',
+  'Connection: Upgrade\r\nUpgrade: h2c',
+  'Connection: close',
+  'Host: [',
+  'Origin: null',
+  'Content-Type: ;',
+  'X-Registry-Auth: bnVsbA',
+  'Sec-WebSocket-Protocol: ,',
+  'Trailer: a',
 ]
 const oddMethods = ['HEAD', 'CONNECT', 'OPTIONS', 'PUT', 'PRI']
 const oddEndings = [

@@ -52,9 +52,29 @@ export function mutateBytes(random: Random, input: Buffer): Buffer {
 }
 
 const oddValues: readonly unknown[] = [
-  ...[null, true, -1, 0, 0.5, 65_536, 2 ** 53, 1e300],
-  ...['', '\ud800', '\0', '__proto__', '../..', '{{', 'a'.repeat(20_000), `${'a-'.repeat(5000)}!`],
-  ...[[], [null], [[]], {}, { length: 1e9 }, { toString: 1 }, JSON.parse('{"__proto__":{"a":1}}')],
+  null,
+  true,
+  -1,
+  0,
+  0.5,
+  65_536,
+  2 ** 53,
+  1e300,
+  '',
+  '\ud800',
+  '\0',
+  '__proto__',
+  '../..',
+  '{{',
+  'a'.repeat(20_000),
+  `${'a-'.repeat(5000)}!`,
+  [],
+  [null],
+  [[]],
+  {},
+  { length: 1e9 },
+  { toString: 1 },
+  JSON.parse('{"__proto__":{"a":1}}'),
 ]
 
 /** Replaces one member of `value`, at any depth. */
