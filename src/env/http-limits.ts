@@ -15,13 +15,18 @@ const maxTinyChunksPerTurn = 2048
 export function limitRequests(server: Server): void {
   const unanswered = new WeakMap<Duplex, Set<ServerResponse>>()
   const admit = (request: IncomingMessage, response: ServerResponse): boolean => {
-    const responses = unanswered.get(request.socket) ?? new Set()
+    const { socket } = request
+    const responses = unanswered.get(socket) ?? new Set()
     if (responses.size >= maxUnanswered) {
-      cutOff(request.socket)
+      cutOff(socket)
       return false
     }
-    unanswered.set(request.socket, responses.add(response))
-    response.once('close', () => responses.delete(response))
+    unanswered.set(socket, responses.add(response))
+    response.once('close', () => {
+      responses.delete(response)
+      // After a response without a `Connection` header, Node.js forgets that the client has closed its side.
+      if (responses.size === 0 && socket.readableEnded) socket.end()
+    })
     if (request.headers['transfer-encoding'] !== undefined) limitTinyChunks(request, response)
     return true
   }
