@@ -15,7 +15,11 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],
   'src/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
   'src/executor/socket-mounts/relay-main.ts': [['socket mount']],
-  'src/node/cluster-port/cluster-server.ts': [['cluster port', 'port of a witness'], ['cluster port']],
+  'src/node/cluster-port/cluster-server.ts': [
+    ['cluster port', 'port of a witness'],
+    ['cluster port'],
+    ['cluster port'],
+  ],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // Never listens: it gets its connections from the node's own tunnel to a manager.
   'src/agent/engine-gate.ts': [[]],
