@@ -92,6 +92,8 @@ function secured(
     handshakes.admitted(socket)
     serve(socket)
   })
+  // Node.js only reports the timeout of a handshake.
+  server.on('tlsClientError', (_, socket) => socket.destroy())
   return (socket) => {
     handshakes.arrived(socket)
     socket.on('error', () => socket.destroy())
