@@ -39,7 +39,10 @@ export function limitRequests(server: Server): void {
   const handle = takeListeners(server, 'request')
   server.on('request', (request, response) => {
     if (!admit(request, response)) return
-    if (request.httpVersion === '1.1' && request.headers.host === undefined) refuse(response, 400)
+    const { host, trailer, 'transfer-encoding': encoding } = request.headers
+    // Only chunks can have a trailer. Node.js throws when a proxy forwards such a request.
+    const hasStrayTrailer = trailer !== undefined && encoding === undefined
+    if (hasStrayTrailer || (request.httpVersion === '1.1' && host === undefined)) refuse(response, 400)
     else handle(request, response)
   })
 

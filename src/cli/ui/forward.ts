@@ -11,7 +11,7 @@ import type { Forwarder } from './door.js'
 import { sessionName } from './enter-page.js'
 
 /** Headers about this command's own port, or about one connection only. */
-const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', sessionName]
+const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', 'trailer', sessionName]
 
 /** Sends requests to the daemon over connections that are used again: one by SSH takes a second to open. */
 export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly download: DownloadFile } {
