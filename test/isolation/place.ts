@@ -63,6 +63,11 @@ export class Place {
     await this.#run(['setpriv', ...nobody, 'perl', '-e', script('send')], `${lines.join('\n')}\n`)
   }
 
+  /** Sends one IPv4 datagram from a chosen port. */
+  async sendFrom(sourcePort: number, to: { readonly address: string; readonly port: number }): Promise<void> {
+    await this.send([`datagram ${sourcePort} ${to.address} ${to.port}`], false)
+  }
+
   /** Offers itself as IPv6 router on every interface. */
   async advertiseRouter(): Promise<void> {
     const lines = (await this.interfaces()).map(({ ifindex }) => `advertise ${ifindex}`)

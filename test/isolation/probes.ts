@@ -47,7 +47,7 @@ type Route = { readonly source: string; readonly isForged: boolean } & (
   { readonly device: string } | { readonly ifindex: number; readonly mac: string }
 )
 
-const vxlanPort = 4789
+export const vxlanPort = 4789
 /** Belongs to none of the swarm's networks. */
 const foreignVxlanId = 77
 let lastNumber = 0

@@ -1,5 +1,6 @@
 # Sends one packet for each line of input. A packet that the kernel refuses is a result, not an error.
 #   socket tcp|udp SOURCE|- INTERFACE|- ADDRESS PORT SEGMENT-SIZE|0 HEX
+#   datagram SOURCE-PORT IPV4-ADDRESS PORT
 #   frame INTERFACE-INDEX MAC|- ETHERTYPE HEX
 #   advertise INTERFACE-INDEX
 use strict;
@@ -31,6 +32,13 @@ sub from_socket {
   send($socket, pack('H*', $hex), $is_tcp ? $msg_fastopen : 0, address($family, $to, $port));
 }
 
+sub from_port {
+  my ($source_port, $to, $port) = @_;
+  socket(my $socket, AF_INET, SOCK_DGRAM, 0) or die "socket: $!";
+  bind($socket, address(AF_INET, '0.0.0.0', $source_port)) or die "bind: $!";
+  send($socket, '', 0, address(AF_INET, $to, $port));
+}
+
 my $packet_socket;
 
 sub as_frame {
@@ -49,7 +57,7 @@ sub advertise {
   send($socket, pack('C C n C C n N N', 134, 0, 0, 64, 0, 600, 0, 0), 0, $all_nodes);
 }
 
-my %senders = (socket => \&from_socket, frame => \&as_frame, advertise => \&advertise);
+my %senders = (socket => \&from_socket, datagram => \&from_port, frame => \&as_frame, advertise => \&advertise);
 while (<STDIN>) {
   my ($kind, @words) = split;
   $senders{$kind}->(@words);

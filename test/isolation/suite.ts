@@ -5,7 +5,7 @@ import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
 import { isSoak } from '../sim/seeds.js'
 import { IsolationBed, type BedOptions } from './bed.js'
-import { hasArrived, sendProbes, type Probe, type Scene } from './probes.js'
+import { hasArrived, sendProbes, vxlanPort, type Probe, type Scene } from './probes.js'
 import { cellOf, documentedTable, measuredTable, moreOpen } from './table.js'
 
 export const skip = needs('engine', 'current-docker', 'nftables', 'wireguard', 'cli')
@@ -61,6 +61,18 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
     test('no container in an overlay network can forge its source', () => {
       const forged = guarded.filter((probe) => probe.isForged && inOverlays.includes(probe.sender))
       assert.deepEqual([...new Set(forged.filter(hasArrived).map(cellOf))], [])
+    })
+
+    test('a container cannot make overlay traffic pass for its responses', async () => {
+      const peer = { address: bed.hosts.host(2).address, port: 40_000 }
+      for (const name of ['overlay', 'bridge']) {
+        const sender = scene.senders.get(name)
+        assert.ok(sender !== undefined)
+        // The second port is the control.
+        for (const sourcePort of [vxlanPort, vxlanPort + 1]) await sender.sendFrom(sourcePort, peer)
+        const flows = bed.hosts.host(1).run(`conntrack -D -p udp --orig-port-dst ${peer.port}`)
+        assert.deepEqual(flows.match(/(?<=sport=40000 dport=)\d+/g), [String(vxlanPort + 1)], name)
+      }
     })
 
     test('a container cannot become the IPv6 router of its host', async () => {

@@ -55,6 +55,8 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       'type filter hook postrouting priority 105; policy accept;',
       `${isNotOurDevice} oifname "skwg*" drop`,
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
+      // If a container's flow left the host from this port, the kernel would hand it the peers' packets as responses.
+      `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
       'type filter hook input priority -6; policy accept;',
