@@ -38,7 +38,7 @@ type Overlay = keyof typeof overlays
 
 /** Every container has a server on port 80. No container publishes `privatePort`. */
 const privatePort = 81
-const ports = { mesh: 8080, vpn: 8081, host: 9001, loopback: 9000 }
+export const ports = { mesh: 8080, vpn: 8081, host: 9001, loopback: 9000, bridge: 9002 }
 const lan = { address: '10.201.0.254', address6: 'fd77::fe', broadcast: '10.201.0.255' }
 /** Addresses of the interface `vpn0` on the first host. */
 const vpn = ['10.99.0.1', 'fd99::1']
@@ -149,14 +149,13 @@ export class IsolationBed {
     for (const [name, flags] of Object.entries(services)) {
       await manager.ok(`service create -d --no-resolve-image --mode global --name ${name} ${flags} whoami`)
     }
-    const loopback = ['tcp', 'udp']
-      .map((protocol) => `-p 127.0.0.1:${ports.loopback}:80/${protocol}`)
-      .join(' ')
+    const loopback = (port: number) =>
+      ['tcp', 'udp'].map((protocol) => `-p 127.0.0.1:${port}:80/${protocol}`).join(' ')
     const containers = {
-      bridged: '--network local',
+      bridged: `--network local ${loopback(ports.bridge)}`,
       neighbour: '--network local',
       macvlan: '--network lan --ip 10.201.0.100 --ip6 fd77::100',
-      private: `--network plain ${loopback}`,
+      private: `--network plain ${loopback(ports.loopback)}`,
     }
     for (const [name, flags] of Object.entries(containers))
       await manager.ok(`run -d --name ${name} ${flags} whoami`)

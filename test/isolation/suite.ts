@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { groupBy } from '../../src/env/group-by.js'
+import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
 import { isSoak } from '../sim/seeds.js'
-import { IsolationBed, type BedOptions } from './bed.js'
+import { IsolationBed, ports, type BedOptions } from './bed.js'
 import { hasArrived, sendProbes, vxlanPort, type Probe, type Scene } from './probes.js'
 import { cellOf, documentedTable, measuredTable, moreOpen } from './table.js'
 
@@ -73,6 +74,27 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
         const flows = bed.hosts.host(1).run(`conntrack -D -p udp --orig-port-dst ${peer.port}`)
         assert.deepEqual(flows.match(/(?<=sport=40000 dport=)\d+/g), [String(vxlanPort + 1)], name)
       }
+    })
+
+    // This is not in the table, because Docker 20.10 itself opens such a port to the LAN.
+    test('no container in an overlay network reaches a port that a bridge publishes at 127.0.0.1', async () => {
+      const destinations = (scene.targets.get('container in a bridge network') ?? []).flatMap((own) => [
+        { ...own, port: 80 },
+        { ...own, address: '127.0.0.1', port: ports.bridge },
+      ])
+      const probes = await sendProbes({
+        ...scene,
+        // The host is the control, and sends last.
+        senders: new Map([...scene.senders].filter(([name]) => [...inOverlays, 'host'].includes(name))),
+        targets: new Map([['port of a bridge', destinations]]),
+      })
+      const arrived = () => probes.filter(hasArrived)
+      await eventually("the host's probes", () => arrived().some(({ sender }) => sender === 'host'))
+      const others = arrived().filter(({ sender }) => sender !== 'host')
+      assert.deepEqual(
+        [...new Set(others.map((probe) => `${probe.sender} -> ${probe.destination.address}`))],
+        [],
+      )
     })
 
     test('a container cannot become the IPv6 router of its host', async () => {

@@ -55,7 +55,7 @@ export class Iptables {
         const program = programs[family]
         const present = await this.#read(program)
         if (present === undefined) return []
-        const ours = wanted.filter((one) => one.family === family && hasTarget(present, one.rule))
+        const ours = wanted.filter((one) => one.family === family && hasChains(present, one))
         return [{ program, ...compare(present, ours) }]
       }),
     )
@@ -80,12 +80,14 @@ const lockSeconds = '10'
 
 /** The forms of the rules that skepd writes. Users may have other rules for our interfaces. */
 const ownRule = new RegExp(
-  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|FORWARD -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
+  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
 )
 
-function hasTarget(present: readonly string[], rule: string): boolean {
-  const target = rule.split(' ').at(-1)
-  return target === 'ACCEPT' || present.includes(`-N ${target}`)
+const builtIn = new Set(['INPUT', 'FORWARD', 'ACCEPT'])
+
+function hasChains(present: readonly string[], { chain, rule }: WantedIptablesRule): boolean {
+  const target = rule.split(' ').at(-1) ?? ''
+  return [chain, target].every((name) => builtIn.has(name) || present.includes(`-N ${name}`))
 }
 
 interface Comparison {

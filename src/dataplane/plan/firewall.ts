@@ -1,4 +1,4 @@
-import { probePort } from '../addresses.js'
+import { loopbackSubnet, probePort } from '../addresses.js'
 import { families } from './families.js'
 import type { Leg } from './mesh-legs.js'
 import { nftChain, nftSet } from './nft.js'
@@ -44,6 +44,8 @@ export function firewallRules(
     nftChain('sk_guard-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
+      // Docker 20.10 would translate these packets to the ports that its containers publish at 127.0.0.1.
+      `iifname "skg*" ip daddr ${loopbackSubnet} drop`,
       'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
       ...families.flatMap(({ ip, ownSubnets }) =>
         ['saddr', 'daddr'].map((field) => `${ip} ${field} { ${ownSubnets.join(', ')} } drop`),
@@ -93,10 +95,14 @@ export function firewallRules(
 /** Each container has a route of its own, so the reverse path shows whether it uses its own address. */
 export const dropForgedSource = 'fib saddr . iif oif missing drop'
 
-/** Keeps containers out of Docker's bridge networks, with the chain by which Docker separates its own. */
-export const firewallIptables = (family: 4 | 6): WantedIptablesRule => ({
-  family,
-  chain: 'FORWARD',
-  position: 'first',
-  rule: '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2',
-})
+/**
+ * Keeps containers out of Docker's bridge networks, with the chain by which Docker separates its own. The rule is in two
+ * chains: Docker 20.10 puts each new network above our rule in FORWARD, and empties its own chain when it starts.
+ */
+export const firewallIptables = (family: 4 | 6): readonly WantedIptablesRule[] =>
+  (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({
+    family,
+    chain,
+    position: 'first',
+    rule: '-i skg+ -m conntrack ! --ctstate RELATED,ESTABLISHED,DNAT -j DOCKER-ISOLATION-STAGE-2',
+  }))

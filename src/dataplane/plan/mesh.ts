@@ -167,7 +167,7 @@ function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
   ])
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   return families.flatMap((family) => [
-    firewallIptables(family),
+    ...firewallIptables(family),
     ...forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
   ])
 }

@@ -52,10 +52,10 @@ export interface ProxiedPort {
 /** A rule of the `filter` table of `iptables` and `ip6tables`. */
 export interface WantedIptablesRule {
   readonly family: 4 | 6
-  readonly chain: 'INPUT' | 'FORWARD'
+  readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
   /** `first`: before the rules of others, so that none of them can refuse. `last`: whatever they refuse stays refused. */
   readonly position: 'first' | 'last'
-  /** `-i skg+ -j ACCEPT`. A jump to a chain that the host lacks is left out. */
+  /** `-i skg+ -j ACCEPT`. The rule is left out if the host lacks its chain or its target. */
   readonly rule: string
 }
 
