@@ -124,7 +124,6 @@ export class IsolationBed {
         `network create -d overlay --attachable --subnet 10.${number}.0.0/24${ipv6}${flags} ${name}`,
       )
     }
-    await manager.ok('network create --subnet 172.28.0.0/24 --ipv6 --subnet fd28::/64 local')
     const lanSubnets = `--subnet 10.201.0.0/24 --gateway ${lan.address} --ipv6 --subnet fd77::/64 --gateway ${lan.address6}`
     await manager.ok(`network create -d macvlan -o parent=eth0 ${lanSubnets} lan`)
     const ids = await Promise.all(
@@ -151,11 +150,13 @@ export class IsolationBed {
     }
     const loopback = (port: number) =>
       ['tcp', 'udp'].map((protocol) => `-p 127.0.0.1:${port}:80/${protocol}`).join(' ')
+    await manager.ok(`run -d --name private --network plain ${loopback(ports.loopback)} whoami`)
+    // Skep's rules exist by now, so Docker 20.10 puts this network's above them.
+    await manager.ok('network create --subnet 172.28.0.0/24 --ipv6 --subnet fd28::/64 local')
     const containers = {
       bridged: `--network local ${loopback(ports.bridge)}`,
       neighbour: '--network local',
       macvlan: '--network lan --ip 10.201.0.100 --ip6 fd77::100',
-      private: `--network plain ${loopback(ports.loopback)}`,
     }
     for (const [name, flags] of Object.entries(containers))
       await manager.ok(`run -d --name ${name} ${flags} whoami`)
