@@ -5,7 +5,7 @@ import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
-import { NodeVolumes, serveCall, transferPrefix } from '../transfer/index.js'
+import { NodeVolumes, serveCall, transferPrefix, type NodeImages } from '../transfer/index.js'
 
 /** Requests about containers that managers may send, and those that take over the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
@@ -32,7 +32,7 @@ export const doctorPath = '/skep/v1/doctor'
  * Serves this node's engine to managers, one request a stream: only what concerns a container of a task of this
  * node, and of that only what shows it, or talks to its processes. A manager that was taken over shall get no
  * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found, and
- * can list and move volumes.
+ * can list and move volumes, and copy the images that have Skep's tag.
  */
 export class EngineGate {
   readonly #env: Env
@@ -49,6 +49,7 @@ export class EngineGate {
     engine: HostEngine,
     taskOf: (containerId: string) => string | undefined,
     examine: () => Promise<readonly Finding[]>,
+    images: Pick<NodeImages, 'handlers'>,
   ) {
     this.#env = env
     this.#engine = engine
@@ -63,7 +64,7 @@ export class EngineGate {
         (error: unknown) => refuse(response, errorText(error)),
       )
     })
-    const { handlers } = new NodeVolumes(env, engine)
+    const handlers = [...new NodeVolumes(env, engine).handlers, ...images.handlers]
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted')
       socket.on('error', onError)

@@ -196,6 +196,7 @@ export class Allocator implements Loop {
       case 'configs':
       case 'volumes':
       case 'volumeMoves':
+      case 'localImages':
       case 'revisions':
       case 'deployments':
       case 'localVolumes':

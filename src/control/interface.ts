@@ -1,4 +1,5 @@
 import type { Dependency } from '../model/dependencies.js'
+import type { FoundImage } from '../model/local-images.js'
 import type { Cluster, MoveEnd } from '../model/objects.js'
 import type {
   ConfigSpec,
@@ -44,6 +45,8 @@ export interface Control {
   createService(args: {
     readonly spec: ServiceSpec
     readonly registryAuth?: string
+    /** Set by `pinningControl`, as for the other writes of specs. */
+    readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
   updateService(args: {
     readonly id: string
@@ -52,6 +55,7 @@ export interface Control {
     readonly registryAuth?: string
     readonly registryAuthFrom: 'spec' | 'previous-spec'
     readonly rollback: 'none' | 'previous'
+    readonly images?: readonly FoundImage[]
   }): Promise<void>
   /** Goes back to a former spec of the service, by its number. */
   rollbackService(args: { readonly id: string; readonly revision: number }): Promise<void>
@@ -99,6 +103,7 @@ export interface Control {
     readonly prune: boolean
     /** For the nodes' pulls: values of `X-Registry-Auth` by registry, such as `docker.io`. */
     readonly registryAuths?: Readonly<Record<string, string>>
+    readonly images?: readonly FoundImage[]
     /** The user who deploys it, for its history. */
     readonly author?: string
     /** Changes nothing, and only returns what would change. */

@@ -1,5 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Duplex } from 'node:stream'
+import type { Duplex, Readable } from 'node:stream'
 
 /**
  * The container engine of this host as an HTTP server of Docker's API: a real one behind a socket (`docker/`: Docker or
@@ -47,6 +47,8 @@ export interface EngineRequest {
   readonly apiVersion?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: unknown
+  /** A tar archive to send instead of `body`. If it fails, the request is cut off. */
+  readonly archive?: Readable
 }
 
 export interface EngineStreamResponse {

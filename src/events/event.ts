@@ -55,6 +55,7 @@ export function toEvent(change: Change, nowMs: number): SwarmEvent | undefined {
     case 'clusters':
     case 'volumes':
     case 'volumeMoves':
+    case 'localImages':
     case 'revisions':
     case 'deployments':
       return undefined

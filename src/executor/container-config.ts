@@ -1,5 +1,6 @@
 import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
 import { parseContainerOptions } from '../model/container-options.js'
+import { localDigestOfTask, localImageTag } from '../model/local-images.js'
 import { parseImageReference } from '../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../model/objects.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../model/spec/index.js'
@@ -55,7 +56,7 @@ export function containerConfig(
   const { NetworkingConfig, ExtraHosts, ...hostPart } = network
   const ownHosts = ExtraHosts ?? []
   return {
-    Image: familiarImage(spec.Image ?? ''),
+    Image: engineImageOf(task),
     ...(hasCommand && { Entrypoint: spec.Command }),
     Cmd: spec.Args ?? null,
     Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignedGenericResources ?? [])],
@@ -125,6 +126,12 @@ function systemLabels(task: AssignedTask): Record<string, string> {
     'com.docker.swarm.service.id': task.serviceId ?? '',
     'com.docker.swarm.service.name': task.serviceAnnotations.name,
   }
+}
+
+/** The name of the task's image on its node's engine. */
+export function engineImageOf(task: AssignedTask): string {
+  const digest = localDigestOfTask(task)
+  return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
 }
 
 /** As Docker's CLI shows an image: without `docker.io/library/`, with `:latest` where no tag is given. */

@@ -5,6 +5,7 @@ import { createControl } from '../control/index.js'
 import { Attachments } from '../control/attachments.js'
 import type { ControlContext } from '../control/context.js'
 import type { Control } from '../control/interface.js'
+import { pinningControl, type ImageFinder } from '../control/services/pin-images.js'
 import { localNetworksIn } from '../control/services/resolve-networks.js'
 import { Dispatcher, type HostProbe } from '../dispatcher/index.js'
 import type { Env } from '../env/env.js'
@@ -20,7 +21,7 @@ import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { obstaclesOn, rebalancerLoop, schedulerLoop } from '../scheduler/index.js'
 import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
-import { volumeMoverLoop } from '../transfer/index.js'
+import { imageLoop, volumeMoverLoop } from '../transfer/index.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
@@ -91,7 +92,7 @@ export class Manager {
   #ready = false
   readonly #leader: LeaderAccess
   readonly #relay: LeaderRelay
-  readonly #volumeMover: LoopFactory
+  readonly #transferLoops: readonly LoopFactory[]
   #hadLeader = false
   /** Node of the manager that led last, other than this one. */
   #formerLeaderId: string | undefined
@@ -111,6 +112,7 @@ export class Manager {
       readonly forward: Forward
       /** Name of the host engine's network that is called so. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
+      readonly findImage: ImageFinder['findImage']
       /** The way to the leader, for what this manager relays. */
       readonly leader: LeaderRelay
       /** Opens a tunnel from this manager to a node. */
@@ -130,7 +132,7 @@ export class Manager {
     this.#raft = options.raft
     this.#node = options.node
     this.#newCluster = options.newCluster
-    this.#volumeMover = volumeMoverLoop(obstaclesOn, options.openTunnel)
+    this.#transferLoops = [volumeMoverLoop(obstaclesOn, options.openTunnel), imageLoop(options.openTunnel)]
     this.events = options.events
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
@@ -146,7 +148,7 @@ export class Manager {
     this.attachments = new Attachments(env, store)
     this.leaderControl = this.controlFor(options.findLocalNetwork)
     this.#leader = new LeaderAccess(env, () => options.raft.leadership.leaderId !== undefined)
-    this.control = forwardingControl(
+    const forwarding = forwardingControl(
       this.leaderControl,
       () => this.members.leads,
       async (name, args) => {
@@ -156,6 +158,8 @@ export class Manager {
         return this.#leader.persist(() => options.forward({ name, args, localNetworks }), hasNotReachedLeader)
       },
     )
+    const { findImage, node } = options
+    this.control = pinningControl(forwarding, { view: store.view, nodeId: node.id, findImage })
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
     this.dispatcher = new Dispatcher(env, store, {
@@ -358,7 +362,7 @@ export class Manager {
       allocatorLoop,
       schedulerLoop,
       rebalancerLoop,
-      this.#volumeMover,
+      ...this.#transferLoops,
       versionLoop,
     ])
     this.#loops.start()

@@ -20,6 +20,7 @@ export const features = {
   localData: { since: 2, title: 'keeping tasks with their volumes' },
   volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
   intermediateRoot: { since: 3, title: 'an intermediate CA as the root' },
+  localImages: { since: 3, title: 'running an image without a registry' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features
@@ -28,12 +29,14 @@ export type Feature = keyof typeof features
 export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
   localVolumes: 'localData',
   volumeMoves: 'volumeMoves',
+  localImages: 'localImages',
 }
 
 /** Labels of services or of the swarm that the first version lacks. */
 export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
   ['skep.sticky', 'localData'],
   ['skep.volume-copies', 'localData'],
+  ['skep.image', 'localImages'],
 ])
 
 /** The part of a store's view that decides about features. */

@@ -7,6 +7,7 @@ import type {
   NetworkSpec,
   NodeDescription,
   NodeSpec,
+  Platform,
   PortConfig,
   SecretSpec,
   ServiceSpec,
@@ -329,6 +330,20 @@ export interface VolumeMove extends Meta {
 
 export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
 
+/**
+ * An image of services with `skep.image=local`. Its ID is the digest of the image's config. The record goes when no
+ * revision uses the image and no node has it. See `src/transfer/DESIGN.md`.
+ */
+export interface LocalImage extends Meta {
+  /** The name under which it was first deployed, for messages. */
+  readonly name: string
+  readonly platform: Platform
+  /** IDs of the nodes that have it. */
+  readonly holders: readonly string[]
+  /** Why the last copy to a node failed, by node ID. */
+  readonly failures: Readonly<Record<string, string>>
+}
+
 /** The one cluster object; its ID is the cluster's. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
@@ -410,6 +425,7 @@ export interface Tables {
   readonly volumes: Volume
   readonly localVolumes: LocalVolume
   readonly volumeMoves: VolumeMove
+  readonly localImages: LocalImage
   readonly clusters: Cluster
 }
 
@@ -424,6 +440,7 @@ export const tableNames = [
   'volumes',
   'localVolumes',
   'volumeMoves',
+  'localImages',
   'services',
   'revisions',
   'deployments',

@@ -2,6 +2,7 @@ import { allowLabel, checkAllowLabel } from './allow.js'
 import { brakeDelayLabel, checkBrakeLabel } from './brake.js'
 import { containerOptionLabels, parseContainerOptions } from './container-options.js'
 import { SwarmError } from './errors.js'
+import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
 import { parsePlacementLabels, placementLabelNames, swarmLabelNames } from './placement.js'
 import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
@@ -19,6 +20,7 @@ export const serviceLabelNames: readonly string[] = [
   ...placementLabelNames,
   ...containerOptionLabels,
   ...networkLabelNames,
+  imageSourceLabel,
 ]
 
 /** Labels of containers that Skep understands. */
@@ -37,6 +39,7 @@ export function checkSkepLabels(
   parsePlacementLabels(serviceLabels)
   parseContainerOptions(serviceLabels)
   parseNetworkLabels(serviceLabels)
+  checkImageSourceLabel(serviceLabels)
   parseSimLabels(
     Object.fromEntries(Object.entries(containerLabels).filter(([name]) => name.startsWith(simPrefix))),
   )

@@ -1,4 +1,5 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
+import type { ImageFinder } from '../control/services/pin-images.js'
 import type { Env } from '../env/env.js'
 import { Manager, noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText } from '../model/errors.js'
@@ -23,6 +24,7 @@ export interface ManagerRunOptions {
   readonly state: SavedNodeState
   /** Only at the founding of the swarm. */
   readonly founding?: Founding
+  readonly findImage: ImageFinder['findImage']
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** The other members removed this one. May be called again. */
   readonly onRemoved: () => void
@@ -154,7 +156,7 @@ function newManager(
   env: Env,
   replica: Replica,
   { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
-  { keys, identity, state, founding, findLocalNetwork, isAgentAlive }: ManagerRunOptions,
+  { keys, identity, state, founding, findLocalNetwork, findImage, isAgentAlive }: ManagerRunOptions,
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
@@ -167,6 +169,7 @@ function newManager(
     newCluster: founding?.newCluster,
     openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
     findLocalNetwork,
+    findImage,
     events: replica.events,
     forward: (write) => {
       if (replica.leader === undefined) return Promise.reject(clusterError('Unknown', noLeaderText))

@@ -20,6 +20,7 @@ import { SwarmError, errorText } from '../model/errors.js'
 import type { IssuedCertificate } from '../manager/ca-server.js'
 import type { Manager } from '../manager/manager.js'
 import type { StopScope } from '../model/node-absence.js'
+import { NodeImages } from '../transfer/index.js'
 import { tunnelStream, type SessionMessage, type TunnelMessage } from '../wire/index.js'
 import { defaultClusterPort, parseHostPort, type NetworkInterface } from './addresses.js'
 import { createBackup, type Backup } from './backup/backup.js'
@@ -100,6 +101,7 @@ export class SwarmRun {
   readonly #managers: ManagerAccess
   readonly #agent: Agent
   readonly #gate: EngineGate
+  readonly #images: NodeImages
   readonly #renewer: CertificateRenewer
   readonly #stopping = new AbortController()
   readonly #onRegistered: () => void
@@ -158,11 +160,13 @@ export class SwarmRun {
       ),
     })
     void this.registered.then(() => this.attachments.sweep())
+    this.#images = new NodeImages(env, host.engine)
     this.#gate = new EngineGate(
       env,
       host.engine,
       (containerId) => this.#agent.taskOfContainer(containerId),
       host.examine,
+      this.#images,
     )
     this.#renewer = new CertificateRenewer(env, {
       keys: this.#keys,
@@ -454,6 +458,7 @@ export class SwarmRun {
       identity: certificateIdentity(this.#keys.certificate),
       state: this.#state,
       findLocalNetwork: this.#host.findLocalNetwork,
+      findImage: (reference, keep) => this.#images.find(reference, keep),
       onRemoved: () => this.#onEvicted(raftMemberId),
       onUnsupported: this.#onUnsupported,
       isAgentAlive: () => this.#agent.isAtWork,

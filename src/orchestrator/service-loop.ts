@@ -4,6 +4,7 @@ import { declaredDataMounts } from '../model/local-volumes.js'
 import type { Service, Task } from '../model/objects.js'
 import { placementOf } from '../model/placement.js'
 import { TaskState } from '../model/task-state.js'
+import { awaitedImage } from '../store/local-images.js'
 import type { Loop, LoopFactory } from '../store/loop.js'
 import { keepRevision } from '../store/revisions.js'
 import type { View } from '../store/schema.js'
@@ -327,6 +328,7 @@ class ServiceLoop implements Loop {
     const view: RolloutView = {
       ...this.#viewOf(tx, service),
       tasksOf: (key) => tx.tasks.by('slot', key),
+      awaitsImage: awaitedImage(tx, service) !== undefined,
       fitsInsteadOf: (task, old) => this.#fitsInsteadOf(tx, task, old),
     }
     const step = rollout.advance(view, tasksPerTransaction(service))

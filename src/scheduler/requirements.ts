@@ -1,6 +1,7 @@
 import { isDockerSocket } from '../engine/docker-socket.js'
 import type { Feature } from '../model/cluster-version.js'
 import { tryParseConstraints, type Constraint } from '../model/constraint.js'
+import { usesLocalImage } from '../model/local-images.js'
 import type { Task } from '../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../model/placement.js'
 import type { Platform } from '../model/spec/index.js'
@@ -94,9 +95,12 @@ export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
 }
 
 /** Features without which a node would not run the task as specified. */
-function featuresOf({ spec }: Task): readonly Feature[] {
+function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
   const mounts = spec.ContainerSpec?.Mounts ?? []
-  return mounts.some(({ Source = '' }) => isDockerSocket(Source)) ? ['socketMounts'] : []
+  const needed: Feature[] = []
+  if (mounts.some(({ Source = '' }) => isDockerSocket(Source))) needed.push('socketMounts')
+  if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
+  return needed
 }
 
 type AffinityRequirements = Pick<

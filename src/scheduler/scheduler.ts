@@ -124,6 +124,7 @@ export class Scheduler implements Loop {
       case 'secrets':
       case 'configs':
       case 'volumeMoves':
+      case 'localImages':
       case 'revisions':
       case 'deployments':
         break

@@ -59,6 +59,7 @@ const indexes = {
     ),
   },
   volumeMoves: {},
+  localImages: {},
   services: {
     name: byName<Service>(),
     /** By the ID of a network that its tasks join. */
@@ -124,7 +125,7 @@ export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K
 
 type UniquelyNamed = Exclude<
   TableName,
-  'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes' | 'volumeMoves'
+  'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes' | 'volumeMoves' | 'localImages'
 >
 
 /** Whether no two objects of the table may have the same name, whatever the case. */
@@ -135,7 +136,8 @@ export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
     table !== 'deployments' &&
     table !== 'tasks' &&
     table !== 'localVolumes' &&
-    table !== 'volumeMoves'
+    table !== 'volumeMoves' &&
+    table !== 'localImages'
   )
 }
 
@@ -161,6 +163,7 @@ export function emptyTables(): TableSet {
     volumes: new Table(indexes.volumes),
     localVolumes: new Table(indexes.localVolumes),
     volumeMoves: new Table(indexes.volumeMoves),
+    localImages: new Table(indexes.localImages),
     services: new Table(indexes.services),
     revisions: new Table(indexes.revisions),
     deployments: new Table(indexes.deployments),

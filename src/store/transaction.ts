@@ -60,6 +60,7 @@ export class Draft implements Tx {
   readonly volumes: View['volumes']
   readonly localVolumes: View['localVolumes']
   readonly volumeMoves: View['volumeMoves']
+  readonly localImages: View['localImages']
   readonly services: View['services']
   readonly revisions: View['revisions']
   readonly deployments: View['deployments']
@@ -83,6 +84,7 @@ export class Draft implements Tx {
     this.volumes = head.volumes
     this.localVolumes = head.localVolumes
     this.volumeMoves = head.volumeMoves
+    this.localImages = head.localImages
     this.services = head.services
     this.revisions = head.revisions
     this.deployments = head.deployments

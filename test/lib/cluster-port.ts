@@ -148,6 +148,7 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
+      findImage: () => Promise.resolve(undefined),
       findLocalNetwork: () => Promise.resolve(undefined),
       onRemoved: () => undefined,
       onUnsupported: () => undefined,

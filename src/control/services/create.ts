@@ -4,6 +4,7 @@ import { clusterError } from '../../model/errors.js'
 import { randomName } from '../../model/names.js'
 import type { Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
+import { recordImages } from '../../store/local-images.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { Control } from '../interface.js'
@@ -23,7 +24,7 @@ const nameAttempts = 20
  */
 export async function createService(
   context: ControlContext,
-  { spec: sent, registryAuth }: Parameters<Control['createService']>[0],
+  { spec: sent, registryAuth, images }: Parameters<Control['createService']>[0],
 ): Promise<{ readonly id: string }> {
   const { env, store } = context
   const resolved = await resolveNetworks(context, sent)
@@ -34,6 +35,7 @@ export async function createService(
   await store.update((tx) => {
     const spec =
       named === resolved ? checked : { ...checked, Name: freeName(context, tx, checked.Name ?? '') }
+    recordImages(tx, images)
     addService(tx, { id, spec, ...(registryAuth !== undefined && { registryAuth }) })
   })
   return { id }

@@ -5,6 +5,7 @@ import { randomName } from '../../model/names.js'
 import type { RevisionCause, Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Patch } from '../../store/action.js'
+import { recordImages } from '../../store/local-images.js'
 import { currentRevision, keepRevision, revisionsOf } from '../../store/revisions.js'
 import type { Tx } from '../../store/store.js'
 import { checkVersion, type ControlContext } from '../context.js'
@@ -59,6 +60,7 @@ export function changeService(tx: Tx, args: Args): void {
   checkIngressPresent(tx, patch.spec ?? spec)
   mustAllowOptions(tx, patch.spec ?? spec, service.spec)
   checkVersion(service, args.version)
+  recordImages(tx, args.images)
   replace(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
 }
 

@@ -3,6 +3,7 @@ import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
 import type { NetworkSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
+import { recordImages } from '../../store/local-images.js'
 import { copiesOf, ensureCopy } from '../../store/local-volumes.js'
 import type { Tx } from '../../store/store.js'
 import { namedVolume } from '../../store/volume-moves.js'
@@ -61,6 +62,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   // Others may have changed the stack since its last deployment. Without this, nobody could go back to that.
   keepState(tx, name)
   recordFoundVolumes(tx, args)
+  recordImages(tx, args.images)
   for (const spec of stack.networks) yield applyNetwork(context, tx, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)

@@ -46,6 +46,7 @@ export function sendThrough(
       reject(signal.reason as Error)
       return
     }
+    const { archive } = request
     const body = request.body === undefined ? undefined : Buffer.from(JSON.stringify(request.body))
     const outgoing: ClientRequest = httpRequest({
       agent: new DoorAgent(door),
@@ -57,6 +58,7 @@ export function sendThrough(
         Host: 'docker',
         ...request.headers,
         ...(body !== undefined && { 'Content-Type': 'application/json', 'Content-Length': body.length }),
+        ...(archive !== undefined && { 'Content-Type': 'application/x-tar' }),
       },
     })
     const onAbort = () => outgoing.destroy(signal?.reason as Error)
@@ -70,7 +72,8 @@ export function sendThrough(
       incoming.on('error', () => undefined)
       resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
     })
-    outgoing.end(body)
+    if (archive === undefined) outgoing.end(body)
+    else archive.on('error', (error) => outgoing.destroy(error)).pipe(outgoing)
   })
 }
 

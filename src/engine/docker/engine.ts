@@ -157,7 +157,7 @@ export class DockerEngine implements HostEngine {
       const answer = await send()
       this.#onAnswer(answer.headers)
       // Of a version that this engine does not speak: nothing was done.
-      if (!this.#isStale || answer.status !== 400) return answer
+      if (!this.#isStale || answer.status !== 400 || request.archive !== undefined) return answer
       answer.body.resume()
       await this.#refresh()
       return await send()

@@ -10,6 +10,7 @@ import type {
   LatestAnswer,
 } from '../interface.js'
 import { failure, json, type SimAnswer } from './api/answer.js'
+import { answerArchiveCall } from './api/image-archives.js'
 import { answer } from './api/router.js'
 import { simApiVersion, simMinApiVersion } from './api/system.js'
 import type { SimJournal } from './journal.js'
@@ -56,11 +57,14 @@ export class SimulatedEngine implements HostEngine {
 
   #ask(request: EngineRequest, signal: AbortSignal): Promise<SimAnswer> {
     const url = new URL(request.path, 'http://engine')
-    return answer(this.world, request.method, url.pathname, {
-      query: url.searchParams,
-      body: request.body,
-      signal,
-    })
+    return (
+      answerArchiveCall(this.world, url.pathname, request.archive) ??
+      answer(this.world, request.method, url.pathname, {
+        query: url.searchParams,
+        body: request.body,
+        signal,
+      })
+    )
   }
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, _apiVersion: string): void {

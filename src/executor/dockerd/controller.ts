@@ -9,7 +9,7 @@ import { abortable } from '../abort.js'
 import {
   containerConfig,
   containerSpecOf,
-  familiarImage,
+  engineImageOf,
   stopTimeoutSeconds,
   taskIdLabel,
   templateContext,
@@ -71,8 +71,8 @@ export class DockerController implements Controller {
   async prepare(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
     const task = this.#task
-    const { Image = '', Mounts = [] } = containerSpecOf(task)
-    const image = familiarImage(Image)
+    const { Mounts = [] } = containerSpecOf(task)
+    const image = engineImageOf(task)
     // Checks first, so that a task that cannot work leaves nothing behind.
     checkMountOptions(Mounts, this.#host.api.engine.apiVersion)
     const files = planFiles(task, this.#dependencies)

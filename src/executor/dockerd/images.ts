@@ -1,7 +1,9 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
+import { usesLocalImage } from '../../model/local-images.js'
 import { abortable } from '../abort.js'
+import { awaitCopy } from '../await-copy.js'
 import type { AssignedTask } from '../interface.js'
 import { registryAuthHeader, type RegistryCredentials } from '../registry/credentials.js'
 import { noSuchImage } from '../task-errors.js'
@@ -37,6 +39,8 @@ export class Images {
    * @throws {TaskError} that says why there is none.
    */
   async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
+    if (usesLocalImage(task.serviceAnnotations.labels))
+      return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
     const isFixed = image.includes('@') || /^(?:sha256:)?[0-9a-f]{64}$/.test(image)
     const mayBeLocal = isFixed || this.#options.preferOfflineImage === true
     if (mayBeLocal && (await this.#api.hasImage(image, signal))) return

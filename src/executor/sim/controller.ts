@@ -2,15 +2,17 @@ import type { SimContainer } from '../../engine/sim/container.js'
 import { simLogs } from '../../engine/sim/logs.js'
 import type { SimWorld } from '../../engine/sim/world.js'
 import { errorText } from '../../model/errors.js'
+import { usesLocalImage } from '../../model/local-images.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../model/objects.js'
 import { defaultSimBehaviour, parseSimLabels } from '../../model/sim-labels.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import { abortable } from '../abort.js'
+import { awaitCopy } from '../await-copy.js'
 import {
   containerConfig,
   containerSpecOf,
-  familiarImage,
+  engineImageOf,
   stopTimeoutSeconds,
   taskIdLabel,
 } from '../container-config.js'
@@ -42,12 +44,15 @@ export class SimController implements Controller {
     if (this.#find() !== undefined) return
     const task = this.#task
     const spec = containerSpecOf(task)
-    const image = familiarImage(spec.Image ?? '')
+    const image = engineImageOf(task)
     // Nothing reads the files; but what is missing or cannot be expanded must fail as on a real engine.
     planFiles(task, this.#dependencies)
     const { pull } = { ...defaultSimBehaviour, ...asTaskError(() => parseSimLabels(spec.Labels ?? {})) }
     if (pull === 'fail') throw new TaskError(`No such image: ${image}`)
-    await this.#world.images.pull(image, pull, signal)
+    const { env, images } = this.#world
+    if (usesLocalImage(task.serviceAnnotations.labels))
+      await awaitCopy(env, () => images.find(image) !== undefined, signal)
+    else await images.pull(image, pull, signal)
     signal.throwIfAborted()
     if (this.#find() !== undefined) return
     const network = asTaskError(() => joinNetworks(this.#world, task))

@@ -1,4 +1,5 @@
 import type { Node, Service, Task } from '../../model/objects.js'
+import { imageWaitText } from '../../store/local-images.js'
 import { revisionsOf } from '../../store/revisions.js'
 import type { View } from '../../store/store.js'
 import { groupByNode, groupBySlot } from '../slot.js'
@@ -118,7 +119,10 @@ function judge(
   if (isPaused(service)) {
     return { state: 'paused', reason: withTrouble(service.updateStatus?.message ?? '', failing?.reason) }
   }
-  const trouble = (failing ?? slots.find(({ state }) => state === 'waiting'))?.reason ?? service.waitsFor
+  const trouble =
+    (failing ?? slots.find(({ state }) => state === 'waiting'))?.reason ??
+    service.waitsFor ??
+    imageWaitText(view, service)
   const outdated = slots.filter(({ isOutdated }) => isOutdated).length
   if (isUpdating(service) || outdated > 0) {
     const done = isRollingBack(service) ? 'rolled back' : 'updated'

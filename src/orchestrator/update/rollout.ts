@@ -19,6 +19,8 @@ import {
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   readonly fitsInsteadOf: FitsInsteadOf
+  /** Nodes are still getting the new image, so no further slot may begin. */
+  readonly awaitsImage: boolean
   readonly nowMs: number
   /** For users: when an update began or ended. */
   readonly wallMs: number
@@ -60,6 +62,9 @@ const nothingFound = (): Found => ({
 
 /** Slots that one step begins with at most: each is two changes or more. */
 const maxUpdates = 80
+
+/** How often a rollout looks whether the nodes have the new image. */
+const imageRecheckMs = 250
 
 /**
  * How long the drain of a node may get nowhere with a service. After that it stops what is left there, as
@@ -135,7 +140,10 @@ export class Rollout {
   }
 
   /** Finds out which of these slots are not up to date or not in their place. */
-  look(view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf'>, slots: readonly RolloutSlot[]): void {
+  look(
+    view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
+    slots: readonly RolloutSlot[],
+  ): void {
     for (const slot of slots) {
       const key = placeKey(view.service.id, slot.place)
       if (this.#isNew) {
@@ -196,7 +204,8 @@ export class Rollout {
     const updates: SlotUpdate[] = []
     const overdue = this.#takeOverdue(view, most)
     for (const slot of overdue) updates.push(planSlotUpdate(slot, view, true))
-    while (updates.length < most) {
+    const isHeld = view.awaitsImage && this.#queue.length > 0
+    while (!isHeld && updates.length < most) {
       const slot = this.#takeNext(view, limit)
       if (slot === undefined) break
       const key = placeKey(service.id, slot.place)
@@ -212,9 +221,9 @@ export class Rollout {
     const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
     const waitingTaskIds = this.#tellWaiting(view, most - updates.length)
-    if (this.#active.size > 0 || more) {
+    if (this.#active.size > 0 || more || isHeld) {
       const updateStatus = this.#begun(view)
-      const recheckAtMs = Math.min(dueMs, this.#overdueAtMs())
+      const recheckAtMs = Math.min(dueMs, this.#overdueAtMs(), isHeld ? nowMs + imageRecheckMs : Infinity)
       return {
         updates,
         waitingTaskIds,

@@ -48,6 +48,7 @@ async function start(context: TestContext) {
     engine,
     (id) => (id === task ? 't1' : undefined),
     () => Promise.resolve([finding]),
+    { handlers: [] },
   )
   const door = {
     async connect() {

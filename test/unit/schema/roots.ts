@@ -1,4 +1,4 @@
-import type { Static } from 'typebox'
+import type { Static, TSchema } from 'typebox'
 import type { Control } from '../../../src/control/interface.js'
 import type { CertificateRequest, IssuedCertificate } from '../../../src/manager/ca-server.js'
 import type { ForwardedWrite } from '../../../src/manager/forwarding-control.js'
@@ -11,6 +11,7 @@ import type { MemberContext } from '../../../src/raft/index.js'
 import type { Frame } from '../../../src/raft/transport/frames.js'
 import type { Action } from '../../../src/store/action.js'
 import type { ArchiveRecord } from '../../../src/transfer/archive/format.js'
+import type { imageCalls } from '../../../src/transfer/images/protocol.js'
 import type { volumeCalls } from '../../../src/transfer/volumes/protocol.js'
 import type { AgentMessage, LogFrame, ManagerMessage, RelayFrame } from '../../../src/wire/index.js'
 
@@ -18,9 +19,9 @@ type Calls<T> = {
   [K in keyof T]: T[K] extends (...args: infer A) => Promise<infer R> ? { args: A; result: R } : never
 }
 
-type VolumeCalls = {
-  [K in keyof typeof volumeCalls]: {
-    [Part in 'args' | 'result']: Static<(typeof volumeCalls)[K][Part]['schema']>
+type NodeCalls<T extends Record<string, Record<'args' | 'result', { schema: TSchema }>>> = {
+  [K in keyof T]: {
+    [Part in 'args' | 'result']: Static<T[K][Part]['schema']>
   }
 }
 
@@ -41,7 +42,8 @@ export interface Roots {
     joinRaft: Static<typeof JoinRaftSchema>
     tunnel: TunnelRequest
     attachments: Calls<AttachmentClient>
-    volumes: { calls: VolumeCalls; archive: ArchiveRecord }
+    volumes: { calls: NodeCalls<typeof volumeCalls>; archive: ArchiveRecord }
+    images: NodeCalls<typeof imageCalls>
     forwarded: ForwardedWrite
     writes: Calls<Control>
   }

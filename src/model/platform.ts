@@ -1,0 +1,19 @@
+import type { Node } from './objects.js'
+import type { Platform } from './spec/index.js'
+
+/** Whether the node has one of the platforms. An empty field of a platform matches everything. */
+export function hasPlatform(node: Node, platforms: readonly Platform[]): boolean {
+  const own = node.description?.Platform
+  if (own === undefined) return false
+  const architecture = normalArchitecture(own.Architecture ?? '')
+  return platforms.some(
+    ({ Architecture = '', OS = '' }) =>
+      (Architecture === '' || normalArchitecture(Architecture) === architecture) &&
+      (OS === '' || OS === own.OS),
+  )
+}
+
+function normalArchitecture(name: string): string {
+  if (name === 'x86_64') return 'amd64'
+  return name === 'aarch64' ? 'arm64' : name
+}

@@ -1,0 +1,81 @@
+import { nodeHasFeature } from '../model/cluster-version.js'
+import { nodeMatches, tryParseConstraints } from '../model/constraint.js'
+import { localDigestOf, localDigestOfTask, type FoundImage } from '../model/local-images.js'
+import type { LocalImage, Node, Service } from '../model/objects.js'
+import { hasPlatform } from '../model/platform.js'
+import { TaskState } from '../model/task-state.js'
+import type { View } from './schema.js'
+import type { Tx } from './transaction.js'
+
+/** Records the images of a write, in the transaction that starts to use them. */
+export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
+  for (const { digest, name, platform, nodeId } of images) {
+    if (tx.localImages.get(digest) !== undefined) setHolder(tx, digest, nodeId, true)
+    else tx.create('localImages', { id: digest, name, platform, holders: [nodeId], failures: {} })
+  }
+}
+
+/** Records whether a node has an image, and forgets its last failure. Writes nothing if that is no change. */
+export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean): void {
+  const image = tx.localImages.get(digest)
+  if (image === undefined) return
+  const { [nodeId]: failure, ...failures } = image.failures
+  if (image.holders.includes(nodeId) === holds && failure === undefined) return
+  const others = image.holders.filter((id) => id !== nodeId)
+  tx.update('localImages', digest, { holders: holds ? [...others, nodeId] : others, failures })
+}
+
+/** Whether the leader can call the node about images now. */
+export function takesImageCalls(node: Node): boolean {
+  return node.status.state === 'ready' && node.witness !== true && nodeHasFeature(node, 'localImages')
+}
+
+export interface AwaitedImage {
+  readonly image: LocalImage
+  /** Never empty. */
+  readonly nodes: readonly Node[]
+}
+
+/**
+ * The nodes that must get the service's image before an update stops a task with another image. These are all nodes
+ * that could run the service, because the scheduler chooses only after the old task has made room.
+ */
+export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | undefined {
+  const digest = localDigestOf(spec)
+  const image = digest === undefined ? undefined : view.localImages.get(digest)
+  if (image === undefined) return undefined
+  const runsOtherImage = view.tasks
+    .by('service', id)
+    .some(
+      (task) =>
+        task.desiredState === TaskState.Running &&
+        task.status.state === TaskState.Running &&
+        localDigestOfTask(task) !== digest,
+    )
+  if (!runsOtherImage) return undefined
+  const constraints = tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? []
+  const holders = new Set(image.holders)
+  const nodes = view.nodes
+    .list()
+    .filter((node) => !holders.has(node.id) && takesImageCalls(node) && node.spec.Availability === 'active')
+    .filter((node) => hasPlatform(node, [image.platform]) && nodeMatches(constraints, node))
+  return nodes.length === 0 ? undefined : { image, nodes }
+}
+
+const namedNodes = 3
+
+/** `waits for its image to reach node-2, node-3`, with the reason if a copy has failed. */
+export function imageWaitText(view: View, service: Service): string | undefined {
+  const awaited = awaitedImage(view, service)
+  if (awaited === undefined) return undefined
+  const { image, nodes } = awaited
+  const names = nodes.map(hostnameOf).sort()
+  const more = names.length > namedNodes ? ` and ${names.length - namedNodes} more` : ''
+  const [failure] = nodes.flatMap(({ id }) => image.failures[id] ?? [])
+  const reason = failure === undefined ? '' : ` (${failure})`
+  return `waits for its image to reach ${names.slice(0, namedNodes).join(', ')}${more}${reason}`
+}
+
+export function hostnameOf({ id, description }: Node): string {
+  return description?.Hostname ?? id
+}

@@ -1,0 +1,13 @@
+import { Type } from 'typebox'
+import { defineCall } from '../calls.js'
+
+const Digest = Type.String({ pattern: '^sha256:[0-9a-f]{64}$' })
+const Image = Type.Object({ digest: Digest })
+
+/** Calls from the leader to nodes about local images. `NodeImages` describes each call. Any of them can be repeated. */
+export const imageCalls = {
+  check: defineCall('check-image', Image, Type.Boolean()),
+  send: defineCall('send-image', Image, Type.Null()),
+  receive: defineCall('receive-image', Image, Type.Null()),
+  sweep: defineCall('sweep-images', Type.Object({ used: Type.Array(Digest) }), Type.Array(Digest)),
+}

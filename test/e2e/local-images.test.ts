@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { needs } from '../lib/needs.js'
+
+const [leader, follower, worker] = [1, 2, 3]
+
+suite('local images on simulated engines', { skip: needs('cli') }, () => {
+  let cluster: TestCluster
+
+  before(async () => {
+    cluster = await TestCluster.start(3)
+    await cluster.init(leader)
+    await Promise.all([cluster.join(follower, 'manager'), cluster.join(worker, 'worker')])
+  })
+  after(() => cluster?.stop())
+
+  const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
+
+  /** Stands for a build on the follower. @returns the image's ID. */
+  async function build(source: string): Promise<string> {
+    await on(follower, `pull ${source}`)
+    await on(follower, `tag ${source} app:latest`)
+    return on(follower, 'image inspect -f {{.Id}} app')
+  }
+
+  function runs(id: string): Promise<unknown> {
+    return eventually(`the worker to run ${id}`, async () => {
+      const reply = await cluster.node(worker).skepd.request('GET', '/containers/json')
+      const containers = reply.json() as readonly { ImageID: string }[]
+      return containers.length === 1 && containers[0]?.ImageID === id
+    })
+  }
+
+  test("an image of a follower runs on a worker, and a rollback outlives the tag's move", async () => {
+    const create = 'service create -d --name web -l skep.image=local --constraint node.role==worker app'
+    assert.match(
+      await cluster.node(follower).docker.fails(create),
+      /node-2 has no image app:latest: build or load/,
+    )
+    const first = await build('first')
+    await on(follower, create)
+    await runs(first)
+    const second = await build('second')
+    await on(follower, 'service update -d --image app web')
+    await runs(second)
+    await on(leader, 'service rollback -d web')
+    await runs(first)
+  })
+})
