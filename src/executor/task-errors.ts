@@ -6,6 +6,8 @@ export const unhealthyText = 'dockerexec: unhealthy container'
 export const destroyedText = 'dockerexec: container destroyed'
 export const imageRequiredText = 'dockerexec: image required'
 
+export const interruptedText = 'the container stopped while its engine or its host restarted'
+
 /**
  * How a container's end is reported: undefined for a good one.
  * @param cause why it ended, where that is known: `dockerexec: unhealthy container`.

@@ -22,6 +22,7 @@ import { costPerTransaction, writeSteps, type OwnedStep, type PlanStep } from '.
 import type { Place } from './task.js'
 import { KeyedTimers } from './timers.js'
 import { afterUpdateFailure, isUpdateFailure } from './update/failure.js'
+import { hasDoneItsWork } from './update/one-shot.js'
 import { Rollout, type RolloutView } from './update/rollout.js'
 import { TaskWriter, tasksPerTransaction } from './write.js'
 import { Work } from '../store/work.js'
@@ -306,6 +307,7 @@ class ServiceLoop implements Loop {
     let current = service
     for (const task of tasks) {
       if (!isUpdateFailure(current, task, this.#marks.ranMs(task)) || !isDue(task, tx.clusterMs)) continue
+      if (hasDoneItsWork(tx, current, task, tasks)) continue
       failed.add(task.id)
       this.#rollouts.get(service.id)?.noteFailure(key, tx.clusterMs)
       const patch = afterUpdateFailure(current, task)

@@ -1,4 +1,5 @@
 import { nanosPerMs } from '../model/duration.js'
+import { monitorPeriodMs } from '../model/monitor-period.js'
 import type { Service, Task } from '../model/objects.js'
 import type { RestartPolicy, ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
@@ -57,8 +58,6 @@ export interface UpdateRules {
   readonly order: 'stop-first' | 'start-first'
 }
 
-const defaultMonitorMs = 5000
-
 /** The rules of the update under way: a rollback has its own. */
 export function updateRules(service: Pick<Service, 'spec' | 'updateStatus'>): UpdateRules {
   const { spec } = service
@@ -69,7 +68,7 @@ export function updateRules(service: Pick<Service, 'spec' | 'updateStatus'>): Up
     parallelism: config === undefined ? 1 : (config.Parallelism ?? 0),
     delayMs: (config?.Delay ?? 0) / nanosPerMs,
     failureAction: action === 'continue' || action === 'rollback' ? action : 'pause',
-    monitorMs: config?.Monitor ? config.Monitor / nanosPerMs : defaultMonitorMs,
+    monitorMs: monitorPeriodMs(config),
     maxFailureRatio: config?.MaxFailureRatio ?? 0,
     order: config?.Order === 'start-first' ? 'start-first' : 'stop-first',
   }

@@ -13,6 +13,8 @@ import { addService } from '../services/create.js'
 import { normaliseServiceSpec } from '../services/normalise.js'
 import { changeService } from '../services/update.js'
 import { isJob, validateServiceSpec } from '../services/validate-spec.js'
+import { hasCompletedTask, withDefaultRestart } from './default-restart.js'
+import { mustRunAgain, isFailureOver } from './former-failures.js'
 import { keepOrder } from './keep-order.js'
 
 interface PlannedService {
@@ -49,11 +51,20 @@ export function applyServices(
 function planService(tx: Tx, sent: ServiceSpec): PlannedService {
   const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
   const spec =
-    existing === undefined
-      ? normaliseServiceSpec(sent)
-      : keepOrder(normaliseServiceSpec(asBefore(sent, existing)), existing.spec)
+    existing === undefined ? normaliseServiceSpec(withDefaultRestart(sent)) : nextSpec(tx, sent, existing)
   validateServiceSpec(spec)
   return { name: spec.Name ?? '', existing, spec }
+}
+
+function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
+  const complete = (spec: ServiceSpec) =>
+    keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
+  const keepsTasks = (spec: ServiceSpec) => isDeepStrictEqual(spec.TaskTemplate, existing.spec.TaskTemplate)
+  const plain = complete(sent)
+  // The default alone is no reason to restart a server that `docker stack deploy` created.
+  const spec =
+    keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
+  return keepsTasks(spec) && mustRunAgain(tx, existing) ? forced(spec) : spec
 }
 
 function getsNewTasks({ existing, spec }: PlannedService): boolean {
@@ -126,7 +137,7 @@ function applyService(
     const next = {
       dependsOn: waits.dependsOn,
       registryAuth: more.registryAuth ?? registryAuth,
-      updateStatus: hasFailed(existing) ? undefined : updateStatus,
+      updateStatus: isFailureOver(tx, existing) ? undefined : updateStatus,
     }
     if (!isDeepStrictEqual(next, { dependsOn: existing.dependsOn, registryAuth, updateStatus })) {
       tx.update('services', id, next)
@@ -136,14 +147,6 @@ function applyService(
   changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' })
   tx.update('services', id, waits)
   return { kind: 'service', name, action: 'update', before, after: spec }
-}
-
-/**
- * An update was paused or rolled back. A deployment of the same spec takes note of that: a paused update goes on, and
- * what was rolled back is as it should be.
- */
-function hasFailed({ updateStatus }: Service): boolean {
-  return ['paused', 'rollback_paused', 'rollback_completed'].includes(updateStatus?.state ?? '')
 }
 
 /** Keeps what no Compose file can say: forced updates, and the digest that was found for the image. */

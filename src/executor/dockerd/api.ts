@@ -210,6 +210,14 @@ export class EngineApi {
     return readLines(body)
   }
 
+  /** Whether the engine's recent events, which it keeps in memory, include the end of the container. */
+  async remembersEnd(id: string, nowMs: number, signal: AbortSignal): Promise<boolean> {
+    const filters = encodeURIComponent(JSON.stringify({ container: [id], event: ['die'] }))
+    const path = `/events?filters=${filters}&since=1&until=${(nowMs / 1000).toFixed(3)}`
+    const { body } = await this.#open({ method: 'GET', path }, signal)
+    return (await readBody(body, signal)).includes(id)
+  }
+
   async #json<S extends TSchema>(
     shape: Shape<S>,
     request: EngineRequest,

@@ -5,7 +5,7 @@ import { TaskError } from '../interface.js'
 import { exitError } from '../task-errors.js'
 import type { EngineApi } from './api.js'
 import type { ContainerEvents, ContainerListener } from './container-events.js'
-import { isInBetween } from './container-states.js'
+import { hasEnded, isInBetween } from './container-states.js'
 import { isDestroyed, isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
@@ -25,11 +25,23 @@ interface WatchHost {
 export class ContainerWatch {
   readonly #host: WatchHost
   readonly #inspect: (signal: AbortSignal) => Promise<ContainerInspect>
+  /** The container had not ended at the last look, and the engine has answered ever since. */
+  #isInSight = false
 
   /** @param inspect the container as it is now. Throws a `TaskError` when it is gone. */
   constructor(host: WatchHost, inspect: (signal: AbortSignal) => Promise<ContainerInspect>) {
     this.#host = host
     this.#inspect = inspect
+  }
+
+  /** True if the container ended while the engine or this daemon was away. */
+  get hasMissedEnd(): boolean {
+    return !this.#isInSight
+  }
+
+  /** Call this after starting the container, which may end before the first look. */
+  noteStart(): void {
+    this.#isInSight = true
   }
 
   /**
@@ -51,6 +63,7 @@ export class ContainerWatch {
         let waitMs = lookAgainMs
         try {
           const container = await this.#inspect(signal)
+          if (!hasEnded(container)) this.#isInSight = true
           if (isInBetween(container.State.Status)) waitMs = inBetweenMs
           // Listen first, then look: what happens in between is seen.
           if (off !== undefined && done(container)) return container
@@ -68,6 +81,7 @@ export class ContainerWatch {
           if (isDestroyed(error) && diedWith !== undefined) throw exitError(diedWith) ?? error
           if (signal.aborted || error instanceof TaskError) throw error
           if (!isUnavailable(error)) throw new TaskError(errorText(error), { cause: error })
+          this.#isInSight = false
           waitMs = engineRetryMs
         }
         if (changed && waitMs !== engineRetryMs) continue

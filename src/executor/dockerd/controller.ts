@@ -17,7 +17,14 @@ import {
 } from '../container-config.js'
 import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
 import { planFiles, type PlannedFile } from '../secret-files.js'
-import { destroyedText, exitError, noSuchImage, startError, unhealthyText } from '../task-errors.js'
+import {
+  destroyedText,
+  exitError,
+  interruptedText,
+  noSuchImage,
+  startError,
+  unhealthyText,
+} from '../task-errors.js'
 import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
@@ -160,6 +167,7 @@ export class DockerController implements Controller {
     await this.#writeFiles(planFiles(this.#task, this.#dependencies))
     try {
       await api.startContainer(container.Id, signal)
+      this.#watch.noteStart()
     } catch (error) {
       if (signal.aborted) throw error
       const temporary = hasCode(error, 'Unavailable')
@@ -199,6 +207,19 @@ export class DockerController implements Controller {
     const { ExitCode, Error: text } = ended.State
     const error = exitError(ExitCode, unhealthy ? unhealthyText : text)
     if (error !== undefined) throw error
+    if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
+  }
+
+  /**
+   * Many servers exit with 0 when a reboot or a restart of the engine stops them. With `on-failure`, they would then
+   * stay down. An engine that still has the event of the end has not restarted since.
+   */
+  async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+    if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false
+    const { api, env } = this.#host
+    // Podman keeps its events across reboots.
+    if (api.engine.kind === 'podman') return true
+    return !(await this.#engineStep(signal, () => api.remembersEnd(Id, env.nowMs(), signal)))
   }
 
   async shutdown(signal: AbortSignal): Promise<void> {

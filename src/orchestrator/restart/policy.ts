@@ -25,7 +25,7 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 }
 
 /** A task that ran for so long, or for its restart delay where that is longer, was stable. */
-const stableMs = 60_000
+export const stableMs = 60_000
 /** Many programs exit until their database is up. They must start soon after it, however long it was away. */
 const maxBackOffMs = 20_000
 /** A rejected task usually lacks its image, and registries limit the rate of pulls. */

@@ -33,11 +33,10 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   const running = filling.find((task) => isSeenRunning(task, facts.nodeOf))
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
-  if (task.status.state === TaskState.Complete && !isLive(task)) {
-    return { state: 'done', reason: '', isOutdated: false }
-  }
-  const failed = lastFailure(tasks, task)
   const isOutdated = mustBeReplaced(task, facts)
+  if (task.status.state === TaskState.Complete && !isLive(task))
+    return { state: 'done', reason: '', isOutdated }
+  const failed = lastFailure(tasks, task)
   if (running !== undefined && (failed === undefined || !isUnstable(running, facts.nowMs))) {
     return { state: 'running', reason: '', isOutdated }
   }

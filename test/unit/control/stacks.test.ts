@@ -248,7 +248,7 @@ test('with restart, a service gets new tasks when the one that it depends on doe
 test('dependencies that would keep a service waiting forever are refused', async () => {
   const fixture = new StackFixture()
   const refuses = async (dependencies: readonly Dependency[], message: string) => {
-    const services = [service('web'), service('db')]
+    const services = [service('web'), service('db', {}, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })]
     await assert.rejects(fixture.deploy(stack({ services, dependencies })), {
       code: 'InvalidArgument',
       message,

@@ -96,6 +96,21 @@ describe('an engine that goes away and comes back', () => {
     await controller.remove(never)
   })
 
+  for (const restarts of [true, false]) {
+    it(`${restarts ? 'fails' : 'completes'} an on-failure task that exited with 0 unseen, if the engine ${restarts ? 'restarted' : 'ran on'}`, async (t) => {
+      const plain = aTask({ Image: 'busybox' })
+      const task = { ...plain, spec: { ...plain.spec, RestartPolicy: { Condition: 'on-failure' } } }
+      const first = executor.controller(task, dependencies())
+      await first.prepare(never)
+      await first.start(never)
+      await simulated.world.find((await first.containerStatus())?.containerId ?? '')?.stop()
+      if (restarts) t.mock.method(simulated.world.events, 'recent', () => [])
+      await first.wait(never)
+      const adopted = executor.controller(task, dependencies()).wait(never)
+      await (restarts ? assert.rejects(adopted, /its engine or its host restarted/) : adopted)
+    })
+  }
+
   it('makes steps fail with a temporary error', async () => {
     const { controller } = await running({})
     await down()

@@ -70,6 +70,12 @@ class Shop {
     return this.h.running(this.id(name)).map(({ spec }) => spec.ContainerSpec?.Image)
   }
 
+  /** States of all its tasks, the oldest first. */
+  states(name: string): readonly TaskState[] {
+    const tasks = this.h.tasks(this.id(name)).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
+    return tasks.map(({ status }) => status.state)
+  }
+
   state(name: string) {
     return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
   }
@@ -193,4 +199,102 @@ test('no service waits for one without replicas, or for one that failed and is n
   await failing.deploy('1', '1')
   await failing.until('web', 'web:1')
   await failing.h.stop()
+})
+
+const succeeds: Behaviour = { endsAfterMs: 1000, endState: TaskState.Complete }
+const fails: Behaviour = { endsAfterMs: 1000, endState: TaskState.Failed }
+const once: ServiceSpec = { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
+
+test('the update of a migration that succeeds at once is a success, and others wait for it', async () => {
+  const shop = await Shop.open({ 'db:1': succeeds, 'db:2': succeeds }, { condition: 'completed' })
+  await shop.deploy('1', '1', once)
+  await shop.until('web', 'web:1')
+  await shop.deploy('2', '2', once)
+  await shop.h.until('the new task of web', () => shop.h.tasks(shop.id('web')).length === 2)
+  assert.deepEqual(shop.states('db'), [TaskState.Complete, TaskState.Complete])
+  await shop.until('web', 'web:2')
+  assert.equal(shop.state('db').state, 'complete')
+  await shop.h.stop()
+})
+
+test('a completed task of a former spec does not make its service complete', async () => {
+  const shop = await Shop.open({ 'web:1': succeeds, 'db:2': slow })
+  await shop.deploy('1', '1')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.deploy('2', '2')
+  assert.equal(shop.state('web').state, 'updating')
+  await shop.h.stop()
+})
+
+for (const [kind, spec] of Object.entries({ service: once, job: { ...once, Mode: { ReplicatedJob: {} } } })) {
+  test(`a ${kind} that failed runs again at the next deployment, and one that succeeded does not`, async () => {
+    const shop = await Shop.open({ 'db:1': succeeds, 'db:2': fails }, { condition: 'completed' })
+    await shop.deploy('1', '1', spec)
+    await shop.until('web', 'web:1')
+    await shop.deploy('2', '2', spec)
+    await shop.h.run(60_000)
+    assert.deepEqual(shop.running('web'), ['web:1'])
+    shop.h.behaviours.set('db:2', succeeds)
+    await shop.deploy('2', '2', spec)
+    await shop.until('web', 'web:2')
+    await shop.deploy('2', '2', spec)
+    await shop.h.run(60_000)
+    assert.deepEqual(shop.states('db'), [TaskState.Complete, TaskState.Failed, TaskState.Complete])
+    await shop.h.stop()
+  })
+}
+
+test('a service without a restart policy runs until it succeeds, and once more after each change', async () => {
+  const shop = await Shop.open({ 'web:1': fails, 'web:2': succeeds, 'web:3': succeeds })
+  await shop.deploy('1', '1')
+  await shop.h.until(
+    'a restart',
+    () => shop.states('web').join() === [TaskState.Failed, TaskState.Running].join(),
+  )
+  for (const tag of ['2', '2', '3']) {
+    await shop.deploy('1', tag)
+    await shop.h.run(60_000)
+    assert.equal(shop.state('web').state, 'complete')
+  }
+  assert.deepEqual(shop.states('web').slice(2), [TaskState.Complete, TaskState.Complete])
+  await shop.h.stop()
+})
+
+test('an update fails if a server exits with 0', async () => {
+  const shop = await Shop.open({ 'web:2': succeeds })
+  const UpdateConfig = { FailureAction: 'rollback' }
+  await shop.deploy('1', '1')
+  await shop.until('web', 'web:1')
+  await shop.deploy('1', '2', {}, { UpdateConfig })
+  await shop.h.until('the rollback', () => shop.state('web').state === 'rolled-back')
+  assert.deepEqual(shop.running('web'), ['web:1'])
+  await shop.h.stop()
+})
+
+test('a deployment continues a paused update only after its new tasks have recovered', async () => {
+  const shop = await Shop.open({ 'web:2': { refuses: 'failed' } })
+  const three = { Mode: { Replicated: { Replicas: 3 } } }
+  await shop.deploy('1', '1', {}, three)
+  await shop.h.until('web', () => shop.state('web').state === 'converged')
+  await shop.deploy('1', '2', {}, three)
+  await shop.h.until('the pause', () => shop.state('web').state === 'paused')
+  await shop.deploy('1', '2', {}, three)
+  assert.equal(shop.state('web').state, 'paused')
+  shop.h.behaviours.delete('web:2')
+  await shop.h.run(60_000)
+  await shop.deploy('1', '2', {}, three)
+  await shop.h.until('web', () => shop.state('web').state === 'converged')
+  await shop.h.stop()
+})
+
+test('a one-shot service that keeps failing gets a new task at the next deployment', async () => {
+  const shop = await Shop.open({ 'web:1': succeeds, 'web:2': fails })
+  await shop.deploy('1', '1')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.deploy('1', '2')
+  await shop.h.until('the pause', () => shop.state('web').state === 'paused')
+  shop.h.behaviours.set('web:2', succeeds)
+  await shop.deploy('1', '2')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.h.stop()
 })

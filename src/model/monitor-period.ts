@@ -1,0 +1,9 @@
+import { nanosPerMs } from './duration.js'
+import type { UpdateConfig } from './spec/index.js'
+
+const defaultMonitorMs = 5000
+
+/** How long a new task must run to count as a success. */
+export function monitorPeriodMs(config: UpdateConfig | undefined): number {
+  return config?.Monitor ? config.Monitor / nanosPerMs : defaultMonitorMs
+}
