@@ -125,6 +125,12 @@ export class Allocation {
     }
   }
 
+  /** Frees all ports of a service except these. */
+  keepPorts(serviceId: string, ports: Endpoint['ports']): void {
+    this.#ports.free(serviceId)
+    this.#ports.restore(serviceId, ports)
+  }
+
   removeService(serviceId: string): void {
     this.#keepVirtualIps(serviceId, [])
     this.#virtualIps.delete(serviceId)

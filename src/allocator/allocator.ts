@@ -2,6 +2,8 @@ import type { Env } from '../env/env.js'
 import { inSlices } from '../env/turns.js'
 import { clusterOf } from '../model/cluster-of.js'
 import type { Network, Node, Service, Task } from '../model/objects.js'
+import { heldPorts } from '../model/held-ports.js'
+import type { PortConfig } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import type { NewObject } from '../store/action.js'
 import type { Change, TableChange } from '../store/apply.js'
@@ -342,8 +344,23 @@ export class Allocator implements Loop {
       }
     } catch (error) {
       if (!(error instanceof AllocationError)) throw error
+      if (kind === 'services') this.#freeFormerPorts(tx, tx.services.get(id))
       this.#wait(tx, kind, id, error)
     }
+  }
+
+  /** A service that waits hands over the ports that others want and it does not. A swap would otherwise never end. */
+  #freeFormerPorts(tx: Tx, service: Service | undefined): void {
+    if (service?.endpoint === undefined) return
+    const { id, endpoint } = service
+    const held = heldPorts(service)
+    const isWanted = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
+      tx.services.by('publishedPort', `${PublishedPort}/${Protocol}`).some((other) => other.id !== id)
+    const ports = endpoint.ports.filter((port) => held.includes(port) || !isWanted(port))
+    if (ports.length === endpoint.ports.length) return
+    this.#allocation.keepPorts(id, ports)
+    tx.update('services', id, { endpoint: { ...endpoint, ports } })
+    this.#retry('services')
   }
 
   #allocateNetwork(tx: Tx, network: Network | undefined): void {

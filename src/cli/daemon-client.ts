@@ -43,6 +43,7 @@ export class DaemonClient {
     path: string,
     body?: Body,
     headers: Readonly<Record<string, string>> = {},
+    signal?: AbortSignal,
   ): Promise<IncomingMessage> {
     const answer = await new Promise<IncomingMessage>((resolve, reject) => {
       const json = body !== undefined && 'json' in body ? Buffer.from(JSON.stringify(body.json)) : undefined
@@ -55,6 +56,7 @@ export class DaemonClient {
           ...tls,
           method,
           path,
+          signal,
           // Without an agent, since Node.js ignores `createConnection` beside one.
           ...(options.createConnection === undefined && { agent: false }),
           headers: {
@@ -88,8 +90,9 @@ export class DaemonClient {
     path: string,
     body?: Body,
     headers?: Readonly<Record<string, string>>,
+    signal?: AbortSignal,
   ): Promise<unknown> {
-    const text = (await readAll(await this.open(method, path, body, headers))).toString()
+    const text = (await readAll(await this.open(method, path, body, headers, signal))).toString()
     return text === '' ? undefined : JSON.parse(text)
   }
 }

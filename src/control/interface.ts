@@ -29,11 +29,15 @@ export interface StackPlan {
 export interface StackChange {
   readonly kind: 'network' | 'config' | 'secret' | 'service'
   readonly name: string
-  /** `leave`: the stack no longer has it, but it stays without `prune`. */
+  /** `leave`: the stack no longer has it, but it stays without `prune`, or because it is in use. */
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
   /** Specs of a service, as far as it had or gets one. */
   readonly before?: ServiceSpec
   readonly after?: ServiceSpec
+  /** The revision that a service of the stack has afterwards. */
+  readonly revision?: number
+  /** What the action alone does not say, for users. */
+  readonly note?: string
 }
 
 /**
@@ -104,6 +108,8 @@ export interface Control {
     /** For the nodes' pulls: values of `X-Registry-Auth` by registry, such as `docker.io`. */
     readonly registryAuths?: Readonly<Record<string, string>>
     readonly images?: readonly FoundImage[]
+    /** Drivers of its networks that are plugins. */
+    readonly networkPlugins?: readonly string[]
     /** The user who deploys it, for its history. */
     readonly author?: string
     /** Changes nothing, and only returns what would change. */

@@ -59,30 +59,23 @@ export async function removeNetwork(
 ): Promise<void> {
   await store.update((tx) => {
     const network = findNetwork(tx, ref)
-    checkUnused(tx, network)
+    const obstacle = obstacleToRemoval(tx, network)
+    if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
     tx.remove('networks', network.id)
   })
 }
 
-function checkUnused(tx: Tx, { id, spec }: Network): void {
+/** Why a network cannot be removed, in Docker's words. Undefined if it can. */
+export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undefined {
   if (spec.Ingress === true) {
     const service = tx.services.list().find((candidate) => needsIngress(candidate.spec))
-    if (service === undefined) return
-    throw clusterError(
-      'FailedPrecondition',
-      `ingress network cannot be removed because service ${service.id} depends on it`,
-    )
+    return service && `ingress network cannot be removed because service ${service.id} depends on it`
   }
   if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
-    throw clusterError(
-      'FailedPrecondition',
-      `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`,
-    )
+    return `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`
   }
   const [service] = tx.services.by('network', id)
-  if (service !== undefined) {
-    throw clusterError('FailedPrecondition', `network ${id} is in use by service ${service.id}`)
-  }
+  if (service !== undefined) return `network ${id} is in use by service ${service.id}`
   // Those of a service that is gone are about to stop, though nobody may have told them yet.
   const task = tx.tasks
     .by('network', id)
@@ -92,7 +85,5 @@ function checkUnused(tx: Tx, { id, spec }: Network): void {
         status.state <= TaskState.Running &&
         (serviceId === undefined || tx.services.get(serviceId) !== undefined),
     )
-  if (task !== undefined) {
-    throw clusterError('FailedPrecondition', `network ${id} is in use by task ${task.id}`)
-  }
+  return task && `network ${id} is in use by task ${task.id}`
 }

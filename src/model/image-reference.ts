@@ -49,6 +49,15 @@ export const parseImageReference = memoize((text): ImageReference | undefined =>
   }
 })
 
+/** Whether two references name the same repository and tag, whatever their digests. */
+export function isSameTag(a: string, b: string): boolean {
+  const [left, right] = [a, b].map((text) => {
+    const { domain, path, digest, tag = digest ?? 'latest' } = parseImageReference(text) ?? {}
+    return path === undefined ? text : `${domain}/${path}:${tag}`
+  })
+  return left === right
+}
+
 function isDigest(text: string): boolean {
   if (!digestPattern.test(text)) return false
   const [algorithm = '', hex = ''] = text.split(':')

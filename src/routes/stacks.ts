@@ -20,6 +20,8 @@ import { registryAuths } from './registry-auths.js'
 import { stackOperations as operations, type StackBody } from './schema/stacks.js'
 import { specChanges } from './services/spec-changes.js'
 import { searchVolumes } from './local-volumes/search.js'
+import { reachWarning } from './networks/reach.js'
+import { checkNewNetworks } from './stack-networks.js'
 import { volumeNotes } from './stack-volumes.js'
 
 const longestAuthor = 100
@@ -71,6 +73,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         stack: completed(body),
         prune,
         dryRun: true,
+        networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       })
       const unplaced = await findUnplaced(env, view, changes, closing)
       const { notes } = await searchVolumes(context, view, body.services ?? [])
@@ -79,6 +82,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
         changes: changes.map(described),
         volumeNotes: [...volumeNotes(view, body.services ?? []), ...notes],
         unplaced,
+        warnings: [reachWarning(view) ?? []].flat(),
       })
     },
   )
@@ -94,6 +98,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       stack: completed(body),
       prune,
       dryRun: false,
+      networkPlugins: await checkNewNetworks(context, view, body.networks ?? []),
       foundVolumes: found,
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
@@ -162,9 +167,16 @@ function serviceChanges(
   })
 }
 
-function described({ kind, name, action, before, after }: StackChange) {
+function described({ kind, name, action, before, after, revision, note }: StackChange) {
   const changes = before !== undefined && after !== undefined ? specChanges(before, after) : []
-  return { kind, name, action, changes }
+  return {
+    kind,
+    name,
+    action,
+    changes,
+    ...(revision !== undefined && { revision }),
+    ...(note !== undefined && { note }),
+  }
 }
 
 /** New and changed services that no node can run now, with each node's reasons. */

@@ -4,7 +4,14 @@ import { hasCode } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
 import { formatTime } from '../model/time.js'
-import { isSettled, serviceState, serviceStateNames, type ServiceState } from '../orchestrator/index.js'
+import {
+  isSettled,
+  serviceState,
+  serviceStateNames,
+  stabilityOf,
+  type ServiceState,
+} from '../orchestrator/index.js'
+import { currentRevision } from '../store/revisions.js'
 import { dataLeftBy } from '../store/stickiness.js'
 import type { View } from '../store/store.js'
 import type { ManagerBackend, SwarmBackend } from './backend.js'
@@ -24,7 +31,12 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
     const versions = nodeVersions(view)
     const nowMs = clock.nowMs()
     const states = selectServices(view, name)
-      .map((service) => describe(view, service, serviceState(view, service, nowMs)))
+      .map((service) => {
+        const state = serviceState(view, service, nowMs)
+        // Unlike the state, this is not cached, and so too slow for all services of a large swarm.
+        const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
+        return { ...describe(view, service, state), ...stability }
+      })
       .sort(worstFirst)
     const managers = countManagers(manager)
     const downNodes = nodesIn(view, 'down')
@@ -74,6 +86,7 @@ function describe(view: View, service: Service, state: ServiceState) {
     serviceId: service.id,
     serviceName: Name,
     ...(stack !== undefined && { stack }),
+    revision: currentRevision(view, service).number,
     ...state,
     ...(dataLeftBehind.length > 0 && { dataLeftBehind }),
     ...(last !== undefined && {

@@ -24,7 +24,7 @@ test('skep deploy on the simulated engine', async (t) => {
     writeFileSync(file, `services:\n  web:\n    image: busybox:${tag}\n    cpu_shares: 5\n${more}`)
 
   await t.test('a plan changes nothing and exits with 10', async () => {
-    write('1')
+    write('1', '    deploy: { update_config: { monitor: 500ms } }\n')
     const { code, stdout, stderr } = await deploy('--plan')
     assert.equal(code, 10, stderr)
     assert.match(stdout, /^\+ {3}network {3}shop_default\n\+ {3}service {3}shop_web\n$/)
@@ -37,6 +37,23 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 0, stderr)
     assert.match(stdout, /shop_web   converged     1 of 1\n$/)
     assert.equal((await deploy('--plan')).code, 0)
+  })
+
+  await t.test('a new service that fails soon after its start gives exit code 2', async () => {
+    const other = join(folder, 'other.yaml')
+    writeFileSync(
+      other,
+      'services: { job: { image: busybox, restart: "no", labels: { skep.sim.exit: 1@700ms } } }',
+    )
+    const { code, stderr } = await skep({ skepd }, ['deploy', 'other', '-c', other])
+    assert.equal(code, 2, stderr)
+  })
+
+  await t.test('a network of the host keeps its name', async () => {
+    await skepd.request('POST', '/networks/create', { body: { Name: 'local' } })
+    const networks = [{ Name: 'local', Labels: { 'com.docker.stack.namespace': 'shop' } }]
+    const answer = await skepd.request('POST', '/skep/v1/stacks/shop/plan', { body: { networks } })
+    assert.equal(answer.status, 409)
   })
 
   await t.test('a service that fails is rolled back, with exit code 2', async () => {
@@ -92,7 +109,7 @@ services:
     volumes: ['data:/data', '/etc:/host:ro']
     configs: [conf]
     secrets: [{ source: conf, target: token, mode: 0400 }]
-    deploy: { replicas: 2, update_config: { delay: 1s }, resources: { limits: { memory: 64M } } }
+    deploy: { replicas: 2, update_config: { delay: 1s, monitor: 500ms }, resources: { limits: { memory: 64M } } }
 volumes: { data: }
 configs: { conf: { file: ./conf } }
 secrets: { conf: { file: ./conf } }

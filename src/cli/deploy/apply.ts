@@ -2,10 +2,11 @@ import { hostname, userInfo } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { Stack } from '../../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
+import { errorText } from '../../model/errors.js'
 import type { DaemonClient } from '../daemon-client.js'
-import type { SwarmState } from '../status/text.js'
-import { lastWords } from './last-words.js'
-import { DeployProgress } from './progress.js'
+import { commit } from './commit.js'
+import { follow } from './follow.js'
+import { OutOfTime, Patience } from './patience.js'
 import { registryHeaders } from './registry-headers.js'
 import { hasChanges, planText, type DeployPlan } from './text.js'
 
@@ -28,7 +29,9 @@ export interface ApplyOptions {
 }
 
 const exitCodes = { converged: 0, failed: 2, late: 3, changes: 10 } as const
-const pollIntervalMs = 300
+/** A connection to a host that has died reports no error. */
+const answerTimeoutMs = 120_000
+const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) }
 
 /** Shows what a deployment changes, does it, and waits until every service is where it should be. @returns the exit code. */
 export async function applyStack(
@@ -40,14 +43,64 @@ export async function applyStack(
   const timeoutMs = parseDurationMs(options.timeout)
   const path = `/skep/v1/stacks/${encodeURIComponent(name)}`
   const prune = `prune=${options.prune}`
-  const plan = (await api.json('POST', `${path}/plan?${prune}`, { json: stack })) as DeployPlan
+  const post = async (url: string, headers = {}) =>
+    (await api.json(
+      'POST',
+      url,
+      { json: stack },
+      headers,
+      AbortSignal.timeout(answerTimeoutMs),
+    )) as DeployPlan
+  const makePlan = () => post(`${path}/plan?${prune}`)
+  const plan = await makePlan()
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 
   const headers = options['with-registry-auth'] ? await registryHeaders(stack.services) : {}
   const author = encodeURIComponent(`${userName()}@${hostname()}`)
-  await api.json('POST', `${path}?${prune}&basis=${plan.basis}&author=${author}`, { json: stack }, headers)
-  return options.detach ? 0 : await follow(api, name, timeoutMs)
+  const apply = (basis: string) => post(`${path}?${prune}&basis=${basis}&author=${author}`, headers)
+  const patience = new Patience(clock, timeoutMs)
+  let changes: DeployPlan['changes'] | undefined
+  try {
+    changes = await commit({ plan: makePlan, apply }, plan, patience)
+    if (changes === undefined) {
+      console.error(
+        `stack ${name} has changed, but is not as planned; 'skep history ${name}' shows what happened`,
+      )
+      return exitCodes.failed
+    }
+    if (options.detach) return 0
+    const outcome = await follow(api, name, expectedServices(stack, changes), patience)
+    if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
+    return exitCodes[outcome]
+  } catch (error) {
+    // Exit code 1 promises that nothing has changed.
+    if (changes === undefined && !(error instanceof OutOfTime)) throw error
+    const stored = changes === undefined ? 'may have been stored' : 'was stored'
+    console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
+    return exitCodes.late
+  }
+}
+
+function expectedServices({ services, dependencies }: Omit<Stack, 'unused'>, changes: DeployPlan['changes']) {
+  return services.map(({ Name: name = '' }) => ({
+    name,
+    revision: changes.find((change) => change.kind === 'service' && change.name === name)?.revision,
+    mustComplete: dependencies.some(
+      ({ dependsOn, condition }) => dependsOn === name && condition === 'completed',
+    ),
+  }))
+}
+
+/** Old tasks used these networks until the update replaced them. */
+async function removeLeftNetworks(api: DaemonClient, changes: DeployPlan['changes']): Promise<void> {
+  for (const { kind, name, action } of changes) {
+    if (kind !== 'network' || action !== 'leave') continue
+    await api.json('DELETE', `/networks/${encodeURIComponent(name)}`).then(
+      () => console.log(`${name} is removed`),
+      (error: unknown) => console.error(`! network ${name} stays: ${errorText(error)}`),
+    )
+  }
 }
 
 /** Containers of CI systems often run as a user that has no name. */
@@ -56,31 +109,5 @@ function userName(): string {
     return userInfo().username
   } catch {
     return String(process.getuid?.() ?? '')
-  }
-}
-
-/** Prints how the services get on. @returns the exit code. */
-async function follow(api: DaemonClient, stack: string, timeoutMs: number): Promise<number> {
-  const progress = new DeployProgress()
-  const start = performance.now()
-  for (;;) {
-    await wait(pollIntervalMs)
-    const { services } = (await api.json(
-      'GET',
-      `/skep/v1/status?name=${encodeURIComponent(stack)}`,
-    )) as SwarmState
-    const nowMs = performance.now()
-    const { lines, outcome } = progress.step(services, nowMs)
-    for (const line of lines) console.log(line)
-    if (outcome === 'failed') {
-      for (const { serviceName } of progress.failures(services, nowMs)) {
-        for (const line of await lastWords(api, serviceName)) console.error(line)
-      }
-    }
-    if (outcome !== undefined) return exitCodes[outcome]
-    if (nowMs - start >= timeoutMs) {
-      console.error(`stack ${stack} has not converged in time; 'skep status ${stack}' says why`)
-      return exitCodes.late
-    }
   }
 }

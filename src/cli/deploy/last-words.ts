@@ -9,7 +9,10 @@ interface FailedTask {
 const tail = 20
 
 /** Why the last task of a service failed, and the end of its log. */
-export async function lastWords(api: DaemonClient, serviceName: string): Promise<readonly string[]> {
+export async function lastWords(
+  api: Pick<DaemonClient, 'json' | 'open'>,
+  serviceName: string,
+): Promise<readonly string[]> {
   const filters = encodeURIComponent(JSON.stringify({ service: [serviceName] }))
   const tasks = (await api.json('GET', `/tasks?filters=${filters}`)) as readonly FailedTask[]
   const [last] = tasks

@@ -2,52 +2,96 @@ import type { SwarmState } from '../status/text.js'
 
 export type Outcome = 'converged' | 'failed'
 
+/** A service of the deployment. */
+export interface Expected {
+  readonly name: string
+  /** The revision that the deployment gave it. Absent if the daemon is older. */
+  readonly revision?: number | undefined
+  /** Another service waits for it to complete, so it is not enough that it runs. */
+  readonly mustComplete: boolean
+}
+
+export interface Step {
+  /** A line for each service whose state has changed. */
+  readonly lines: readonly string[]
+  readonly outcome?: Outcome
+  /** Names of the services whose tasks have failed. */
+  readonly failed: readonly string[]
+}
+
+type ServiceState = SwarmState['services'][number]
+type Verdict = 'good' | 'open' | 'failed' | 'replaced'
+
 /** A service may fail for so long: it may only need another one that is about to start. */
 const failingPatienceMs = 30_000
 
 const longestState = 'rolled-back'.length
 const settled = ['converged', 'complete', 'stopped']
-const failed = ['rolled-back', 'paused']
+const undone = ['rolled-back', 'paused']
 
-/** Follows the services of a stack until each is where it should be, or one has failed. */
+/** Follows the services of a deployment until each has stayed up, or one has failed. */
 export class DeployProgress {
+  readonly #expected: readonly Expected[]
   readonly #shown = new Map<string, string>()
   readonly #failingSince = new Map<string, number>()
 
-  /** @returns a line for each service whose state has changed, and how it ended, if it has. */
-  step(
-    services: SwarmState['services'],
-    nowMs: number,
-  ): { readonly lines: readonly string[]; readonly outcome?: Outcome } {
-    const width = Math.max(...services.map(({ serviceName }) => serviceName.length))
-    const lines = services.flatMap((service) => this.#news(service, width))
-    if (services.every(({ state }) => settled.includes(state))) return { lines, outcome: 'converged' }
-    return this.failures(services, nowMs).length > 0 ? { lines, outcome: 'failed' } : { lines }
+  constructor(expected: readonly Expected[]) {
+    this.#expected = expected
   }
 
-  /** Services that will not get better by themselves. */
-  failures(services: SwarmState['services'], nowMs: number): SwarmState['services'] {
-    return services.filter(({ serviceName, state }) => {
-      if (state !== 'failing') this.#failingSince.delete(serviceName)
-      else if (!this.#failingSince.has(serviceName)) this.#failingSince.set(serviceName, nowMs)
-      const since = this.#failingSince.get(serviceName) ?? nowMs
-      return failed.includes(state) || nowMs - since >= failingPatienceMs
+  /** @param services all that the stack has now. */
+  step(services: SwarmState['services'], nowMs: number): Step {
+    const width = Math.max(...this.#expected.map(({ name }) => name.length))
+    const judged = this.#expected.map((expected) => {
+      const service = services.find(({ serviceName }) => serviceName === expected.name)
+      const verdict = service === undefined ? 'replaced' : this.#judge(expected, service, nowMs)
+      return { name: expected.name, verdict, text: describe(service, verdict) }
     })
+    const lines = judged.flatMap(({ name, text }) => {
+      if (this.#shown.get(name) === text) return []
+      this.#shown.set(name, text)
+      return `${name.padEnd(width)}   ${text}`
+    })
+    const failed = judged.flatMap(({ name, verdict }) => (verdict === 'failed' ? name : []))
+    if (judged.every(({ verdict }) => verdict === 'good')) return { lines, failed, outcome: 'converged' }
+    const hasFailed = failed.length > 0 || judged.some(({ verdict }) => verdict === 'replaced')
+    return { lines, failed, ...(hasFailed && { outcome: 'failed' }) }
   }
 
-  #news(
-    { serviceName, state, running, desired, reason }: SwarmState['services'][number],
-    width: number,
-  ): readonly string[] {
-    const columns = [
-      serviceName.padEnd(width),
-      state.padEnd(longestState),
-      `${running} of ${desired}`,
-      reason,
-    ]
-    const line = columns.join('   ').trimEnd()
-    if (this.#shown.get(serviceName) === line) return []
-    this.#shown.set(serviceName, line)
-    return [line]
+  #judge({ name, revision, mustComplete }: Expected, service: ServiceState, nowMs: number): Verdict {
+    const { state, stability = olderStability(state), revision: current = 0, lastChange } = service
+    if (revision !== undefined && current !== 0 && current !== revision) {
+      if (current < revision) return 'open'
+      if (current > revision + 1 || lastChange?.cause !== 'failure') return 'replaced'
+      return state === 'updating' ? 'open' : 'failed'
+    }
+    if (undone.includes(state) || stability === 'given-up') return 'failed'
+    if (stability === 'stable') {
+      this.#failingSince.delete(name)
+      // The swarm calls a service failing for a while after it has recovered.
+      const isUp = state === 'converged' || state === 'failing'
+      return (isUp ? !mustComplete : settled.includes(state)) ? 'good' : 'open'
+    }
+    if (stability !== 'restarting') return 'open'
+    const sinceMs = this.#failingSince.get(name) ?? nowMs
+    this.#failingSince.set(name, sinceMs)
+    return nowMs - sinceMs >= failingPatienceMs ? 'failed' : 'open'
   }
+}
+
+/** Older daemons report only the state. */
+function olderStability(state: string): string {
+  return state === 'failing' ? 'restarting' : 'stable'
+}
+
+function describe(service: ServiceState | undefined, verdict: Verdict): string {
+  if (service === undefined) return 'was removed during this deployment'
+  if (verdict === 'replaced')
+    return `was changed again during this deployment, to revision ${service.revision}`
+  const { state, stability, running, desired, reason } = service
+  const row = (word: string, count: number, text = '') =>
+    [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
+  if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
+  if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
+  return row(state, running, reason)
 }

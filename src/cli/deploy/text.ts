@@ -10,6 +10,7 @@ export interface DeployPlan {
   readonly changes: readonly PlannedChange[]
   /** Absent if the daemon is older. */
   readonly volumeNotes?: readonly string[]
+  readonly warnings?: readonly string[]
   readonly unplaced: readonly {
     readonly serviceName: string
     readonly nodes: readonly { readonly hostname: string; readonly reasons: readonly string[] }[]
@@ -21,6 +22,8 @@ export interface PlannedChange {
   readonly name: string
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
   readonly changes: readonly FieldChange[]
+  readonly revision?: number
+  readonly note?: string
 }
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
@@ -31,20 +34,26 @@ export function hasChanges({ changes }: DeployPlan): boolean {
 }
 
 /** A line for each object, and below it what changes. */
-export function planText({ changes, volumeNotes = [], unplaced }: DeployPlan): string {
+export function planText({ changes, volumeNotes = [], warnings = [], unplaced }: DeployPlan): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
     ...nodes.map(({ hostname, reasons }) => `    ${hostname}: ${reasons.join('; ')}`),
   ])
-  return [...table(changeRows(changes)), ...volumeNotes.map((note) => `* ${note}`), ...waiting].join('\n')
+  return [
+    ...table(changeRows(changes)),
+    ...volumeNotes.map((note) => `* ${note}`),
+    ...warnings.map((text) => `! ${text}`),
+    ...waiting,
+  ].join('\n')
 }
 
 /** Sign, kind, name, and what changes, which may take several rows. */
 export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
-  return changes.flatMap(({ kind, name, action, changes: details }) => {
+  return changes.flatMap(({ kind, name, action, changes: details, note }) => {
     // The label repeats the image.
     const told = details.filter(({ path }) => path !== `Labels[${stackImageLabel}]`).map(changeText)
-    const [first = '', ...more] = action === 'leave' ? ['not removed: use --prune'] : told
+    const remark = note ?? (action === 'leave' ? 'not removed: use --prune' : [])
+    const [first = '', ...more] = told.concat(remark)
     return [[signs[action], kind, name, first], ...more.map((text) => ['', '', '', text])]
   })
 }

@@ -38,7 +38,15 @@ export function changeText({ path, before, after }: FieldChange): string {
   const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(member) ? ' ' : ', ')
   if (before === undefined) return `${member}: + ${textOf(after)}`
   if (after === undefined) return `${member}: - ${textOf(before)}`
+  if (member === 'Image') return `${member}: ${imageChangeText(itemText(before), itemText(after))}`
   return `${member}: ${textOf(before)} -> ${textOf(after)}`
+}
+
+/** Shows the beginning of the digests, and only if nothing else differs. */
+function imageChangeText(before: string, after: string): string {
+  const [oldTag, newTag] = [before, after].map((image) => image.split('@')[0])
+  const short = (image: string) => image.replace(/(@\w+:\w{12})\w+$/, '$1')
+  return oldTag === newTag ? `${short(before)} -> ${short(after)}` : `${oldTag} -> ${newTag}`
 }
 
 /** Without fractions of a second. */

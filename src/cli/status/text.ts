@@ -12,6 +12,9 @@ export interface SwarmState {
     readonly reason: string
     readonly running: number
     readonly desired: number
+    /** These two are absent if the daemon is older. */
+    readonly revision?: number
+    readonly stability?: string
     readonly dataLeftBehind?: readonly LeftData[]
     readonly lastChange?: {
       readonly revision: number

@@ -44,14 +44,16 @@ export async function createService(
 /**
  * The same inside of a transaction.
  * @param service its spec is normalised and valid, and names networks by ID.
+ * @param checkPorts a caller that changes several services can postpone this check.
  * @throws as `createService`.
  */
 export function addService(
   tx: Tx,
   { id, spec, registryAuth = '' }: Pick<Service, 'id' | 'spec' | 'registryAuth'>,
+  checkPorts = checkPortConflicts,
 ): void {
   checkNoIngressAttachment(tx, spec)
-  checkPortConflicts(tx, spec)
+  checkPorts(tx, spec)
   checkIngressPresent(tx, spec)
   checkReferencesExist(tx, spec)
   mustAllowOptions(tx, spec)

@@ -1,5 +1,6 @@
 import type { ControlContext } from '../context.js'
 import { removeRevisions } from '../../store/revisions.js'
+import type { Tx } from '../../store/store.js'
 import { findService } from '../lookup.js'
 import { stackOf } from '../../model/stack.js'
 import { forgetRemovedStack } from '../stacks/history.js'
@@ -15,8 +16,13 @@ export async function removeService(
   await store.update((tx) => {
     const service = findService(tx, ref)
     const stack = stackOf(service)
-    removeRevisions(tx, service.id)
-    tx.remove('services', service.id)
+    deleteService(tx, service.id)
     if (stack !== undefined) forgetRemovedStack(tx, stack)
   })
+}
+
+/** The same inside of a transaction, without the history of its stack. */
+export function deleteService(tx: Tx, id: string): void {
+  removeRevisions(tx, id)
+  tx.remove('services', id)
 }

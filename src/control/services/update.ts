@@ -40,14 +40,15 @@ export async function updateService(context: ControlContext, args: Args): Promis
 /**
  * The same inside of a transaction.
  * @param args `id` is whole; `spec` is normalised and valid, and names networks by ID.
+ * @param checkPorts as for `addService`.
  * @throws as `updateService`.
  */
-export function changeService(tx: Tx, args: Args): void {
+export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflicts): void {
   const { id, spec } = args
   const service = tx.services.get(id)
   if (service === undefined) throw clusterError('NotFound', `service ${id} not found`)
   checkNoIngressAttachment(tx, spec)
-  if (!isDeepStrictEqual(spec.EndpointSpec, service.spec.EndpointSpec)) checkPortConflicts(tx, spec, id)
+  if (!isDeepStrictEqual(spec.EndpointSpec, service.spec.EndpointSpec)) checkPorts(tx, spec, id)
   checkNetworksMigrated(service.spec, spec)
   checkReferencesExist(tx, spec)
   if (modeName(spec) !== modeName(service.spec)) {

@@ -1,4 +1,5 @@
 import { clusterError } from '../../model/errors.js'
+import { heldPorts } from '../../model/held-ports.js'
 import { joinedNetworks } from '../../model/joined-networks.js'
 import type { Network, Service } from '../../model/objects.js'
 import type { PortConfig, ServiceSpec } from '../../model/spec/index.js'
@@ -59,10 +60,7 @@ export function checkPortConflicts(view: View, spec: ServiceSpec, ownId?: string
   )
   others.delete(ownId ?? '')
   for (const service of [...others.values()].sort((a, b) => (a.id < b.id ? -1 : 1))) {
-    for (const port of [
-      ...published(service.spec.EndpointSpec?.Ports),
-      ...published(service.endpoint?.ports),
-    ]) {
+    for (const port of [...published(service.spec.EndpointSpec?.Ports), ...published(heldPorts(service))]) {
       const wanted = modes.get(portKey(port))
       const isHost = port.PublishMode === 'host'
       if (wanted === undefined || (isHost && !wanted.has('ingress'))) continue

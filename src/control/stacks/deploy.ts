@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
-import { newId } from '../../env/id.js'
 import { SwarmError } from '../../model/errors.js'
-import type { NetworkSpec, ServiceSpec } from '../../model/spec/index.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
 import { recordImages } from '../../store/local-images.js'
 import { copiesOf, ensureCopy } from '../../store/local-volumes.js'
@@ -10,12 +9,13 @@ import { namedVolume } from '../../store/volume-moves.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackPlan } from '../interface.js'
 import { findNetwork } from '../lookup.js'
-import { normaliseNetworkSpec } from '../network-spec.js'
-import { addNetwork } from '../networks.js'
-import { removeRevisions } from '../../store/revisions.js'
+import { deleteService } from '../services/remove.js'
 import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
 import { keepState } from './history.js'
+import { applyNetwork, dropNetworks } from './networks.js'
+import { checkLabelled } from './ownership.js'
 import { applyServices } from './services.js'
+import { checkVolumes } from './volumes.js'
 
 type Args = Parameters<Control['deployStack']>[0]
 
@@ -58,24 +58,28 @@ function basisOf(changes: readonly StackChange[]): string {
 }
 
 function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<StackChange> {
-  const { name, stack, prune } = args
+  const { name, stack } = args
+  checkLabelled(name, stack)
+  checkVolumes(tx, name, stack.services)
   // Others may have changed the stack since its last deployment. Without this, nobody could go back to that.
   keepState(tx, name)
   recordFoundVolumes(tx, args)
   recordImages(tx, args.images)
-  for (const spec of stack.networks) yield applyNetwork(context, tx, spec)
+  for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
   const configs = placeFiles(context, tx, 'config', name, stack.configs)
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
   yield* configs.changes
   yield* secrets.changes
+  // First, so that other services can take their ports.
+  const dropped = [...dropServices(tx, args)]
   yield* applyServices(
     context,
     tx,
     args,
     stack.services.map((spec) => withIds(tx, spec, configs, secrets)),
   )
-  yield* dropServices(tx, args)
-  if (prune) yield* dropNetworks(tx, args)
+  yield* dropped
+  yield* dropNetworks(tx, args)
   keepState(tx, name, { author: args.author })
   yield* dropUnusedFiles(tx, 'config', name, configs)
   yield* dropUnusedFiles(tx, 'secret', name, secrets)
@@ -85,15 +89,6 @@ function recordFoundVolumes(tx: Tx, { foundVolumes = [] }: Args): void {
   for (const { name, nodeId } of foundVolumes) {
     if (copiesOf(tx, namedVolume(name)).length === 0) ensureCopy(tx, namedVolume(name), nodeId)
   }
-}
-
-/** Docker's networks never change, so one that is there is taken as it is. */
-function applyNetwork({ env }: ControlContext, tx: Tx, sent: NetworkSpec): StackChange {
-  const spec = normaliseNetworkSpec(sent)
-  const name = spec.Name ?? ''
-  if (tx.networks.by('name', name.toLowerCase()).length > 0) return { kind: 'network', name, action: 'keep' }
-  addNetwork(tx, { id: newId(env), spec })
-  return { kind: 'network', name, action: 'create' }
 }
 
 function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {
@@ -127,21 +122,7 @@ function* dropServices(tx: Tx, { name: stack, stack: { services }, prune }: Args
   for (const { id, spec } of tx.services.list().filter((service) => stackOf(service) === stack)) {
     const { Name: name = '' } = spec
     if (names.has(name)) continue
-    if (prune) {
-      removeRevisions(tx, id)
-      tx.remove('services', id)
-    }
+    if (prune) deleteService(tx, id)
     yield { kind: 'service', name, action: prune ? 'remove' : 'leave', before: spec }
-  }
-}
-
-function* dropNetworks(tx: Tx, { name: stack, stack: { networks } }: Args): Generator<StackChange> {
-  const names = new Set(networks.map(({ Name }) => Name))
-  for (const { id, spec } of tx.networks.list().filter((network) => stackOf(network) === stack)) {
-    const { Name: name = '' } = spec
-    // Services that belong to no stack may use it, too.
-    if (names.has(name) || tx.services.by('network', id).length > 0) continue
-    tx.remove('networks', id)
-    yield { kind: 'network', name, action: 'remove' }
   }
 }

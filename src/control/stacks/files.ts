@@ -10,6 +10,7 @@ import type { Tx } from '../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { StackChange } from '../interface.js'
 import { checkedConfig, checkedSecret } from '../secrets.js'
+import { isNamedAfter, nameConflict } from './ownership.js'
 
 export interface PlacedFiles {
   readonly changes: readonly StackChange[]
@@ -44,10 +45,16 @@ export function placeFiles(
       .filter((object) => stackOf(object) === stack && isVersionOf(object.spec.Name ?? '', base))
     const same = versions.find((object) => hasSameData(object.spec, spec))
     // A name that the file gives must stay as it is.
-    const name = base.startsWith(`${stack}_`) ? hashedName(tx, base, spec.Data ?? '') : base
-    const object = same ?? tx.create(table, { id: newId(env), spec: { ...spec, Name: name } })
-    placed.set(base, object)
-    return { kind, name: object.spec.Name ?? '', action: same === undefined ? 'create' : 'keep' }
+    const name = same?.spec.Name ?? (isNamedAfter(stack, base) ? hashedName(tx, stack, spec) : base)
+    if (same === undefined) {
+      checkNameIsFree(tx[table].by('name', name.toLowerCase())[0], kind, stack)
+      placed.set(base, tx.create(table, { id: newId(env), spec: { ...spec, Name: name } }))
+      return { kind, name, action: 'create' }
+    }
+    placed.set(base, same)
+    if (isDeepStrictEqual(same.spec.Labels, spec.Labels)) return { kind, name, action: 'keep' }
+    tx.update(table, same.id, { spec: { ...same.spec, Labels: spec.Labels ?? {} } })
+    return { kind, name, action: 'update', note: 'labels' }
   })
   return {
     changes,
@@ -58,6 +65,21 @@ export function placeFiles(
       return { id: object.id, name: object.spec.Name ?? '' }
     },
   }
+}
+
+/** @throws {SwarmError} AlreadyExists. */
+function checkNameIsFree(
+  existing: Config | Secret | undefined,
+  kind: 'config' | 'secret',
+  stack: string,
+): void {
+  if (existing === undefined) return
+  const { Name: name = '' } = existing.spec
+  if (stackOf(existing) !== stack) throw nameConflict(kind, name, stackOf(existing))
+  throw new SwarmError(
+    'AlreadyExists',
+    `${kind} ${name} already exists with other data, which cannot change: give it a new \`name\`, or remove that key`,
+  )
 }
 
 /**
@@ -111,8 +133,11 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
 }
 
 /** With a key, since anyone who sees the name of a secret could otherwise try out passwords. */
-function hashedName(tx: Tx, base: string, data: string): string {
+function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
   const key = clusterOf(tx)?.joinTokens.manager ?? ''
-  const hash = createHmac('sha256', key).update(data).digest('hex').slice(0, hashLength)
+  const hash = createHmac('sha256', key)
+    .update(JSON.stringify([stack, Data, Templating]))
+    .digest('hex')
+    .slice(0, hashLength)
   return hashedStart(base) + hash
 }

@@ -65,8 +65,10 @@ function changedState(view: View, stack: string, setAtMs: number): StackState | 
   const content = contentOf(view, stack)
   if (last === undefined && content.services.length === 0) return undefined
   if (last !== undefined) {
-    const { networks, services, dependencies } = last
-    if (isDeepStrictEqual({ networks, services, dependencies }, content)) return undefined
+    // A network that no service uses is no reason for a new number: it may be removed after its deployment.
+    const { services, dependencies } = last
+    if (isDeepStrictEqual([services, dependencies], [content.services, content.dependencies]))
+      return undefined
   }
   return { stack, number: (last?.number ?? 0) + 1, setAtMs, ...content }
 }

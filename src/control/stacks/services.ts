@@ -2,20 +2,24 @@ import { isDeepStrictEqual } from 'node:util'
 import { newId } from '../../env/id.js'
 import { findCycle, waitingText, type Dependency } from '../../model/dependencies.js'
 import { SwarmError } from '../../model/errors.js'
-import { parseImageReference } from '../../model/image-reference.js'
+import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import type { Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
-import { stackImageLabel } from '../../model/stack.js'
+import { stackOf } from '../../model/stack.js'
+import { currentRevision } from '../../store/revisions.js'
 import type { Tx } from '../../store/store.js'
 import type { ControlContext } from '../context.js'
 import type { Control, StackChange, StackSpec } from '../interface.js'
+import { findService } from '../lookup.js'
 import { addService } from '../services/create.js'
 import { normaliseServiceSpec } from '../services/normalise.js'
 import { changeService } from '../services/update.js'
+import { checkPortConflicts } from '../services/validate-cluster.js'
 import { isJob, validateServiceSpec } from '../services/validate-spec.js'
 import { hasCompletedTask, withDefaultRestart } from './default-restart.js'
 import { mustRunAgain, isFailureOver } from './former-failures.js'
 import { keepOrder } from './keep-order.js'
+import { nameConflict } from './ownership.js'
 
 interface PlannedService {
   readonly name: string
@@ -30,26 +34,43 @@ interface PlannedService {
 export function applyServices(
   context: ControlContext,
   tx: Tx,
-  { stack: { dependencies }, registryAuths = {} }: Parameters<Control['deployStack']>[0],
+  { name: stack, stack: { dependencies }, registryAuths = {} }: Parameters<Control['deployStack']>[0],
   specs: readonly ServiceSpec[],
 ): readonly StackChange[] {
-  const planned = specs.map((sent) => planService(tx, sent))
+  const planned = specs.map((sent) => naming(sent.Name, () => planService(tx, stack, sent)))
   checkDependencies(tx, planned, dependencies)
   const renewed = new Set(planned.filter(getsNewTasks).map(({ name }) => name))
-  return planned.map((service) => {
+  const changes = planned.map((service) => {
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && service.existing !== undefined && !getsNewTasks(service)
     const wanted = isForced ? { ...service, spec: forced(service.spec) } : service
-    return applyService(context, tx, wanted, {
-      dependsOn,
-      registryAuth: registryAuths[registryOf(service.spec)],
-    })
+    const registryAuth = registryAuths[registryOf(service.spec)]
+    return naming(service.name, () => applyService(context, tx, wanted, { dependsOn, registryAuth }))
+  })
+  // Ports may move between the services, so only the final state counts.
+  return changes.map((change) => {
+    const service = findService(tx, change.name)
+    if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
+      naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
+    return { ...change, revision: currentRevision(tx, service).number }
   })
 }
 
-function planService(tx: Tx, sent: ServiceSpec): PlannedService {
+/** Docker's error texts are about a single service, and do not name it. */
+function naming<T>(name: string | undefined, action: () => T): T {
+  try {
+    return action()
+  } catch (error) {
+    if (!(error instanceof SwarmError) || error.message.startsWith(`service ${name} `)) throw error
+    throw new SwarmError(error.code, `service ${name}: ${error.message}`, { cause: error })
+  }
+}
+
+function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
   const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
+  if (existing !== undefined && stackOf(existing) !== stack)
+    throw nameConflict('service', sent.Name ?? '', stackOf(existing))
   const spec =
     existing === undefined ? normaliseServiceSpec(withDefaultRestart(sent)) : nextSpec(tx, sent, existing)
   validateServiceSpec(spec)
@@ -112,6 +133,8 @@ function registryOf({ TaskTemplate: task }: ServiceSpec): string {
   return parseImageReference(task?.ContainerSpec?.Image ?? '')?.domain ?? ''
 }
 
+const checkedLater = (): void => undefined
+
 function applyService(
   { env }: ControlContext,
   tx: Tx,
@@ -126,7 +149,7 @@ function applyService(
   }
   if (existing === undefined) {
     const id = newId(env)
-    addService(tx, { id, spec, ...auth })
+    addService(tx, { id, spec, ...auth }, checkedLater)
     if (dependsOn.length > 0) tx.update('services', id, waits)
     return { kind: 'service', name, action: 'create', after: spec }
   }
@@ -144,7 +167,7 @@ function applyService(
     }
     return { kind: 'service', name, action: 'keep' }
   }
-  changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' })
+  changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
   tx.update('services', id, waits)
   return { kind: 'service', name, action: 'update', before, after: spec }
 }
@@ -152,10 +175,9 @@ function applyService(
 /** Keeps what no Compose file can say: forced updates, and the digest that was found for the image. */
 function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
-  const named = spec.Labels?.[stackImageLabel]
-  const isSameImage = named !== undefined && named === before.Labels?.[stackImageLabel]
-  const hasDigest = container?.Image?.includes('@') === true
-  const image = isSameImage && !hasDigest ? before.TaskTemplate?.ContainerSpec?.Image : undefined
+  const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const sent = container?.Image ?? ''
+  const image = !sent.includes('@') && isSameTag(sent, former) ? former : undefined
   return {
     ...spec,
     TaskTemplate: {

@@ -79,11 +79,15 @@ function determine(view: View, service: Service, nowMs: number): ServiceState {
   return { ...judge(view, service, slots, { running, desired }), running, desired }
 }
 
-function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
+/** The tasks of each slot. For a job, only those of its present run. */
+export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
   const iteration = service.jobStatus?.iteration
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
-  const isByNode = ['global', 'global-job'].includes(modeOf(service.spec))
-  return [...(isByNode ? groupByNode(tasks) : groupBySlot(tasks)).values()]
+  return [...(isGlobal(service) ? groupByNode(tasks) : groupBySlot(tasks)).values()]
+}
+
+function isGlobal({ spec }: Service): boolean {
+  return ['global', 'global-job'].includes(modeOf(spec))
 }
 
 function desiredSlots({ spec }: Service, present: number): number {
@@ -128,6 +132,8 @@ function judge(
     const done = isRollingBack(service) ? 'rolled back' : 'updated'
     return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)
   }
+  if (desired === 0 && isGlobal(service))
+    return { state: 'pending', reason: 'no active node meets its constraints' }
   if (desired === 0) return { state: 'stopped', reason: '' }
   if (running === desired) return settled(view, service, slots)
   if (failing !== undefined) return { state: 'failing', reason: failing.reason }

@@ -53,7 +53,7 @@ export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean 
 }
 
 /** Is meant to run, or to run to its end. */
-function isWanted({ desiredState }: Task): boolean {
+export function isWanted({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 
@@ -71,7 +71,8 @@ function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
   return !isLeft && isTaskDirty(service, task, node)
 }
 
-function hasPlacementError({ status }: Task): boolean {
+/** The scheduler has found no node for it. */
+export function hasPlacementError({ status }: Task): boolean {
   return status.state < TaskState.Assigned && (status.err ?? '') !== ''
 }
 

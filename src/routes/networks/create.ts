@@ -66,7 +66,7 @@ function belongsToSwarm({ Driver: driver, Scope: scope }: NetworkSpec): boolean 
 }
 
 /** Names that networks have, by their owner. A worker knows those of the cluster that its engine carries. */
-function takenNames(
+export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): Readonly<Record<Found['owner'], readonly string[]>> {

@@ -32,7 +32,7 @@ const DependencySchema = struct(
 const StackSpecSchema = struct(
   'StackSpec',
   {
-    networks: list(NetworkSpecSchema, 'Networks. Existing networks are not changed.'),
+    networks: list(NetworkSpecSchema, 'Networks. Only the labels of an existing network can change.'),
     configs: list(
       ConfigSpecSchema,
       'Configs. If the data is new and the name begins with the name of the stack, the swarm appends a hash to the name.',
@@ -61,9 +61,11 @@ const StackChangeSchema = answer(
     name: example('shop_web', text('Name of the object.')),
     action: oneOf(
       ['create', 'update', 'keep', 'remove', 'leave'],
-      'What happens to the object. `leave`: the stack no longer has it, but only `prune` removes it.',
+      'What happens to the object. `leave`: the stack no longer has it, but `prune` is not set, or the object is in use.',
     ),
     changes: list(SpecChangeSchema, 'What changes in the spec of a service that is updated.'),
+    revision: optional(int64('The revision that a service has after the deployment.')),
+    note: optional(text('More about the action, such as why an object stays.')),
   },
   'What a deployment does to an object.',
 )
@@ -151,6 +153,7 @@ export const stackOperations = {
               'How local volumes decide where the services run.',
             ),
             unplaced: list(UnplacedServiceSchema, 'New and changed services that fit on no node.'),
+            warnings: list(text('A sentence.'), 'What will not work as the stack expects.'),
           },
           'What a deployment would do.',
         ),

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
-import { serviceStateNames } from '../../orchestrator/index.js'
+import { serviceStateNames, stabilityNames } from '../../orchestrator/index.js'
 import { answer, nullable, oneOf, optional, time } from './answer.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
@@ -39,6 +39,7 @@ const ServiceStateSchema = answer(
     serviceId: text('ID of the service.'),
     serviceName: text('Name of the service.'),
     stack: optional(text('The stack that the service belongs to.')),
+    revision: int64('Number of the current revision in the history of the service.'),
     state: oneOf(
       serviceStateNames,
       '`converged`: every replica runs with the current spec. `complete`: all tasks of a job are done. `stopped`: the service ' +
@@ -49,6 +50,15 @@ const ServiceStateSchema = answer(
     reason: text('Why the service is in this state. Empty for `converged`, `complete` and `stopped`.'),
     running: int64('Number of running replicas. For a job, number of completed tasks.'),
     desired: int64('Number of replicas that should run. For a job, number of tasks to complete.'),
+    stability: optional(
+      oneOf(
+        stabilityNames,
+        'Only with `name`. The worst replica decides. `stable`: it has completed, or has run for the monitor period. ' +
+          '`monitoring`: it runs, but not yet for that long. `starting`: it does not run with the current spec yet. ' +
+          '`restarting`: its task has ended, and the next one has not started. `given-up`: it has failed, and its ' +
+          'restart policy does not start it again.',
+      ),
+    ),
     dataLeftBehind: optional(
       list(LeftDataSchema, 'Data that replicas left on other nodes. Absent if there is none.'),
     ),

@@ -1,36 +1,117 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DaemonError } from '../../../src/cli/daemon-client.js'
+import { commit } from '../../../src/cli/deploy/commit.js'
+import { follow } from '../../../src/cli/deploy/follow.js'
+import { OutOfTime, Patience } from '../../../src/cli/deploy/patience.js'
 import { DeployProgress } from '../../../src/cli/deploy/progress.js'
-import { planText } from '../../../src/cli/deploy/text.js'
+import { planText, type DeployPlan } from '../../../src/cli/deploy/text.js'
 
-function service(state: string, reason = '') {
-  return { serviceName: 'shop_web', state, reason, running: state === 'converged' ? 1 : 0, desired: 1 }
+const web = { name: 'shop_web', revision: 2, mustComplete: false }
+
+function service(state: string, stability: string, more: object = {}) {
+  const running = state === 'converged' ? 1 : 0
+  return { serviceName: 'shop_web', revision: 2, state, stability, reason: '', running, desired: 1, ...more }
 }
 
-test('each state of a service is printed once', () => {
-  const progress = new DeployProgress()
-  assert.deepEqual(progress.step([service('pending', 'no node')], 0), {
-    lines: ['shop_web   pending       0 of 1   no node'],
-  })
-  assert.deepEqual(progress.step([service('pending', 'no node')], 1000), { lines: [] })
-  assert.deepEqual(progress.step([service('converged')], 2000), {
-    lines: ['shop_web   converged     1 of 1'],
-    outcome: 'converged',
-  })
+const outcomeOf = (...services: ReturnType<typeof service>[]) =>
+  new DeployProgress([web]).step(services, 0).outcome
+
+test('each state of a service is printed once, and it has converged when it has stayed up', () => {
+  const progress = new DeployProgress([web])
+  const pending = service('pending', 'starting', { reason: 'no node' })
+  const steps = [pending, pending, service('converged', 'monitoring'), service('converged', 'stable')]
+  assert.deepEqual(
+    steps.map((one) => progress.step([one], 0)).map(({ lines, outcome }) => [lines, outcome]),
+    [
+      [['shop_web   pending       0 of 1   no node'], undefined],
+      [[], undefined],
+      [['shop_web   monitoring    1 of 1'], undefined],
+      [['shop_web   converged     1 of 1'], 'converged'],
+    ],
+  )
 })
 
-test('a rollback fails the deployment at once, a failing service only after a while', () => {
-  assert.equal(new DeployProgress().step([service('rolled-back')], 0).outcome, 'failed')
-  const progress = new DeployProgress()
-  const outcomes = [0, 29_999, 30_000].map((nowMs) => progress.step([service('failing')], nowMs).outcome)
-  assert.deepEqual(outcomes, [undefined, undefined, 'failed'])
+test('a service that will not get better fails the deployment at once', () => {
+  assert.equal(outcomeOf(service('paused', 'restarting')), 'failed')
+  assert.equal(outcomeOf(service('failing', 'given-up')), 'failed')
 })
 
-test('a service that recovers gets the full time again', () => {
-  const progress = new DeployProgress()
-  progress.step([service('failing')], 0)
-  progress.step([service('pending')], 20_000)
-  assert.equal(progress.step([service('failing')], 40_000).outcome, undefined)
+test('a service that keeps restarting fails the deployment after a while, also if it runs at times', () => {
+  const progress = new DeployProgress([web])
+  const at = (nowMs: number, stability: string) =>
+    progress.step([service('failing', stability)], nowMs).outcome
+  assert.deepEqual(
+    [at(0, 'restarting'), at(29_999, 'restarting'), at(30_000, 'monitoring'), at(31_000, 'restarting')],
+    [undefined, undefined, undefined, 'failed'],
+  )
+  assert.equal(outcomeOf(service('failing', 'stable')), 'converged')
+})
+
+test('only the revisions of this deployment count', () => {
+  assert.equal(outcomeOf(service('converged', 'stable', { revision: 1 })), undefined)
+  assert.equal(outcomeOf(service('converged', 'stable', { revision: 3 })), 'failed')
+  assert.equal(outcomeOf(), 'failed')
+  const undone = { revision: 3, lastChange: { cause: 'failure' } }
+  assert.equal(outcomeOf(service('updating', 'starting', undone)), undefined)
+  assert.equal(outcomeOf(service('rolled-back', 'stable', undone)), 'failed')
+  const left = service('paused', 'restarting', { serviceName: 'shop_old' })
+  assert.equal(outcomeOf(service('converged', 'stable'), left), 'converged')
+})
+
+test('a migration must complete', () => {
+  const progress = new DeployProgress([{ ...web, mustComplete: true }])
+  assert.equal(progress.step([service('converged', 'stable')], 0).outcome, undefined)
+  assert.equal(progress.step([service('complete', 'stable')], 0).outcome, 'converged')
+})
+
+/** Returns or throws the answers in turn, and then repeats the last one. */
+function answering<T>(...answers: readonly (T | Error)[]): () => Promise<T> {
+  let calls = 0
+  return () => {
+    const answer = answers[Math.min(calls++, answers.length - 1)]
+    assert.ok(answer)
+    return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer)
+  }
+}
+
+function aMinute(): Patience {
+  let nowMs = 0
+  return new Patience({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, 60_000)
+}
+
+const away = new Error('Cannot connect to the daemon')
+
+test('the wait outlasts a restart of the daemon, and does not trust a manager without a leader', async () => {
+  const json = answering<unknown>(
+    away,
+    new DaemonError(503, 'This node is not a swarm manager.'),
+    { hasLeader: false, services: [] },
+    { hasLeader: true, services: [service('converged', 'stable')] },
+  )
+  const open = answering<never>(away)
+  assert.equal(await follow({ json, open }, 'shop', [web], aMinute()), 'converged')
+  await assert.rejects(follow({ json: open, open }, 'shop', [web], aMinute()), OutOfTime)
+})
+
+test('after a lost answer, a new plan shows whether the stack was stored', async () => {
+  const planOf = (basis: string, action: 'update' | 'keep'): DeployPlan => ({
+    basis,
+    changes: [{ kind: 'service', name: 'shop_web', action, changes: [], revision: 2 }],
+    unplaced: [],
+  })
+  const [before, stored, other] = [planOf('a', 'update'), planOf('b', 'keep'), planOf('c', 'update')]
+  const run = (applies: readonly (DeployPlan | Error)[], plans: readonly (DeployPlan | Error)[]) =>
+    commit({ apply: answering(...applies), plan: answering(...plans) }, before, aMinute())
+  const conflict = new DaemonError(409, 'stack shop has changed since the plan was made')
+  const fault = new DaemonError(500, 'lost leadership')
+  assert.equal(await run([away], [away, stored]), stored.changes)
+  assert.equal(await run([fault, before], [before]), before.changes)
+  assert.equal(await run([away, conflict], [before, stored]), stored.changes)
+  assert.equal(await run([away], [other]), undefined)
+  await assert.rejects(run([conflict], [stored]), conflict)
+  await assert.rejects(run([fault], [before]), fault)
+  await assert.rejects(run([away], [away]), OutOfTime)
 })
 
 test('a plan has a line for each object and each change', () => {

@@ -4,6 +4,8 @@ import type { StackPlan, StackSpec } from '../../../src/control/interface.js'
 import { stackHistory } from '../../../src/control/stacks/history.js'
 import type { Dependency } from '../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import { aTask } from '../orchestrator/builders.js'
 import { Fixture } from './fixture.js'
 
 const ours = { 'com.docker.stack.namespace': 'shop' }
@@ -173,7 +175,10 @@ test('objects that a stack no longer has are removed only with prune', async () 
   const fixture = new StackFixture()
   const networks = [...stack().networks, { Name: 'shop_old', Driver: 'overlay', Labels: ours }]
   await fixture.deploy(stack({ networks, services: [service('web'), service('old')] }))
-  assert.deepEqual(actions(await fixture.deploy(stack())).slice(2), ['leave service shop_old'])
+  assert.deepEqual(actions(await fixture.deploy(stack())).slice(2), [
+    'leave service shop_old',
+    'leave network shop_old',
+  ])
   assert.deepEqual(actions(await fixture.deploy(stack(), { prune: true })).slice(2), [
     'remove service shop_old',
     'remove network shop_old',
@@ -346,4 +351,137 @@ test('a deployment of the same spec clears the status of a failed update', async
     await fixture.deploy(stack())
     assert.equal(webOf(fixture).updateStatus, undefined)
   }
+})
+
+const withWeb = (container: object, more: object = {}) =>
+  stack({ services: [service('web', container, more)] })
+
+test('the image of the file wins over that of docker service update', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack())
+  const { spec } = webOf(fixture)
+  const other = { ...spec.TaskTemplate, ContainerSpec: { Image: 'busybox:other' } }
+  await fixture.update(webOf(fixture), { ...spec, TaskTemplate: other })
+  const { changes } = await fixture.deploy(stack())
+  assert.equal(webOf(fixture).spec.TaskTemplate?.ContainerSpec?.Image, 'busybox:latest')
+  assert.equal(changes.at(-1)?.revision, 3)
+})
+
+test('a network gets new labels, and any other change is refused', async () => {
+  const fixture = new StackFixture()
+  const withNetwork = (more: object) => stack({ networks: [{ Name: 'shop_default', Labels: ours, ...more }] })
+  await fixture.deploy(stack())
+  await assert.rejects(fixture.deploy(withNetwork({ Internal: true })), {
+    message: /^network shop_default cannot change \(internal: false -> true\): give it a new `name`/,
+  })
+  for (const more of [
+    { Attachable: true },
+    { Options: { encrypted: '' } },
+    { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } },
+  ])
+    await assert.rejects(fixture.deploy(withNetwork(more)), { code: 'FailedPrecondition' })
+  const plan = await fixture.deploy(withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }))
+  assert.equal(actions(plan)[0], 'update network shop_default')
+  assert.equal(fixture.store.view.networks.list()[0]?.spec.Labels?.['a'], 'b')
+})
+
+test('a volume cannot get other options', async () => {
+  const fixture = new StackFixture()
+  const withVolume = (Source: string, o: string) => {
+    const VolumeOptions = { Labels: ours, DriverConfig: { Options: { o } } }
+    return withWeb({ Mounts: [{ Type: 'volume', Source, Target: '/d', VolumeOptions }] })
+  }
+  await fixture.deploy(withVolume('shop_data', 'addr=a'))
+  await fixture.deploy(withVolume('shop_data', 'addr=a'))
+  await assert.rejects(fixture.deploy(withVolume('shop_data', 'addr=b')), {
+    message: /^volume shop_data cannot get another driver or other driver_opts: /,
+  })
+  await fixture.deploy(withVolume('shop_data2', 'addr=b'))
+})
+
+test('a secret gets new labels, and new data only under a new name', async () => {
+  const fixture = new StackFixture()
+  const withSecret = (text: string, more: object = {}) =>
+    stack({ secrets: [{ Name: 'token', Labels: { ...ours, ...more }, Data: data(text) }] })
+  await fixture.deploy(withSecret('one'))
+  assert.equal(actions(await fixture.deploy(withSecret('one', { a: 'b' })))[1], 'update secret token')
+  assert.equal(fixture.store.view.secrets.list()[0]?.spec.Labels?.['a'], 'b')
+  await assert.rejects(fixture.deploy(withSecret('two')), {
+    message: /^secret token already exists with other data/,
+  })
+})
+
+test('ports are checked in the final state of the stack', async () => {
+  const fixture = new StackFixture()
+  await fixture.addIngress()
+  const publishing = (ports: Readonly<Record<string, number>>) =>
+    stack({
+      services: Object.entries(ports).map(([name, PublishedPort]) =>
+        service(name, {}, { EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80 }] } }),
+      ),
+    })
+  await fixture.deploy(publishing({ old: 80 }))
+  await assert.rejects(fixture.deploy(publishing({ web: 80 })), {
+    message: /^service shop_web: .* port '80' is already in use by service 'shop_old'/,
+  })
+  await fixture.deploy(publishing({ web: 80, api: 81 }), { prune: true })
+  await assert.rejects(fixture.deploy(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })
+})
+
+test('a stack does not take the objects of another stack, or of none', async () => {
+  const fixture = new StackFixture()
+  const objects = (owner: string) => {
+    const Labels = { 'com.docker.stack.namespace': owner }
+    const named = (Name: string, container: object = {}) => ({
+      Name,
+      Labels,
+      TaskTemplate: { ContainerSpec: { Image: 'busybox', ...container } },
+    })
+    const mount = { Type: 'volume', Source: 'shop_db_data', Target: '/d', VolumeOptions: { Labels } }
+    return {
+      service: { services: [named('shop_db_main')] },
+      network: { networks: [{ Name: 'shop_db_net', Labels }] },
+      volume: { services: [named(`${owner}_files`, { Mounts: [mount] })] },
+      config: { configs: [{ Name: 'conf', Labels, Data: data('a') }] },
+    }
+  }
+  const only = (some: Partial<StackSpec>) => stack({ networks: [], services: [], ...some })
+  for (const some of Object.values(objects('shop'))) await fixture.deploy(only(some))
+  for (const [kind, some] of Object.entries(objects('shop_db'))) {
+    await assert.rejects(fixture.deploy(only(some), { name: 'shop_db' }), {
+      code: 'AlreadyExists',
+      message: new RegExp(`^${kind} \\w+ already exists and belongs to stack shop: `),
+    })
+  }
+  await fixture.addService({ Name: 'shop_web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } })
+  await assert.rejects(fixture.deploy(stack()), {
+    message: /^service shop_web already exists and belongs to no stack/,
+  })
+  await assert.rejects(fixture.deploy(stack(), { name: 'other' }), { message: /needs the label/ })
+})
+
+test('stacks share a network that they give the same name, and the plan says so', async () => {
+  const fixture = new StackFixture()
+  await fixture.control.createNetwork({ spec: { Name: 'proxy' } })
+  const { changes } = await fixture.deploy(
+    stack({ networks: [{ Name: 'proxy', Labels: ours }], services: [] }),
+  )
+  assert.deepEqual(changes, [
+    { kind: 'network', name: 'proxy', action: 'keep', note: 'shared: it belongs to no stack' },
+  ])
+})
+
+test('prune leaves a network that a standalone container uses', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack({ networks: [...stack().networks, { Name: 'shop_old', Labels: ours }] }))
+  const networkId = fixture.store.view.networks.by('name', 'shop_old')[0]?.id ?? ''
+  const { serviceId: _, ...task } = aTask(webOf(fixture), {
+    id: 'attachment',
+    desiredState: TaskState.Running,
+    networks: [{ networkId, addresses: [], aliases: [] }],
+  })
+  await fixture.write((tx) => tx.create('tasks', task))
+  const { changes } = await fixture.deploy(stack(), { prune: true })
+  assert.equal(changes.at(-1)?.note, `not removed: network ${networkId} is in use by task attachment`)
+  assert.ok(fixture.store.view.networks.get(networkId))
 })

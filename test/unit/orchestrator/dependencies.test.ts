@@ -6,7 +6,7 @@ import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Dependency } from '../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { serviceState } from '../../../src/orchestrator/index.js'
+import { serviceState, stabilityOf } from '../../../src/orchestrator/index.js'
 import { explainTask, schedulerLoop } from '../../../src/scheduler/index.js'
 import { Harness, ms, type Behaviour } from '../../sim/orchestrator/harness.js'
 
@@ -78,6 +78,18 @@ class Shop {
 
   state(name: string) {
     return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
+  }
+
+  /** The values that the stability of a service takes within a time, in their order. */
+  async stabilities(name: string, forMs: number): Promise<readonly string[]> {
+    const seen: string[] = []
+    for (let passedMs = 0; passedMs < forMs; passedMs += 250) {
+      const { view, clock } = this.h.store
+      const now = stabilityOf(view, this.h.service(this.id(name)), this.state(name), clock.nowMs())
+      if (now !== seen.at(-1)) seen.push(now)
+      await this.h.run(250)
+    }
+    return seen
   }
 
   /** Output of `skep explain`. */
@@ -296,5 +308,72 @@ test('a one-shot service that keeps failing gets a new task at the next deployme
   shop.h.behaviours.set('web:2', succeeds)
   await shop.deploy('1', '2')
   await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.h.stop()
+})
+
+test('a service is stable when it has stayed up for the monitor period', async () => {
+  const shop = await Shop.open({})
+  await shop.deploy('1', '1')
+  assert.deepEqual(await shop.stabilities('db', 4500), ['starting', 'monitoring'])
+  assert.deepEqual(await shop.stabilities('db', 2000), ['monitoring', 'stable'])
+  await shop.deploy('2', '1', { UpdateConfig: { Order: 'start-first' } })
+  assert.deepEqual(await shop.stabilities('db', 7000), ['starting', 'monitoring', 'stable'])
+  await shop.h.stop()
+})
+
+for (const [how, behaviour] of Object.entries({ fails, succeeds })) {
+  test(`a service that ${how} at once and restarts is never stable`, async () => {
+    const shop = await Shop.open({ 'db:1': behaviour })
+    await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'any' } } })
+    const seen = new Set(await shop.stabilities('db', 20_000))
+    assert.deepEqual(seen, new Set(['starting', 'monitoring', 'restarting']))
+    await shop.h.stop()
+  })
+}
+
+test('after a failure, a task is stable when it has outlasted its predecessor', async () => {
+  const shop = await Shop.open({ 'db:1': { endsAfterMs: 8000 } })
+  await shop.deploy('1', '1')
+  await shop.h.run(9000)
+  assert.equal((await shop.stabilities('db', 30_000)).includes('stable'), false)
+  shop.h.behaviours.delete('db:1')
+  assert.equal((await shop.stabilities('db', 40_000)).at(-1), 'stable')
+  await shop.h.stop()
+})
+
+test('a failed task that is not restarted has given up, until a deployment replaces it', async () => {
+  const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds })
+  await shop.deploy('1', '1', once)
+  assert.equal((await shop.stabilities('db', 2000)).at(-1), 'given-up')
+  await shop.deploy('2', '1', once)
+  assert.deepEqual(await shop.stabilities('db', 2000), ['starting', 'monitoring', 'stable'])
+  await shop.h.stop()
+})
+
+test('a global service that fits no node is pending', async () => {
+  const shop = await Shop.open({})
+  const TaskTemplate = { Placement: { Constraints: ['node.labels.disk==ssd'] } }
+  await shop.deploy('1', '1', { Mode: { Global: {} }, TaskTemplate })
+  await shop.h.run(1000)
+  assert.equal(shop.state('db').state, 'pending')
+  assert.deepEqual(shop.running('web'), [])
+  await shop.h.stop()
+})
+
+test('two services can swap their ports', async () => {
+  const shop = await Shop.open({})
+  await shop.h.write((tx) =>
+    tx.create('networks', { id: 'ingress', spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }),
+  )
+  const publishing = (PublishedPort: number) => ({
+    EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80 }] },
+  })
+  const ports = () =>
+    ['db', 'web'].map((name) => shop.h.service(shop.id(name)).endpoint?.ports[0]?.PublishedPort)
+  await shop.deploy('1', '1', publishing(80), publishing(81))
+  await shop.until('web', 'web:1')
+  await shop.deploy('1', '1', publishing(81), publishing(80))
+  await shop.h.run(1000)
+  assert.deepEqual(ports(), [81, 80])
   await shop.h.stop()
 })

@@ -46,6 +46,7 @@ export const skepExamples: Examples = {
       changes: shopChanges,
       volumeNotes: [],
       unplaced: [],
+      warnings: [],
     },
   },
   StackDeploy: {
@@ -87,10 +88,12 @@ export const skepExamples: Examples = {
         {
           serviceId: ids.service,
           serviceName: 'web',
+          revision: 1,
           state: 'converged',
           reason: '',
           running: 3,
           desired: 3,
+          stability: 'stable',
         },
       ],
     },

@@ -1,0 +1,18 @@
+import type { Service } from './objects.js'
+import type { PortConfig } from './spec/index.js'
+
+/**
+ * The allocated ports that a service still needs. Until the allocator has seen an update, the endpoint also lists the
+ * ports that only the former spec named. Another service may take those, so two services can swap their ports.
+ */
+export function heldPorts({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
+  const names = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>
+    (ports ?? []).some((other) => isSameNumber(other, port))
+  const wanted = spec.EndpointSpec?.Ports
+  if (endpoint === undefined || endpoint.spec.Ports === wanted) return endpoint?.ports ?? []
+  return endpoint.ports.filter((port) => !names(endpoint.spec.Ports, port) || names(wanted, port))
+}
+
+function isSameNumber(a: PortConfig, b: PortConfig): boolean {
+  return a.PublishedPort === b.PublishedPort && (a.Protocol || 'tcp') === (b.Protocol || 'tcp')
+}
