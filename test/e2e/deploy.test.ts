@@ -115,7 +115,7 @@ configs: { conf: { file: ./conf } }
 secrets: { conf: { file: ./conf } }
 `,
   )
-  await docker.ok(`stack deploy --detach=true --resolve-image=never -c ${file} shop`)
+  await docker.ok(`stack deploy --detach=true -c ${file} shop`)
   await docker.ok('service update --detach=false --force shop_web')
   const tasks = () => docker.ok('stack ps --no-trunc --format {{.ID}} shop')
   const before = await tasks()

@@ -82,7 +82,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
     })
     const { code, stdout, stderr } = await deployed
     assert.equal(code, 0, stderr)
-    assert.ok(stdout.indexOf('shop_db       converged') < stdout.indexOf('shop_web      converged'), stdout)
+    assert.ok(stdout.search(/^shop_db .* 1 of 1$/m) < stdout.search(/^shop_web +converged/m), stdout)
   })
 
   test('a new image and a new config reach the containers', async () => {

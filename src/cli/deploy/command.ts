@@ -1,6 +1,7 @@
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { applyFlags, applyStack } from './apply.js'
+import { pinImages } from './pin-images.js'
 import { readStack } from './read-stack.js'
 import { unusedText } from './text.js'
 
@@ -43,6 +44,8 @@ export const deployCommand = {
     const [name = ''] = positionals
     const { unused, ...stack } = readStack(name, values)
     for (const key of unused) console.error(unusedText(key))
-    return await applyStack(new DaemonClient(values.host), name, stack, { ...values, format })
+    const api = new DaemonClient(values.host)
+    const services = await pinImages(api, name, stack.services)
+    return await applyStack(api, name, { ...stack, services }, { ...values, format })
   },
 }

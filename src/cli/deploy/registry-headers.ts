@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
+import { registryAuthHeader } from '../../executor/registry/credentials.js'
 import { DockerConfigCredentials } from '../../executor/registry/docker-config.js'
 import { parseImageReference } from '../../model/image-reference.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
@@ -13,10 +14,7 @@ import { configFolder } from '../endpoint.js'
 export async function registryHeaders(
   services: readonly ServiceSpec[],
 ): Promise<Readonly<Record<string, string>>> {
-  const credentials = new DockerConfigCredentials(
-    systemEnv(silentLog),
-    join(configFolder(process.env), 'config.json'),
-  )
+  const credentials = userCredentials()
   const registries = new Set(
     services.flatMap(({ TaskTemplate: task }) => registryOf(task?.ContainerSpec?.Image ?? '') ?? []),
   )
@@ -26,6 +24,16 @@ export async function registryHeaders(
     if (login !== undefined) logins[registry] = login
   }
   return { 'X-Registry-Config': Buffer.from(JSON.stringify(logins)).toString('base64url') }
+}
+
+/** The login of Docker's CLI for one image, as the header of a pull. @throws as `registryHeaders`. */
+export async function pullHeaders(image: string): Promise<Readonly<Record<string, string>>> {
+  const login = await userCredentials().find(registryOf(image) ?? '')
+  return login === undefined ? {} : { 'X-Registry-Auth': registryAuthHeader(login) }
+}
+
+function userCredentials(): DockerConfigCredentials {
+  return new DockerConfigCredentials(systemEnv(silentLog), join(configFolder(process.env), 'config.json'))
 }
 
 function registryOf(image: string): string | undefined {

@@ -3,6 +3,7 @@ import { newId } from '../../env/id.js'
 import { findCycle, waitingText, type Dependency } from '../../model/dependencies.js'
 import { SwarmError } from '../../model/errors.js'
 import { isSameTag, parseImageReference } from '../../model/image-reference.js'
+import { usesLocalImage } from '../../model/local-images.js'
 import type { Service } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackOf } from '../../model/stack.js'
@@ -177,13 +178,14 @@ function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
-  const image = !sent.includes('@') && isSameTag(sent, former) ? former : undefined
+  // No registry knows the digest of a local image.
+  const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
   return {
     ...spec,
     TaskTemplate: {
       ...spec.TaskTemplate,
       ForceUpdate: before.TaskTemplate?.ForceUpdate ?? 0,
-      ContainerSpec: { ...container, ...(image !== undefined && { Image: image }) },
+      ContainerSpec: { ...container, ...(keepsDigest && { Image: former }) },
     },
   }
 }

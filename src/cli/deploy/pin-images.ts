@@ -1,0 +1,71 @@
+import { errorText } from '../../model/errors.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { usesLocalImage } from '../../model/local-images.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel } from '../../model/stack.js'
+import { DaemonError, type DaemonClient } from '../daemon-client.js'
+import { chooseImage, imageOf, type ImageFacts } from './choose-image.js'
+import { pullHeaders } from './registry-headers.js'
+
+const registryTimeoutMs = 20_000
+
+/**
+ * Pins each tag to the digest that its registry has now, so that all replicas and rollbacks get the same image. The
+ * manager's engine asks the registry, with the user's login. Prints a warning for each tag without an answer.
+ * @throws {DaemonError} if the daemon is no manager.
+ */
+export async function pinImages(
+  api: DaemonClient,
+  stack: string,
+  services: readonly ServiceSpec[],
+): Promise<readonly ServiceSpec[]> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [`${stackLabel}=${stack}`] }))
+  const deployed = (await api.json('GET', `/services?filters=${filters}`)) as readonly { Spec: ServiceSpec }[]
+  const tags = new Set(services.filter(needsDigest).map(imageOf))
+  const found = new Map(
+    await Promise.all([...tags].map(async (tag) => [tag, await lookUp(api, tag)] as const)),
+  )
+  return services.map((sent) => {
+    const facts = needsDigest(sent) ? found.get(imageOf(sent)) : undefined
+    if (facts === undefined) return sent
+    const { spec, warning } = chooseImage(
+      sent,
+      deployed.find(({ Spec }) => Spec.Name === sent.Name)?.Spec,
+      facts,
+    )
+    if (warning !== undefined) console.error(`! ${warning}`)
+    return spec
+  })
+}
+
+function needsDigest(spec: ServiceSpec): boolean {
+  const reference = parseImageReference(imageOf(spec))
+  return reference !== undefined && reference.digest === undefined && !usesLocalImage(spec.Labels)
+}
+
+async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
+  const local = await api.json('GET', `/images/${tag}/json`).catch((error: unknown) => {
+    // A manager can deploy while its own engine is away. The registry's answer then says so.
+    if (error instanceof DaemonError) return undefined
+    throw error
+  })
+  return { registry: await askRegistry(api, tag), local: local as ImageFacts['local'] }
+}
+
+async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['registry']> {
+  const signal = AbortSignal.timeout(registryTimeoutMs)
+  try {
+    const answer = await api.json(
+      'GET',
+      `/distribution/${tag}/json`,
+      undefined,
+      await pullHeaders(tag),
+      signal,
+    )
+    return { digest: (answer as { readonly Descriptor: { readonly digest: string } }).Descriptor.digest }
+  } catch (error) {
+    const failure = signal.aborted ? 'no answer in time' : errorText(error).replace(/\s+/g, ' ').trim()
+    // Engines pass some of these answers on with status 500.
+    return { failure, isRefusal: /denied|unauthorized|manifest unknown|no basic auth/i.test(failure) }
+  }
+}

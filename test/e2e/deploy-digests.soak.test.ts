@@ -1,0 +1,99 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { DockerCli } from '../lib/docker-cli.js'
+import { Dockerd } from '../lib/dockerd.js'
+import { eventually } from '../lib/eventually.js'
+import { FaultyNode } from '../lib/faulty-node.js'
+import { needs } from '../lib/needs.js'
+import { Registry } from '../lib/registry.js'
+import { skep } from '../lib/skep-cli.js'
+
+test(
+  'skep deploy with a real engine and registry',
+  { skip: needs('cli', 'engine', 'registry') },
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'skep-digests-'))
+    const dockerd = await Dockerd.start()
+    await dockerd.importBusybox()
+    const registry = await Registry.start(dockerd, { ann: 'password' })
+    const node = await FaultyNode.start(dockerd)
+    const docker = new DockerCli(node.skepd.host)
+    t.after(async () => {
+      docker.dispose()
+      await node.stop()
+      await registry.stop()
+      await dockerd.stop()
+      rmSync(folder, { recursive: true })
+    })
+    await docker.ok(`login --username ann --password-stdin ${registry.host}`, 'password')
+
+    const image = `${registry.host}/app:1`
+    const build = async (tag: string, release: string) => {
+      const id = (await docker.ok('create busybox true')).trim()
+      await docker.ok(`commit --change ENV\tRELEASE=${release} ${id} ${tag}`)
+    }
+    const succeeds = async (...args: readonly string[]) => {
+      const result = await skep(node, [...args, '--with-registry-auth', '--timeout', '1m'], { DOCKER_CONFIG: docker.config })
+      assert.equal(result.code, 0, `${result.stdout}\n${result.stderr}`)
+      return result
+    }
+    const deploy = (tag = image) => {
+      const command = ['sh', '-c', 'trap "exit 0" TERM; while :; do sleep 0.1; done']
+      const app = { image: tag, command, deploy: { update_config: { monitor: '1s' } } }
+      writeFileSync(join(folder, 'compose.yaml'), JSON.stringify({ services: { app } }))
+      return succeeds('deploy', 'shop', '-c', join(folder, 'compose.yaml'))
+    }
+    const container = async () => (await docker.ok('ps --quiet --filter name=shop_app')).trim()
+    const release = async () => /RELEASE=(\w+)/.exec(await docker.ok(`inspect ${await container()}`))?.[1]
+
+    await t.test('a new image under the same tag is deployed, and the same image is not', async () => {
+      for (const name of ['one', 'two']) {
+        await build(image, name)
+        await docker.ok(`push --quiet ${image}`)
+        assert.equal((await deploy()).stderr, '')
+        assert.equal(await release(), name)
+      }
+      assert.match((await deploy()).stdout, /^= +service +shop_app$/m)
+    })
+
+    await t.test('a rollback returns to the former digest', async () => {
+      await succeeds('history', 'shop', '--rollback', '1')
+      assert.equal(await release(), 'one')
+    })
+
+    await t.test('without its registry, a service keeps its task', async () => {
+      const before = await container()
+      await registry.kill()
+      assert.match(
+        (await deploy()).stderr,
+        /^! cannot ask the registry .*connection refused.*keeps the image/,
+      )
+      assert.equal(await container(), before)
+      await registry.startAgain()
+    })
+
+    await t.test(
+      'a server without restart, which exits with 0, survives a restart of its engine',
+      async () => {
+        const before = await container()
+        await dockerd.kill('dockerd', 'SIGTERM')
+        await dockerd.startAgain()
+        await eventually('another container', async () => {
+          const { stdout } = await docker.run(['ps', '--quiet', '--filter', 'name=shop_app'])
+          return ![before, ''].includes(stdout.trim())
+        })
+      },
+    )
+
+    await t.test('an image that no registry has comes from the manager', async () => {
+      for (const name of ['three', 'four']) {
+        await build(`${registry.host}/own:1`, name)
+        await deploy(`${registry.host}/own:1`)
+        assert.equal(await release(), name)
+      }
+    })
+  },
+)

@@ -1,0 +1,63 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { chooseImage, imageOf, type ImageFacts } from '../../../src/cli/deploy/choose-image.js'
+import { changeText } from '../../../src/cli/history/text.js'
+import type { ServiceSpec } from '../../../src/model/spec/index.js'
+
+const [a, b] = [`sha256:${'a'.repeat(64)}`, `sha256:${'b'.repeat(64)}`]
+const web = (Image: string, Labels = {}): ServiceSpec => ({
+  Name: 'web',
+  Labels,
+  TaskTemplate: { ContainerSpec: { Image } },
+})
+
+const answers = { digest: b }
+const away = { failure: 'connection refused', isRefusal: false }
+const refuses = { failure: 'denied', isRefusal: true }
+const built = { Id: b, RepoDigests: [] }
+const inContainerd = { Id: b, RepoDigests: [`app@${b}`] }
+const pulled = { Id: b, RepoDigests: [`app@${a}`] }
+const pinned = web(`app:1@${a}`)
+const local = web(`app:1@${a}`, { 'skep.image': 'local' })
+
+type Case = readonly [ImageFacts['registry'], ImageFacts['local'], ServiceSpec | undefined, string, RegExp]
+const cases: Readonly<Record<string, Case>> = {
+  'a new digest under the same tag': [answers, pulled, pinned, `app:1@${b}`, /^$/],
+  'an image in the registry, and another one built by hand': [
+    answers,
+    built,
+    undefined,
+    `app:1@${b}`,
+    /pull_policy/,
+  ],
+  'a registry that is away': [away, built, pinned, `app:1@${a}`, /connection refused.*keeps the image/],
+  'the same without a digest': [away, built, web('app:1'), 'app:1', /keeps the image/],
+  'an expired login': [refuses, inContainerd, pinned, `app:1@${a}`, /keeps the image/],
+  'a new tag while the registry is away': [away, pulled, web(`app:0@${a}`), 'app:1', /may differ/],
+  'an image that nobody has': [refuses, undefined, undefined, 'app:1', /may differ/],
+  'an image that was built by hand': [refuses, built, web('app:1'), 'app:1 local', /from the manager/],
+  'the same in containerd, without a network': [
+    away,
+    inContainerd,
+    undefined,
+    'app:1 local',
+    /from the manager/,
+  ],
+  'a local image that was built again': [away, built, local, 'app:1 local', /^$/],
+  'a local image that this manager lacks': [refuses, undefined, local, `app:1@${a} local`, /keeps the image/],
+}
+
+for (const [name, [registry, image, deployed, expected, warns]] of Object.entries(cases)) {
+  test(`the choice for ${name}`, () => {
+    const { spec, warning = '' } = chooseImage(web('app:1'), deployed, { registry, local: image })
+    assert.equal([imageOf(spec), spec.Labels?.['skep.image'] ?? []].flat().join(' '), expected)
+    assert.match(warning, warns)
+  })
+}
+
+test('a plan shows digests only if the tag stays', () => {
+  const text = (after: string) =>
+    changeText({ path: 'TaskTemplate.ContainerSpec.Image', before: `app:1@${a}`, after })
+  assert.equal(text(`app:2@${b}`), 'Image: app:1 -> app:2')
+  assert.equal(text(`app:1@${b}`), 'Image: app:1@sha256:aaaaaaaaaaaa -> app:1@sha256:bbbbbbbbbbbb')
+})
