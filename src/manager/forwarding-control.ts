@@ -1,5 +1,6 @@
 import type { Control } from '../control/interface.js'
 import { labelFeatures, type Feature } from '../model/cluster-version.js'
+import { publishAddrLabel } from '../model/network-labels.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
@@ -64,8 +65,15 @@ export function gatedControl(control: Control, check: (feature: Feature) => void
 /** The features that a write uses, by itself or through the labels in its specs. */
 export function featuresOfWrite(name: keyof Control, args: unknown): readonly Feature[] {
   const own = names[name]
-  const labels = labelledSpecsIn(name, args).flatMap(({ Labels }) => Object.keys(Labels ?? {}))
-  return [...(own === true ? [] : [own]), ...labels.flatMap((label) => labelFeatures.get(label) ?? [])]
+  const specs = labelledSpecsIn(name, args)
+  const labels = specs.flatMap(({ Labels }) => Object.keys(Labels ?? {}))
+  // An older leader could not read this value, and would publish the ports everywhere.
+  const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
+  return [
+    ...(own === true ? [] : [own]),
+    ...labels.flatMap((label) => labelFeatures.get(label) ?? []),
+    ...(namesPorts ? (['portAddresses'] as const) : []),
+  ]
 }
 
 /**

@@ -21,6 +21,7 @@ export const features = {
   volumeMoves: { since: 2, title: 'managing the volumes of other nodes' },
   intermediateRoot: { since: 3, title: 'an intermediate CA as the root' },
   localImages: { since: 3, title: 'running an image without a registry' },
+  portAddresses: { since: 3, title: 'publishing single ports at an address' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features

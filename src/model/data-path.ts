@@ -89,7 +89,7 @@ export interface ServiceNetworkOptions {
   readonly idleMs?: number
   /** `preserve` keeps the client's address, `snat` hides it, `local` uses containers of the entry node only. */
   readonly ingress: 'preserve' | 'snat' | 'local'
-  /** Addresses, subnets or interfaces at which ports are published. Empty: all. */
+  /** Addresses, subnets or interfaces at which ports are published; see `placesOfPorts`. Empty: all. */
   readonly publishAddr: readonly string[]
 }
 

@@ -1,4 +1,5 @@
 import { isIP } from 'node:net'
+import { groupBy } from '../env/group-by.js'
 import type { ServiceNetworkOptions } from './data-path.js'
 import { parseDurationMs } from './duration.js'
 import { SwarmError } from './errors.js'
@@ -11,6 +12,8 @@ export interface NetworkLabels extends ServiceNetworkOptions {
 
 type Labels = Readonly<Record<string, string>>
 type Reader = (value: string) => Partial<NetworkLabels> | undefined
+
+export const publishAddrLabel = 'skep.publish-addr'
 
 const balancings = ['roundrobin', 'sourcehash'] as const
 const ingressModes = ['preserve', 'snat', 'local'] as const
@@ -50,11 +53,13 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
       return idleMs === undefined ? undefined : { idleMs }
     },
   },
-  'skep.publish-addr': {
-    wants: `up to ${maxPublishAddresses} comma-separated addresses, subnets or interfaces (192.0.2.7, 10.0.0.0/8, eth0)`,
+  [publishAddrLabel]: {
+    wants: `up to ${maxPublishAddresses} comma-separated addresses, subnets or interfaces (192.0.2.7, 10.0.0.0/8, eth0), and any for single ports (5432=127.0.0.1, 53/udp=eth0)`,
     read(value) {
       const publishAddr = value.split(',').map((part) => part.trim())
-      return publishAddr.length <= maxPublishAddresses && publishAddr.every(isPlace)
+      const entries = publishAddr.map(splitEntry)
+      const general = entries.filter(({ port }) => port === '')
+      return general.length <= maxPublishAddresses && entries.every(({ place }) => isPlace(place))
         ? { publishAddr }
         : undefined
     },
@@ -97,6 +102,30 @@ export function networkLabelsOf(labels: Labels | undefined): NetworkLabels {
     if (value !== undefined) options = { ...options, ...read(value) }
   }
   return options
+}
+
+/** `53/udp=eth0` has the port `53/udp`, `80=eth0` has `80/tcp`, and `eth0` an empty one. */
+function splitEntry(entry: string): { readonly port: string; readonly place: string } {
+  const [, number, protocol = 'tcp', place = entry] =
+    /^(:?[1-9]\d{0,4})(?:\/(tcp|udp|sctp))?=(.*)$/.exec(entry) ?? []
+  return { port: number === undefined ? '' : `${number}/${protocol}`, place }
+}
+
+/**
+ * Finds where each port of a service is published: at the entries for its published number (`5432=127.0.0.1`), or else
+ * at those for its number in the container (`:5432=127.0.0.1`), or else at those without a port. Empty: everywhere.
+ */
+export function placesOfPorts(
+  publishAddr: readonly string[],
+): (published: number, target: number, protocol: string) => readonly string[] {
+  const byPort = groupBy(publishAddr.map(splitEntry), ({ port }) => port)
+  return (published, target, protocol) =>
+    (
+      byPort.get(`${published}/${protocol}`) ??
+      byPort.get(`:${target}/${protocol}`) ??
+      byPort.get('') ??
+      []
+    ).map(({ place }) => place)
 }
 
 function readDurationMs(value: string, minMs: number, maxMs: number): number | undefined {

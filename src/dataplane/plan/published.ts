@@ -8,6 +8,7 @@ import type {
   ServiceNetworkOptions,
 } from '../../model/data-path.js'
 import { parseIp, parseIpSubnet } from '../../model/ip.js'
+import { placesOfPorts } from '../../model/network-labels.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../env/group-by.js'
 import type { Leg } from './mesh-legs.js'
@@ -94,13 +95,14 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
     const targets = serviceTargets(input, ingress.network, service, byService.get(service.id) ?? [])
     const { balancing, idleMs, publishAddr, ingress: mode } = service.options
+    const placesOf = placesOfPorts(publishAddr)
     return (
       service.ports
         .filter(({ PublishMode }) => PublishMode !== 'host')
         .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
           protocol: protocolOf(Protocol),
           port: PublishedPort,
-          at: publishAddr,
+          at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
           targetPort: TargetPort,
           targets,
           balancing,

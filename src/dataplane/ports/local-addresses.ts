@@ -18,9 +18,11 @@ export function localAddresses(interfaces: Interfaces, places: readonly string[]
     if (places.length === 0 || places.includes(device)) return true
     return wanted.some((subnet) => isSubnetWithin(subnet, address))
   }
-  return Object.entries(interfaces).flatMap(([device, infos = []]) =>
+  const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
     infos.map(({ address }) => address).filter((address) => isWanted(device, address)),
   )
+  // The host has all of 127.0.0.0/8, but lists only one address of it.
+  return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]
 }
 
 /** Undefined for the name of an interface. */

@@ -172,6 +172,22 @@ test('a port that another program uses is not published', () => {
   assert.match(partly, /ip daddr \{ 192\.0\.0\.1 \} meta l4proto tcp dnat ip to 241\.0\.1\.2:80/)
 })
 
+test('each port of a service can have its own addresses', () => {
+  const port = (PublishedPort: number, TargetPort: number, Protocol = 'tcp') => ({
+    Protocol,
+    TargetPort,
+    PublishedPort,
+  })
+  const publishAddr = ['eth0', '53/udp=127.0.0.2', '53/udp=::1', ':80=127.0.0.1', '8080=10.0.0.0/8']
+  const ports = [port(53, 53), port(53, 53, 'udp'), port(30_000, 80), port(8080, 80)]
+  const service = { ...web, ports, options: { ...web.options, publishAddr } }
+  const places = portsOf(inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })).map(
+    ({ at }) => at,
+  )
+  assert.deepEqual(places, [['eth0'], ['127.0.0.2', '::1'], ['127.0.0.1'], ['10.0.0.0/8']])
+  assert.deepEqual(localAddresses({ lo: [] }, ['127.0.0.2', '192.0.2.7']), ['127.0.0.2'])
+})
+
 test('a service cannot inject rules', () => {
   const service = {
     ...web,

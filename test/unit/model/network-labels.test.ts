@@ -35,6 +35,8 @@ const malformed: readonly (readonly [name: string, value: string, text: RegExp])
   ['skep.lb.idle', 'soon', /want a duration from 1s/],
   ['skep.ingress', 'dsr', /want preserve, snat, local$/],
   ['skep.publish-addr', '', /want up to 32 comma-separated addresses/],
+  ['skep.publish-addr', '80=', /want up to 32/],
+  ['skep.publish-addr', '80/icmp=eth0', /want up to 32/],
   ['skep.publish-addr', '10.0.0', /want up to 32/],
   ['skep.publish-addr', '10.0.0.0/33', /want up to 32/],
   ['skep.publish-addr', 'eth0;drop', /want up to 32/],
