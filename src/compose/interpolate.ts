@@ -5,9 +5,10 @@ const name = /^[_a-z][_a-z0-9]*/i
 
 /**
  * Puts the values of variables into a text: `$A`, `${A}`, and with `${A:-default}`, `${A:?error}`, `${A:+instead}`
- * what holds if the variable is unset or empty; without the colon, an empty one counts as set. `$$` is a dollar sign.
+ * what holds if the variable is unset or empty; without the colon, an empty one counts as set. `$$` is a dollar sign,
+ * and so is a `$` before anything but a name or a brace.
  * @param missing is told each variable that is unset and has no default.
- * @throws {Error} for other uses of `$`, and for a variable that is required.
+ * @throws {Error} for other uses of `${`, and for a variable that is required.
  */
 export function interpolate(
   text: string,
@@ -45,7 +46,8 @@ function expression(
   if (text[start] === '$') return { value: '$', end: start + 1 }
   const [bare] = name.exec(text.slice(start)) ?? []
   if (bare !== undefined) return { value: plain(bare), end: start + bare.length }
-  const close = text[start] === '{' ? closingBrace(text, start) : -1
+  if (text[start] !== '{') return { value: '$', end: start }
+  const close = closingBrace(text, start)
   const inner = text.slice(start + 1, close)
   const [variable] = name.exec(inner) ?? []
   const [, colon, operator, argument = ''] = /^(:?)([-?+])(.*)$/s.exec(inner.slice(variable?.length)) ?? []

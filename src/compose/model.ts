@@ -153,6 +153,7 @@ export interface ServiceModel {
   readonly image?: string
   readonly build?: object
   readonly provider?: object
+  readonly platform?: string
   readonly profiles?: readonly string[]
 
   readonly command?: readonly string[] | null
@@ -166,7 +167,10 @@ export interface ServiceModel {
   }[]
   readonly labels?: Environment
   readonly label_file?: readonly string[]
+  readonly container_name?: string
   readonly hostname?: string
+  readonly domainname?: string
+  readonly uts?: string
   readonly working_dir?: string
   readonly user?: string
   readonly group_add?: readonly string[]
@@ -191,9 +195,13 @@ export interface ServiceModel {
     readonly driver_opts?: Environment
   } | null>
   readonly network_mode?: string
+  /** `SERVICE` or `SERVICE:ALIAS`. */
+  readonly links?: readonly string[]
   readonly ports?: readonly PortModel[]
 
   readonly volumes?: readonly MountModel[]
+  /** `SERVICE`, `SERVICE:ro` or `container:NAME`. */
+  readonly volumes_from?: readonly string[]
   readonly tmpfs?: readonly string[]
   readonly configs?: readonly FileReference[]
   readonly secrets?: readonly FileReference[]
@@ -204,7 +212,12 @@ export interface ServiceModel {
   readonly ulimits?: Named<number | { readonly soft: number; readonly hard: number }>
   readonly oom_score_adj?: number
   readonly cpus?: number
+  /** Microseconds. */
+  readonly cpu_quota?: number
+  readonly cpu_period?: number
   readonly mem_limit?: string
+  readonly memswap_limit?: string
+  readonly mem_swappiness?: string
   readonly mem_reservation?: string
   readonly pids_limit?: number
   readonly devices?: readonly {

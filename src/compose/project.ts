@@ -1,7 +1,10 @@
 import { posix } from 'node:path'
 import { completeModel } from './complete.js'
-import type { Environment } from './env-file.js'
-import { loadEnvironment, loadFiles, type ReadFile } from './load.js'
+import { parseDocuments } from './document.js'
+import { lookupIn, type Environment } from './env-file.js'
+import { interpolate } from './interpolate.js'
+import { loadFiles, type ReadFile } from './load.js'
+import { listIn, projectEnvironment } from './locate.js'
 import type { ComposeModel, ServiceModel } from './model.js'
 import { located, type Positions } from './positions.js'
 import { checkReferences, withoutUnused } from './references.js'
@@ -15,8 +18,9 @@ export interface ProjectSource {
   readonly envFiles: readonly string[]
   /** Where relative paths start; without it, at the folder of the first file. */
   readonly directory?: string
-  /** Name of the project, above what the files say. */
+  /** Name of the project, above `COMPOSE_PROJECT_NAME` and what the files say. */
   readonly name?: string
+  /** Empty: those of `COMPOSE_PROFILES`. */
   readonly profiles: readonly string[]
   readonly environment: Environment
   readonly readFile: ReadFile
@@ -25,6 +29,8 @@ export interface ProjectSource {
 export interface Project {
   readonly model: ComposeModel
   readonly positions: Positions
+  /** The variables that the files could name, with those of `.env`. */
+  readonly environment: Environment
   readonly warnings: readonly string[]
 }
 
@@ -33,16 +39,20 @@ export interface Project {
  * @throws {ComposeError} with file, line and key of what is wrong.
  */
 export function loadProject(source: ProjectSource): Project {
-  const { files, readFile, profiles } = source
+  const { files, readFile } = source
   const warnings = new Set<string>()
   const directory = source.directory ?? posix.dirname(files[0] ?? '')
-  const standard = posix.join(directory, '.env')
-  const ownFile = source.envFiles.length === 0 && readFile(standard) !== undefined
-  const environment = loadEnvironment(ownFile ? [standard] : source.envFiles, source.environment, readFile)
+  const variables = projectEnvironment(directory, source.envFiles, source.environment, readFile)
+  const name =
+    source.name ??
+    projectName(
+      variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory),
+    )
+  const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
+  const profiles = source.profiles.length > 0 ? source.profiles : listIn(variables['COMPOSE_PROFILES'], ',')
   const warn = (text: string) => void warnings.add(text)
   const { tree, positions } = loadFiles(files, { readFile, environment, directory, including: [], warn })
 
-  const name = source.name ?? projectName(textOf(tree['name']) ?? posix.basename(directory))
   const complete = completeModel(tree, name)
   const chosen = Object.entries(complete.services).filter(([, service]) => hasProfile(service, profiles))
   const read = (file: string) => readFile(file)?.toString('utf8')
@@ -52,7 +62,19 @@ export function loadProject(source: ProjectSource): Project {
   })
   const model = { ...complete, services: Object.fromEntries(services) }
   checkReferences(model, complete.services, positions)
-  return { model: withoutUnused(model), positions, warnings: [...warnings] }
+  return { model: withoutUnused(model), positions, environment, warnings: [...warnings] }
+}
+
+/** The last `name` in the files. It is read first, because other values may name it as a variable. */
+function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
+  const { tree, positions } =
+    files
+      .flatMap((file) => parseDocuments(file, readFile(file)?.toString('utf8') ?? ''))
+      .findLast((layer) => textOf(layer.tree['name'])) ?? {}
+  return (
+    positions &&
+    located(['name'], positions, () => interpolate(textOf(tree?.['name']) ?? '', lookupIn(environment)))
+  )
 }
 
 function projectName(text: string): string {

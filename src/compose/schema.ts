@@ -3,13 +3,17 @@ import schema from './compose-spec.json' with { type: 'json' }
 import type { Layer } from './document.js'
 import { ComposeError } from './positions.js'
 
+/** Compose takes an item that is written twice for one. */
+const lenientSchema = JSON.parse(
+  JSON.stringify(schema, (key, value: unknown) => (key === 'uniqueItems' ? undefined : value)),
+) as typeof schema
+
 /**
  * Checks a file against the schema of the Compose specification, which is that of compose-go 2.10.2.
  * @throws {ComposeError} for the innermost value that does not fit.
  */
 export function checkSchema({ tree, positions }: Layer): void {
-  // Compose takes an item that is written twice for one.
-  const errors = Errors(schema, tree)[1].filter(({ keyword }) => keyword !== 'uniqueItems')
+  const [, errors] = Errors(lenientSchema, tree)
   if (errors.length === 0) return
   const located = errors.map((error) => ({ ...error, path: pointer(error.instancePath) }))
   const depth = Math.max(...located.map(({ path }) => path.length))

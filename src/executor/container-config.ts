@@ -57,7 +57,7 @@ export function containerConfig(
   const ownHosts = ExtraHosts ?? []
   return {
     Image: engineImageOf(task),
-    ...(hasCommand && { Entrypoint: spec.Command }),
+    ...(hasCommand && { Entrypoint: entrypoint(spec) }),
     Cmd: spec.Args ?? null,
     Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignedGenericResources ?? [])],
     Labels: { ...spec.Labels, ...systemLabels(task) },
@@ -77,6 +77,11 @@ export function containerConfig(
     },
     ...(NetworkingConfig !== undefined && { NetworkingConfig }),
   }
+}
+
+/** `['']` clears the entrypoint, but also the image's command. `[]` keeps that command. */
+function entrypoint({ Command = [], Args = [] }: ContainerSpec): readonly string[] {
+  return Command.length === 1 && Command[0] === '' && Args.length === 0 ? [] : Command
 }
 
 function hostConfig(

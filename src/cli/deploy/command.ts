@@ -1,3 +1,4 @@
+import { isOn } from '../../compose/locate.js'
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { applyFlags, applyStack } from './apply.js'
@@ -5,16 +6,17 @@ import { pinImages } from './pin-images.js'
 import { readStack } from './read-stack.js'
 import { unusedText } from './text.js'
 
-const usage = `Usage: skep deploy STACK [OPTIONS]
+const usage = `Usage: skep deploy [STACK] [OPTIONS]
 
 Deploys a Compose file, which is read as Docker Compose does. Shows what changes, applies all of it or nothing, and
-waits until every service runs as it should.
+waits until every service runs as it should. Without STACK, the stack gets the name of the Compose project.
 
 Exits with 0 if every service has converged, with 2 if one failed or was rolled back, and with 3 if time ran out.
 
 Options:
   -c, --compose-file FILE  A Compose file, or - for standard input; several are merged (default compose.yaml)
       --env-file FILE      Variables for the Compose files (default .env)
+      --project-directory DIR  Where relative paths start (default: the folder of the first file)
       --profile NAME       Also deploy the services of a profile
       --with-registry-auth  Send your registry logins to the nodes, so that they can pull the images
       --plan               Only show what would change; exit with 10 if anything would
@@ -30,6 +32,7 @@ const flags = {
   ...applyFlags,
   'compose-file': { type: 'string', short: 'c', multiple: true },
   'env-file': { type: 'string', multiple: true },
+  'project-directory': { type: 'string' },
   profile: { type: 'string', multiple: true },
   prune: { type: 'boolean', default: false },
 } as const
@@ -40,12 +43,13 @@ export const deployCommand = {
   summary: 'Deploy a Compose file, and wait until it runs',
   usage,
   run: async (args: readonly string[]): Promise<number> => {
-    const { values, positionals, format } = parseCommand(args, flags, { least: 1, most: 1 })
-    const [name = ''] = positionals
-    const { unused, ...stack } = readStack(name, values)
+    const { values, positionals, format } = parseCommand(args, flags, { least: 0, most: 1 })
+    const { unused, project, ...stack } = readStack(positionals[0], values)
+    const { name } = project.model
+    const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])
     for (const key of unused) console.error(unusedText(key))
     const api = new DaemonClient(values.host)
     const services = await pinImages(api, name, stack.services)
-    return await applyStack(api, name, { ...stack, services }, { ...values, format })
+    return await applyStack(api, name, { ...stack, services }, { ...values, prune, format })
   },
 }

@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import type { Unused } from '../../compose/stack/unused.js'
+import type { Unused } from '../../compose/stack/adapt/index.js'
 import { stackImageLabel } from '../../model/stack.js'
 import { changeText, type FieldChange } from '../history/text.js'
 import { table } from '../table.js'
@@ -59,7 +59,7 @@ export function changeRows(changes: readonly PlannedChange[]): readonly (readonl
 }
 
 /** `! web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */
-export function unusedText({ key, position }: Unused): string {
+export function unusedText({ key, text = 'is ignored in a swarm', position }: Unused): string {
   const place = position === undefined ? '' : ` (${relative('', position.file)}:${position.line})`
-  return `! ${key} is ignored in a swarm${place}`
+  return `! ${key} ${text}${place}`
 }

@@ -28,7 +28,8 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   return present<ContainerSpec>({
     Image: withTag(service.image ?? ''),
     Labels: { ...service.labels, [stackLabel]: model.name },
-    Command: filled(service.entrypoint ?? undefined),
+    // An empty list would mean the image's entrypoint.
+    Command: service.entrypoint?.length === 0 ? [''] : (service.entrypoint ?? undefined),
     Args: filled(service.command ?? undefined),
     Hostname: service.hostname,
     Env: filled(

@@ -29,7 +29,7 @@ export function toServiceSpec(key: string, service: ServiceModel, model: Compose
     ContainerSpec: toContainerSpec(service, model),
     Resources: toResources(service),
     RestartPolicy: toRestartPolicy(service) ?? (mustComplete(key, model) ? { Condition: 'none' } : undefined),
-    Placement: toPlacement(deploy.placement ?? {}),
+    Placement: toPlacement(deploy.placement ?? {}, service.platform),
     Networks: toNetworks(key, service, model),
     LogDriver:
       logging === undefined ? undefined : present({ Name: logging.driver, Options: logging.options }),
@@ -104,19 +104,22 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
   return { Condition: condition, ...(attempts === undefined ? {} : { MaxAttempts: Number(attempts) }) }
 }
 
-function toPlacement(placement: NonNullable<DeployModel['placement']>): Placement {
+function toPlacement(placement: NonNullable<DeployModel['placement']>, platform = ''): Placement {
+  const [OS = '', Architecture = ''] = platform.split('/')
   return present<Placement>({
     Constraints: placement.constraints,
     Preferences: placement.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread } })),
     MaxReplicas: placement.max_replicas_per_node,
+    Platforms: Architecture === '' ? undefined : [{ OS, Architecture }],
   })
 }
 
 /** Compose's older keys hold where `deploy.resources` says nothing. */
 function toResources(service: ServiceModel): ResourceRequirements {
   const { limits, reservations } = service.deploy?.resources ?? {}
+  const { cpu_quota: quota = 0, cpu_period: period, mem_swappiness: swappiness } = service
   const limit = present<ResourcesModel>({
-    cpus: service.cpus,
+    cpus: service.cpus ?? (quota > 0 ? quota / (period || defaultCpuPeriod) : undefined),
     memory: service.mem_limit,
     pids: service.pids_limit,
   })
@@ -124,7 +127,20 @@ function toResources(service: ServiceModel): ResourceRequirements {
   return present<ResourceRequirements>({
     Limits: filled(resources({ ...limit, ...limits })),
     Reservations: filled(resources({ ...reserved, ...reservations })),
+    SwapBytes: swapBytes(Number(service.memswap_limit ?? 0), Number(limits?.memory ?? limit.memory ?? 0)),
+    MemorySwappiness: swappiness === undefined ? undefined : Number(swappiness),
   })
+}
+
+/** The kernel's default, in microseconds. */
+const defaultCpuPeriod = 100_000
+
+/** Compose limits the sum of memory and swap. -1 means no limit. */
+function swapBytes(sum: number, memory: number): number | undefined {
+  if (sum === 0 || memory === 0) return undefined
+  if (sum > 0 && sum < memory)
+    throw new Error('memswap_limit includes the memory; raise it to the memory limit or more')
+  return sum < 0 ? -1 : sum - memory
 }
 
 function resources({ cpus, memory, pids, generic_resources: generic }: ResourcesModel) {
@@ -163,8 +179,6 @@ function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceM
 type Port = NonNullable<EndpointSpec['Ports']>[number]
 
 function toPort({ target, published, protocol, mode }: PortModel): Port {
-  if (published?.includes('-'))
-    throw new Error(`invalid published port ${published}: a swarm needs one port, not a range`)
   return present<Port>({
     Protocol: protocol,
     TargetPort: target,

@@ -5,10 +5,10 @@ import type { ReadFile } from '../load.js'
 import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
 import { ComposeError, located } from '../positions.js'
 import type { Project } from '../project.js'
+import { adaptToSwarm, type Unused } from './adapt/index.js'
 import { toDependencies } from './dependencies.js'
 import { filled, present } from './present.js'
 import { toServiceSpec } from './service.js'
-import { findUnused, type Unused } from './unused.js'
 
 /** Turns a project into the objects of a stack. Leaves out `external` ones, which exist already. */
 export interface Stack {
@@ -17,7 +17,7 @@ export interface Stack {
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
-  /** Keys that mean nothing in a swarm. */
+  /** Keys that mean nothing in a swarm, or something else. */
   readonly unused: readonly Unused[]
 }
 
@@ -25,14 +25,15 @@ export interface Stack {
  * Turns a project into Docker's specs, as `docker stack deploy` does.
  * @throws {ComposeError} for what a swarm cannot do.
  */
-export function toStack({ model, positions }: Project, readFile: ReadFile): Stack {
+export function toStack(project: Project, readFile: ReadFile): Stack {
+  const { positions } = project
+  const { model, unused } = adaptToSwarm(project)
   const at = <T>(path: readonly string[], action: () => T) => located(path, positions, action)
-  for (const [key, { image, network_mode: mode = '' }] of Object.entries(model.services)) {
+  for (const [key, { image }] of Object.entries(model.services)) {
     const fail = (name: string, text: string) => {
       throw new ComposeError(text, ['services', key, name], positions.at(['services', key, name]))
     }
     if (image === undefined) fail('image', 'must be set: a swarm builds no images')
-    if (mode.includes(':')) fail('network_mode', 'tasks of a swarm cannot share a network with one container')
   }
   const sources = (kind: 'configs' | 'secrets') =>
     own(model[kind]).map(([key, source]) => at([kind, key], () => toSourceSpec(source, model, readFile)))
@@ -44,7 +45,7 @@ export function toStack({ model, positions }: Project, readFile: ReadFile): Stac
       at(['services', key], () => toServiceSpec(key, service, model)),
     ),
     dependencies: toDependencies(model),
-    unused: findUnused(model, positions),
+    unused,
   }
 }
 
@@ -61,8 +62,7 @@ function toNetworkSpec(network: NetworkModel, model: ComposeModel): NetworkSpec 
   )
   return present<NetworkSpec>({
     Name: network.name,
-    // Compose's default, `bridge`, reaches no other node.
-    Driver: network.driver ?? 'overlay',
+    Driver: network.driver,
     Internal: network.internal,
     Attachable: network.attachable,
     EnableIPv4: network.enable_ipv4,

@@ -45,8 +45,8 @@ const wrong: readonly (readonly [what: string, text: string, message: string])[]
   ],
   [
     'a dollar sign that is not escaped',
-    `${service}    user: "5$"`,
-    '/app/compose.yaml:4: services.web.user: invalid use of $ in "5$"; write $$ for a dollar sign',
+    `${service}    user: "5\${"`,
+    '/app/compose.yaml:4: services.web.user: invalid use of $ in "5${"; write $$ for a dollar sign',
   ],
   [
     'a port that is none',

@@ -2,9 +2,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
-import type { ReadFile } from '../../../src/compose/load.js'
-import { loadProject } from '../../../src/compose/project.js'
-import { toStack, type Stack } from '../../../src/compose/stack/stack.js'
+import type { Stack } from '../../../src/compose/stack/stack.js'
 import { normaliseServiceSpec } from '../../../src/control/services/normalise.js'
 import { checkSkepLabels } from '../../../src/model/skep-labels.js'
 import {
@@ -16,6 +14,7 @@ import {
   type ServiceSpec,
 } from '../../../src/model/spec/index.js'
 import { readProjectFile } from './project-files.js'
+import { stackOf, stackOfText } from './stack-of.js'
 import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
 
 for (const name of readdirSync(stacksFolder)) {
@@ -32,23 +31,6 @@ for (const name of readdirSync(stacksFolder)) {
 
 function deployed(folder: string): Stack {
   return stackOf((path) => readProjectFile(join(folder, posix.relative('/project', path))))
-}
-
-function stackOf(readFile: ReadFile): Stack {
-  const project = loadProject({
-    files: ['/project/compose.yaml'],
-    envFiles: [],
-    name: 'shop',
-    profiles: [],
-    environment: {},
-    readFile,
-  })
-  return toStack(project, readFile)
-}
-
-/** The stack of one Compose file. */
-function stackOfText(text: string): Stack {
-  return stackOf((path) => (path === '/project/compose.yaml' ? Buffer.from(text) : undefined))
 }
 
 test('keys that only Compose has become labels, which Skep accepts', () => {
@@ -119,13 +101,13 @@ test('keys that mean nothing in a swarm are listed with their lines', () => {
   a:
     image: busybox
     cpu_shares: 3
-    ports:
-      - 80:80
-      - 127.0.0.1:81:81
+    expose: [80]
+    networks:
+      default: { priority: 1 }
 `)
   assert.deepEqual(unused, [
     { key: 'a.cpu_shares', position: { file: '/project/compose.yaml', line: 4 } },
-    { key: 'a.ports.1.host_ip', position: { file: '/project/compose.yaml', line: 7 } },
+    { key: 'a.networks.default.priority', position: { file: '/project/compose.yaml', line: 7 } },
   ])
 })
 
@@ -154,16 +136,6 @@ test('depends_on becomes dependencies, and a service that must complete for othe
 
 const impossible: readonly (readonly [what: string, text: string, message: string])[] = [
   ['a service that must be built', 'build: .', '2: services.a.image: must be set: a swarm builds no images'],
-  [
-    'the network of another container',
-    'image: b, network_mode: "container:vpn"',
-    '2: services.a.network_mode: tasks of a swarm cannot share a network with one container',
-  ],
-  [
-    'a choice of published ports',
-    'image: b, ports: ["80-90:80"]',
-    '2: services.a: invalid published port 80-90: a swarm needs one port, not a range',
-  ],
 ]
 
 for (const [what, text, message] of impossible) {

@@ -24,6 +24,9 @@ describe('container of a task', () => {
     assert.deepEqual([Entrypoint, Cmd], [['a'], ['b']])
     const alone = containerConfig(task({ Args: ['b'] }), dependencies)
     assert.deepEqual([alone.Entrypoint, alone.Cmd], [undefined, ['b']])
+    const cleared = (Args: string[]) =>
+      containerConfig(task({ Command: [''], Args }), dependencies).Entrypoint
+    assert.deepEqual([cleared([]), cleared(['b'])], [[], ['']])
   })
 
   it('carries the labels of the spec and those of the system, which win', () => {

@@ -1,0 +1,83 @@
+import { posix } from 'node:path'
+import type { Environment } from './env-file.js'
+import { loadEnvironment, type ReadFile } from './load.js'
+import { ComposeError } from './positions.js'
+import type { ProjectSource } from './project.js'
+
+const standardNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
+const overrideNames = [
+  'compose.override.yml',
+  'compose.override.yaml',
+  'docker-compose.override.yml',
+  'docker-compose.override.yaml',
+]
+
+/** What the user typed, and where. Relative paths start at `workingDirectory`. */
+export interface ComposeInvocation {
+  readonly workingDirectory: string
+  readonly files: readonly string[]
+  readonly envFiles: readonly string[]
+  readonly directory?: string | undefined
+  readonly environment: Environment
+  readonly readFile: ReadFile
+}
+
+/**
+ * Finds the files of a project as Docker Compose does: by flags, then by its variables, then by their usual names.
+ * @throws {ComposeError} if there is no Compose file.
+ */
+export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource, 'name' | 'profiles'> {
+  const { workingDirectory, environment: outer, readFile } = invocation
+  const absolute = (path: string) => posix.resolve(workingDirectory, path)
+  const flagged = invocation.files.map(absolute)
+  const envFiles = (
+    invocation.envFiles.length > 0 ? invocation.envFiles : listIn(outer['COMPOSE_ENV_FILES'], ',')
+  ).map(absolute)
+  const directory = invocation.directory === undefined ? undefined : absolute(invocation.directory)
+  const start = directory ?? (flagged[0] === undefined ? workingDirectory : posix.dirname(flagged[0]))
+  // This `.env` may name Compose files in another folder. `loadProject` adds the `.env` of that folder.
+  const environment = projectEnvironment(start, envFiles, outer, readFile)
+  const listed = listIn(environment['COMPOSE_FILE'], environment['COMPOSE_PATH_SEPARATOR'] || ':')
+  const named = flagged.length > 0 ? flagged : listed.map(absolute)
+  const files = named.length > 0 ? named : standardFiles(start, readFile)
+  return { files, envFiles, environment, readFile, ...(directory !== undefined && { directory }) }
+}
+
+/** `outer`, and the variables of `envFiles`, or else those of the `.env` in `directory`. */
+export function projectEnvironment(
+  directory: string,
+  envFiles: readonly string[],
+  outer: Environment,
+  readFile: ReadFile,
+): Environment {
+  const standard = posix.join(directory, '.env')
+  const usesStandard =
+    envFiles.length === 0 && !isOn(outer['COMPOSE_DISABLE_ENV_FILE']) && readFile(standard) !== undefined
+  return loadEnvironment(usesStandard ? [standard] : envFiles, outer, readFile)
+}
+
+/** The items of one of Compose's variables. */
+export function listIn(value: string | undefined, separator: string): readonly string[] {
+  return (value ?? '')
+    .split(separator)
+    .map((item) => item.trim())
+    .filter((item) => item !== '')
+}
+
+/** Whether one of Compose's variables is switched on. */
+export function isOn(value: string | undefined): boolean {
+  return /^(1|t|true|y)$/i.test(value ?? '')
+}
+
+/** The Compose file of the nearest folder that has one, and its override. */
+function standardFiles(start: string, readFile: ReadFile): readonly string[] {
+  for (let folder = start; ; folder = posix.dirname(folder)) {
+    const [main, override] = [standardNames, overrideNames].map((names) =>
+      names.map((name) => posix.join(folder, name)).find((file) => readFile(file) !== undefined),
+    )
+    if (main !== undefined) return override === undefined ? [main] : [main, override]
+    if (folder === '/') {
+      throw new ComposeError(`no ${standardNames.join(', ')} here or above; name a file with --compose-file`)
+    }
+  }
+}

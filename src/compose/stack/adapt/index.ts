@@ -1,0 +1,51 @@
+import type { ComposeModel } from '../../model.js'
+import { ComposeError, type Position } from '../../positions.js'
+import type { Project } from '../../project.js'
+import { checkKeys } from '../keys.js'
+import { adaptNames } from './names.js'
+import { adaptNetworks } from './networks.js'
+import { adaptPorts } from './ports.js'
+import type { Adaptation, KeyReport } from './report.js'
+import { escapeTemplates } from './templates.js'
+import { adaptVolumesFrom } from './volumes-from.js'
+
+/** A key that a swarm ignores, or treats differently. */
+export interface Unused {
+  /** `web.cpu_shares`. */
+  readonly key: string
+  /** What the swarm does instead. Absent: nothing. */
+  readonly text?: string
+  readonly position?: Position
+}
+
+/** Ports come before networks, because they depend on the drivers and options that the file names. */
+const adaptations: readonly Adaptation[] = [
+  adaptPorts,
+  adaptNetworks,
+  adaptNames,
+  adaptVolumesFrom,
+  escapeTemplates,
+]
+
+/**
+ * Rewrites what has another meaning in a swarm than in Compose, or none.
+ * @throws {ComposeError} for what a swarm cannot do.
+ */
+export function adaptToSwarm({ model, positions }: Project): {
+  readonly model: ComposeModel
+  readonly unused: readonly Unused[]
+} {
+  const unused: Unused[] = []
+  const report: KeyReport = {
+    note(path, text) {
+      const position = positions.at(path)
+      const key = (path[0] === 'services' ? path.slice(1) : path).join('.')
+      unused.push({ key, ...(text !== undefined && { text }), ...(position && { position }) })
+    },
+    refuse(path, text) {
+      throw new ComposeError(text, path, positions.at(path))
+    },
+  }
+  checkKeys(model, report)
+  return { model: adaptations.reduce((adapted, adapt) => adapt(adapted, report), model), unused }
+}

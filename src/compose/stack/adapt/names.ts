@@ -1,0 +1,84 @@
+import type { ComposeModel, ServiceModel } from '../../model.js'
+import { mapServices, type Adaptation, type KeyReport } from './report.js'
+
+/** A name that `links` gives to a service, in the networks of the service that asks for it. */
+interface Link {
+  readonly from: string
+  readonly to: string
+  readonly alias: string
+  readonly networks: readonly string[]
+}
+
+/** Every name by which Compose's containers find each other becomes an alias of the service. */
+export const adaptNames: Adaptation = (model, report) => {
+  const links = linksIn(model)
+  for (const link of links) checkLink(link, links, model, report)
+  const text = JSON.stringify(model.services)
+  return mapServices(model, (service, key) => {
+    // `docker stack deploy` lacks this alias. Adding it everywhere would restart the tasks of a stack that it created.
+    const generated = `${model.name}-${key}-1`
+    const own = [
+      service.container_name ?? (text.includes(generated) ? generated : key),
+      ...(service.domainname && service.hostname ? [service.hostname] : []),
+    ]
+    const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
+      const linked = links.filter(({ to, networks: shared }) => to === key && shared.includes(network))
+      const added = [...own, ...linked.map(({ alias }) => alias)].filter((name) => name !== key)
+      return [
+        network,
+        { ...settings, aliases: [...new Set([...(settings?.aliases ?? []), ...added])] },
+      ] as const
+    })
+    return { ...withHostname(service, key, report), networks: Object.fromEntries(networks) }
+  })
+}
+
+function linksIn({ services }: ComposeModel): readonly Link[] {
+  return Object.entries(services).flatMap(([from, { links = [], networks = {} }]) =>
+    links.map((link) => {
+      const [to = '', alias = to] = link.split(':')
+      const shared = Object.keys(networks).filter((key) => Object.hasOwn(services[to]?.networks ?? {}, key))
+      return { from, to, alias, networks: shared }
+    }),
+  )
+}
+
+/** An alias holds for a whole network, while a link holds for one service. */
+function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
+  const { from, to, alias, networks } = link
+  const path = ['services', from, 'links']
+  if (services[from]?.network_mode === 'bridge')
+    report.refuse(
+      path,
+      `the network \`bridge\` has no names in a swarm; remove network_mode from ${from} and ${to}`,
+    )
+  if (alias === to) return
+  const hasAlias = (
+    key: string,
+    { container_name: name, networks: joined = {} }: ServiceModel,
+    network: string,
+  ) => Object.hasOwn(joined, network) && [key, name, ...(joined[network]?.aliases ?? [])].includes(alias)
+  const rival = Object.entries(services).find(
+    ([key, service]) =>
+      key !== to &&
+      networks.some(
+        (network) =>
+          hasAlias(key, service, network) ||
+          links.some(
+            (other) => other.to === key && other.alias === alias && other.networks.includes(network),
+          ),
+      ),
+  )
+  if (rival !== undefined)
+    report.refuse(path, `${alias} would name both ${to} and ${rival[0]} in one network; choose another alias`)
+}
+
+/** A service's spec has only a host name. */
+function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
+  const { hostname, domainname: domain = '', uts } = service
+  if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
+  if (domain === '') return service
+  const full = `${hostname ?? key}.${domain}`
+  report.note(['services', key, 'domainname'], `becomes part of the host name: ${full}`)
+  return { ...service, hostname: full }
+}

@@ -1,0 +1,43 @@
+import type { MountModel, VolumeModel } from '../../model.js'
+import { mapServices, type Adaptation } from './report.js'
+
+/** `volumes_from` becomes the mounts themselves. Volumes without a name get one, so that services can share them. */
+export const adaptVolumesFrom: Adaptation = (model, report) => {
+  const lenders = new Set(
+    Object.values(model.services).flatMap(({ volumes_from: from = [] }) =>
+      from.map((one) => one.split(':')[0]),
+    ),
+  )
+  const volumes: Record<string, VolumeModel> = { ...model.volumes }
+  const named = (key: string, mount: MountModel): MountModel => {
+    if (!lenders.has(key) || mount.type !== 'volume' || mount.source !== undefined) return mount
+    const source = `${key}${mount.target.replace(/[^\w.-]/g, '_')}`
+    volumes[source] = { name: `${model.name}_${source}` }
+    return { ...mount, source }
+  }
+  // `checkReferences` has refused cycles.
+  const mountsOf = (key: string): readonly MountModel[] => {
+    const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
+    const borrowed = from.flatMap((text) => {
+      const [lender = '', access] = text.split(':')
+      const mounts = mountsOf(lender).filter(({ type }) => type !== 'tmpfs')
+      if (mounts.length === 0)
+        report.refuse(
+          ['services', key, 'volumes_from'],
+          `the file lists no volumes of ${text}; mount a named volume in both services`,
+        )
+      return mounts.map((mount) => (access === 'ro' ? { ...mount, read_only: true } : mount))
+    })
+    const all = [...borrowed, ...own.map((mount) => named(key, mount))]
+    return [...new Map(all.map((mount) => [mount.target, mount])).values()]
+  }
+  const adapted = mapServices(model, (service, key) => {
+    if (service.volumes_from?.length)
+      report.note(
+        ['services', key, 'volumes_from'],
+        'shares the volumes that the file lists, but no VOLUME of an image',
+      )
+    return { ...service, volumes: mountsOf(key) }
+  })
+  return { ...adapted, volumes }
+}

@@ -1,0 +1,212 @@
+import type { ComposeModel } from '../model.js'
+import { isList, isMapping, PathRules, textsOf, type Path, type Value } from '../tree.js'
+import type { KeyReport } from './adapt/report.js'
+
+/**
+ * What a swarm makes of a key of the Compose schema.
+ * - `honoured`: it has Compose's effect. The keys below it have their own verdicts.
+ * - `harmless`: no container can tell the difference, so Skep says nothing.
+ * - `ignored`: it only tunes how containers share a host, or describes them. Skep lists it.
+ * - `refused`: the project would break or lose a protection. `values` limits that to some values.
+ */
+export type KeyVerdict =
+  | { readonly kind: 'honoured' | 'harmless' | 'ignored' }
+  | { readonly kind: 'refused'; readonly text: string; readonly values?: RegExp }
+
+const honoured: KeyVerdict = { kind: 'honoured' }
+const harmless: KeyVerdict = { kind: 'harmless' }
+const ignored: KeyVerdict = { kind: 'ignored' }
+
+function refused(text: string, values?: RegExp): KeyVerdict {
+  return { kind: 'refused', text, ...(values && { values }) }
+}
+
+function keys(verdict: KeyVerdict, prefix: string, names: string): Readonly<Record<string, KeyVerdict>> {
+  return Object.fromEntries(names.split(/\s+/).map((name) => [`${prefix}${name}`, verdict]))
+}
+
+const service = 'services.*.'
+const deploy = `${service}deploy.`
+const reservations = `${deploy}resources.reservations.`
+const update = 'parallelism delay failure_action monitor max_failure_ratio order'
+const deviceRequest = 'capabilities count device_ids driver'
+const fileReference = 'source target uid gid mode'
+const source = 'name file environment external external.name labels template_driver'
+const ofOneContainer = /^(service|container):/
+
+/** Every key of `compose-spec.json`, except those below `build`. A unit test checks that the list is complete. */
+export const verdicts: Readonly<Record<string, KeyVerdict>> = {
+  ...keys(honoured, '', 'name services networks volumes secrets configs include'),
+  ...keys(honoured, 'include.*.', 'path env_file project_directory'),
+  ...keys(harmless, '', 'version models'),
+
+  ...keys(
+    honoured,
+    service,
+    `build cap_add cap_drop command configs container_name cpu_period cpu_quota cpus credential_spec depends_on deploy
+    devices dns dns_opt dns_search domainname entrypoint env_file environment extends extra_hosts gpus group_add
+    healthcheck hostname image init isolation label_file labels links logging mem_limit mem_reservation mem_swappiness
+    memswap_limit networks oom_score_adj pids_limit platform ports privileged profiles read_only scale secrets
+    shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user uts volumes working_dir`,
+  ),
+  ...keys(honoured, `${service}configs.*.`, fileReference),
+  ...keys(honoured, `${service}secrets.*.`, fileReference),
+  ...keys(honoured, `${service}credential_spec.`, 'config file registry'),
+  ...keys(honoured, `${service}depends_on.*.`, 'condition required restart'),
+  ...keys(honoured, `${service}devices.*.`, 'source target permissions'),
+  ...keys(honoured, `${service}env_file.*.`, 'path format required'),
+  ...keys(honoured, `${service}extends.`, 'service file'),
+  ...keys(honoured, `${service}gpus.*.`, deviceRequest),
+  ...keys(
+    honoured,
+    `${service}healthcheck.`,
+    'disable interval retries test timeout start_period start_interval',
+  ),
+  ...keys(honoured, `${service}logging.`, 'driver options'),
+  ...keys(honoured, `${service}networks.*.`, 'aliases driver_opts'),
+  ...keys(honoured, `${service}ports.*.`, 'mode host_ip target published protocol'),
+  ...keys(honoured, `${service}ulimits.*.`, 'hard soft'),
+  ...keys(
+    honoured,
+    `${service}volumes.*.`,
+    `source target read_only bind bind.propagation bind.create_host_path bind.recursive bind.selinux
+    volume volume.labels volume.nocopy volume.subpath tmpfs tmpfs.size tmpfs.mode image image.subpath`,
+  ),
+  ...keys(
+    honoured,
+    deploy,
+    `mode endpoint_mode replicas labels update_config rollback_config restart_policy placement placement.constraints
+    placement.preferences placement.preferences.*.spread placement.max_replicas_per_node
+    resources resources.limits resources.limits.cpus resources.limits.memory resources.limits.pids resources.reservations`,
+  ),
+  ...keys(honoured, `${deploy}update_config.`, update),
+  ...keys(honoured, `${deploy}rollback_config.`, update),
+  ...keys(honoured, `${deploy}restart_policy.`, 'condition delay max_attempts window'),
+  ...keys(honoured, reservations, 'cpus memory devices generic_resources'),
+  ...keys(honoured, `${reservations}devices.*.`, deviceRequest),
+  ...keys(
+    honoured,
+    `${reservations}generic_resources.*.`,
+    'discrete_resource_spec discrete_resource_spec.kind discrete_resource_spec.value',
+  ),
+  ...keys(
+    honoured,
+    'networks.*.',
+    `name driver_opts external external.name internal attachable enable_ipv4 enable_ipv6 labels ipam ipam.driver
+    ipam.config ipam.config.*.subnet ipam.config.*.ip_range ipam.config.*.gateway ipam.config.*.aux_addresses`,
+  ),
+  ...keys(honoured, 'volumes.*.', 'name driver driver_opts external external.name labels'),
+  ...keys(honoured, 'secrets.*.', `${source} driver driver_opts`),
+  ...keys(honoured, 'configs.*.', `${source} content`),
+
+  // `docker compose up` does not use them either, or only for its own output, or only on Windows and macOS.
+  ...keys(
+    harmless,
+    service,
+    'attach cpu_count cpu_percent develop expose ports.*.name ports.*.app_protocol volumes.*.consistency',
+  ),
+  ...keys(
+    ignored,
+    service,
+    `annotations blkio_config cgroup_parent cpu_shares cpuset oom_kill_disable pull_policy pull_refresh_after
+    storage_opt userns_mode networks.*.priority networks.*.gw_priority`,
+  ),
+  'networks.*.ipam.options': ignored,
+
+  [`${service}network_mode`]: refused(
+    'tasks of a swarm cannot share a network with one container; put both services into one network, or both programs into one image',
+    ofOneContainer,
+  ),
+  ...keys(
+    refused(
+      'tasks of a swarm cannot share a namespace with one container; use `host`, or put both programs into one image',
+      ofOneContainer,
+    ),
+    service,
+    'ipc pid',
+  ),
+  [`${service}volumes_from`]: refused(
+    'a swarm cannot find the volumes of one container; mount them by their names',
+    /^container:/,
+  ),
+  [`${service}external_links`]: refused(
+    'a swarm has no links; remove it, and give the other container the alias in a network that both use',
+    /^([^:]+):(?!\1$)/,
+  ),
+  [`${service}restart`]: refused(
+    'unknown policy; use no, always, unless-stopped or on-failure',
+    /^(?!(no|always|unless-stopped|on-failure(:\d+)?|)$)/,
+  ),
+  [`${service}security_opt`]: refused(
+    "a swarm cannot send a seccomp profile to its nodes; use seccomp=unconfined, or the engine's seccomp-profile setting",
+    /^seccomp[:=](?!(unconfined|builtin)$)/,
+  ),
+  [`${service}runtime`]: refused(
+    "a swarm uses the default runtime of each engine; remove it, and use `gpus: all` for a GPU, or else the engine's default-runtime setting",
+    /^(?!runc$)./,
+  ),
+  [`${service}cgroup`]: refused(
+    "a swarm uses the cgroup namespace that each engine chooses; remove it, and use the engine's default-cgroupns-mode setting",
+    /^host$/,
+  ),
+  [`${service}volumes.*.type`]: refused('only Windows has named pipes; remove the mount', /^npipe$/),
+  [`${service}device_cgroup_rules`]: refused('a swarm lacks such rules; list the devices under `devices`'),
+  ...keys(
+    refused('a swarm cannot reserve real-time CPU; remove it'),
+    service,
+    'cpu_rt_period cpu_rt_runtime',
+  ),
+  ...keys(
+    refused('a swarm passes no options to the driver of a device; remove them'),
+    '',
+    `${service}gpus.*.options ${reservations}devices.*.options`,
+  ),
+  ...keys(
+    refused("a swarm gives each new task another address; remove it, and use the service's name or an alias"),
+    service,
+    'mac_address networks.*.mac_address networks.*.ipv4_address networks.*.ipv6_address networks.*.link_local_ips',
+  ),
+  [`${service}networks.*.interface_name`]: refused('a swarm names the interfaces itself; remove it'),
+  ...keys(
+    refused(
+      "a swarm runs no hooks; move the command into the service's entrypoint, or into a service of its own",
+    ),
+    service,
+    'post_start pre_stop',
+  ),
+  ...keys(
+    refused('only Docker Compose can start this; run it as a service with an image, or outside the stack'),
+    service,
+    'provider models',
+  ),
+  [`${service}use_api_socket`]: refused(
+    'a swarm gives containers no registry logins; mount /var/run/docker.sock under `volumes`',
+    /^true$/,
+  ),
+  'networks.*.driver': refused(
+    'nodes would give out the same addresses; create the network with --scope swarm and --config-from, and mark it `external: true`',
+    /^(macvlan|ipvlan)$/,
+  ),
+}
+
+const rules = new PathRules(verdicts)
+
+/** Refuses or lists the keys of a project that a swarm does not honour. */
+export function checkKeys(model: ComposeModel, report: KeyReport): void {
+  const visit = (value: Value, path: Path): void => {
+    const verdict = rules.at(path)
+    if (value === null || value === '' || (typeof value === 'object' && Object.keys(value).length === 0))
+      return
+    if (verdict?.kind === 'ignored') report.note(path)
+    if (verdict?.kind === 'refused') {
+      const { text, values } = verdict
+      if (values === undefined || textsOf(value).some((one) => values.test(one))) report.refuse(path, text)
+    }
+    if (verdict !== undefined && verdict.kind !== 'honoured') return
+    if (isList(value) || isMapping(value))
+      for (const [key, inner] of Object.entries(value)) visit(inner, [...path, key])
+  }
+  // The model is the tree of the files, with more keys than its type names.
+  const tree: unknown = model
+  visit(tree as Value, [])
+}
