@@ -158,7 +158,7 @@ function resources({ cpus, memory, pids, generic_resources: generic }: Resources
 }
 
 /** Networks of each node, in which services have no names. */
-const nodeNetworks = ['host', 'bridge', 'none']
+export const nodeNetworks = ['host', 'bridge', 'none']
 
 function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
   if (mode !== undefined) return [{ Target: mode }]

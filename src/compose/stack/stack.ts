@@ -88,6 +88,8 @@ function toSourceSpec(source: SourceModel, model: ComposeModel, readFile: ReadFi
   if (data === undefined && driver === undefined) {
     throw new Error(file === undefined ? `variable ${environment} is not set` : `cannot find ${file}`)
   }
+  if (data?.length === 0)
+    throw new Error('is empty, and a swarm stores no empty data; give it a value, or remove it')
   return present<ConfigSpec & SecretSpec>({
     Name: name,
     Labels: { ...labels, [stackLabel]: model.name },

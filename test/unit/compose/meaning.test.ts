@@ -83,6 +83,46 @@ networks: { other: }`,
   assert.equal(services[2]?.TaskTemplate?.ContainerSpec?.Hostname, 'mail.example.com')
 })
 
+test('a name with a dot becomes an alias', () => {
+  const { services, networks, dependencies } = stackWith(
+    'depends_on: [web.test]',
+    '  web.test: { image: busybox }\nnetworks: { default: { name: my.net } }',
+  )
+  const { Name, TaskTemplate: task } = services[1] ?? {}
+  assert.deepEqual(
+    [Name, dependencies[0]?.dependsOn, networks[0]?.Name],
+    ['shop_web-test', 'shop_web-test', 'my-net'],
+  )
+  assert.deepEqual(task?.Networks, [{ Target: 'my-net', Aliases: ['web.test', 'web-test'] }])
+})
+
+test('long names are shortened, and stay different', () => {
+  const long = (end: string) => `  ${'x'.repeat(58)}${end}: { image: busybox }\n`
+  const names = stackWith('', long('') + long('1') + long('2')).services.map(({ Name = '' }) => Name)
+  assert.deepEqual([new Set(names).size, ...names.map(({ length }) => length)], [4, 6, 63, 63, 63])
+})
+
+test('a single container that names itself with a port has that name as its host name', () => {
+  const listens = 'environment: ["LISTENERS=PLAINTEXT://a:9092"]'
+  const all = [listens, `${listens}, scale: 2`, `${listens}, hostname: own`, 'command: ping data:80']
+  assert.deepEqual(
+    all.map((keys) => containerWith(keys).Hostname),
+    ['a', undefined, 'own', undefined],
+  )
+})
+
+test('a service without a network gets an internal one for itself', () => {
+  const { networks, services } = stackWith('network_mode: none')
+  assert.deepEqual(
+    networks.map(({ Name, Internal }) => [Name, Internal]),
+    [['shop_a_none', true]],
+  )
+  assert.deepEqual(
+    services[0]?.TaskTemplate?.Networks?.map(({ Target }) => Target),
+    ['shop_a_none'],
+  )
+})
+
 const values: readonly (readonly [written: string, seen?: string])[] = [
   ['$(date) 5$ $1'],
   ['{{ title }}'],
@@ -152,6 +192,8 @@ const refusals: readonly (readonly [keys: string, rest: string, message: RegExp]
   ['links: [b], network_mode: bridge', b, /:2: services.a.links: .* remove network_mode/],
   ['volumes_from: [b]', b, /:2: services.a.volumes_from: .* mount a named volume in both/],
   ['external_links: ["db:mysql"]', '', /:2: services.a.external_links: /],
+  ['', '  A: { image: busybox }', /:2: services.a: would have the same name in a swarm as A/],
+  ['configs: [c]', 'configs: { c: { content: "" } }', /:3: configs.c: is empty/],
   ['restart: sometimes', '', /:2: services.a.restart: unknown policy/],
   ['mem_limit: 64m, memswap_limit: 32m', '', /:2: services.a: memswap_limit includes the memory/],
   ['', 'networks: { default: { driver: macvlan } }', /:3: networks.default.driver: .* --config-from/],

@@ -12,7 +12,15 @@ export function stackOf(readFile: ReadFile): Stack {
   return toStack(projectOf(readFile), readFile)
 }
 
-/** The stack of one Compose file. */
+function only(text: string): ReadFile {
+  return (path) => (path === '/project/compose.yaml' ? Buffer.from(text) : undefined)
+}
+
+/** The project of one Compose file. */
+export function projectOfText(text: string): Project {
+  return projectOf(only(text))
+}
+
 export function stackOfText(text: string): Stack {
-  return stackOf((path) => (path === '/project/compose.yaml' ? Buffer.from(text) : undefined))
+  return stackOf(only(text))
 }

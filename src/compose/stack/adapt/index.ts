@@ -6,6 +6,7 @@ import { adaptNames } from './names.js'
 import { adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
 import type { Adaptation, KeyReport } from './report.js'
+import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
 import { adaptVolumesFrom } from './volumes-from.js'
 
@@ -18,13 +19,14 @@ export interface Unused {
   readonly position?: Position
 }
 
-/** Ports come before networks, because they depend on the drivers and options that the file names. */
+/** Ports come first, because they depend on the networks as the file has them. Keys of services change last. */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
   adaptNetworks,
   adaptNames,
   adaptVolumesFrom,
   escapeTemplates,
+  adaptSwarmNames,
 ]
 
 /**

@@ -77,8 +77,21 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
 function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
   const { hostname, domainname: domain = '', uts } = service
   if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
-  if (domain === '') return service
+  if (domain === '') return { ...service, ...ownAddress(service, key) }
   const full = `${hostname ?? key}.${domain}`
   report.note(['services', key, 'domainname'], `becomes part of the host name: ${full}`)
   return { ...service, hostname: full }
+}
+
+/**
+ * A program that is told to listen at `kafka:9092` cannot bind the service's virtual IP. As a host name, the name
+ * leads to the container's own address.
+ */
+function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
+  const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service
+  const isSingle = (scale ?? deploy.replicas ?? 1) === 1 && deploy.mode !== 'global'
+  const settings = [...(command ?? []), ...Object.values(environment ?? {})].join(' ')
+  const hosts = settings.match(/(?<![\w.-])[\w.-]+(?=:\d)/g)
+  const own = [key, name].find((one) => hosts?.includes(one))
+  return hostname === undefined && isSingle && own !== undefined ? { hostname: own } : {}
 }

@@ -1,5 +1,5 @@
 import type { NetworkModel } from '../../model.js'
-import type { Adaptation, KeyReport } from './report.js'
+import { mapServices, type Adaptation, type KeyReport } from './report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 
@@ -14,12 +14,24 @@ export function isBridge({ driver = 'bridge', external }: NetworkModel): boolean
   return driver === 'bridge' && external !== true
 }
 
-/** A bridge reaches no other node, so it becomes an overlay. */
+/**
+ * A bridge reaches no other node, so it becomes an overlay. A swarm lacks the network `none`, so a service with that
+ * mode gets an internal network for itself.
+ */
 export const adaptNetworks: Adaptation = (model, report) => {
-  const networks = Object.entries(model.networks).map(
-    ([key, network]) => [key, isBridge(network) ? toOverlay(key, network, report) : network] as const,
+  const networks = Object.fromEntries(
+    Object.entries(model.networks).map(
+      ([key, network]) => [key, isBridge(network) ? toOverlay(key, network, report) : network] as const,
+    ),
   )
-  return { ...model, networks: Object.fromEntries(networks) }
+  const adapted = mapServices(model, ({ network_mode: mode, ...service }, key) => {
+    if (mode === undefined) return service
+    if (mode !== 'none') return { ...service, network_mode: mode === 'default' ? 'bridge' : mode }
+    const own = `${key}_none`
+    networks[own] = { name: `${model.name}_${own}`, driver: 'overlay', internal: true }
+    return { ...service, networks: { [own]: null } }
+  })
+  return { ...adapted, networks }
 }
 
 function toOverlay(

@@ -6,14 +6,13 @@ const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 
-/** A swarm expands `{{ }}` in variables and mounts, and Compose does not. Only Swarm's own templates stay templates. */
+/** A swarm expands `{{ }}` in variables, and Compose does not. Only Swarm's own templates stay templates. */
 export const escapeTemplates: Adaptation = (model) =>
-  mapServices(model, ({ environment = {}, volumes = [], ...service }) => ({
+  mapServices(model, ({ environment = {}, ...service }) => ({
     ...service,
     environment: Object.fromEntries(
       Object.entries(environment).map(([name, value]) => [name, value === null ? null : escaped(value)]),
     ),
-    volumes: volumes.map((mount) => ({ ...mount, target: escaped(mount.target) })),
   }))
 
 function escaped(text: string): string {

@@ -1,0 +1,46 @@
+import { createHash } from 'node:crypto'
+import type { Named } from '../../model.js'
+import { mapServices, type Adaptation } from './report.js'
+
+const longestName = 63
+const hashLength = 6
+
+/** A name without dots that has at most `longest` characters. A shortened one ends with a hash. */
+function validName(name: string, longest: number): string {
+  const plain = name.replaceAll('.', '-').replace(/[-_]+$/, '')
+  if (plain.length <= longest) return plain
+  const hash = createHash('sha256').update(name).digest('hex').slice(0, hashLength)
+  return `${plain.slice(0, Math.max(0, longest - hashLength - 1))}-${hash}`
+}
+
+/** A swarm allows fewer names than Compose. A renamed service keeps its name in the file as an alias. */
+export const adaptSwarmNames: Adaptation = (model, report) => {
+  const valid = (key: string) => validName(key, longestName - `${model.name}_`.length)
+  const withValidKeys = <T>(named: Named<T>): Named<T> =>
+    Object.fromEntries(Object.entries(named).map(([key, value]) => [valid(key), value]))
+  const keys = Object.keys(model.services)
+  const adapted = mapServices(model, (service, key) => {
+    const path = ['services', key]
+    const twin = keys.find(
+      (other) => other !== key && valid(other).toLowerCase() === valid(key).toLowerCase(),
+    )
+    if (twin !== undefined)
+      report.refuse(path, `would have the same name in a swarm as ${twin}; rename one of them`)
+    const isRenamed = key !== valid(key)
+    if (isRenamed) report.note(path, `is called ${model.name}_${valid(key)} in the swarm`)
+    const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
+      const aliases = [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])]
+      return [network, { ...settings, aliases }] as const
+    })
+    return {
+      ...service,
+      networks: Object.fromEntries(networks),
+      depends_on: withValidKeys(service.depends_on ?? {}),
+    }
+  })
+  const networks = Object.entries(model.networks).map(([key, network]) => {
+    const name = network.external === true ? network.name : validName(network.name, longestName)
+    return [key, { ...network, name }] as const
+  })
+  return { ...adapted, services: withValidKeys(adapted.services), networks: Object.fromEntries(networks) }
+}
