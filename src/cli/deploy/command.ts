@@ -2,8 +2,11 @@ import { isOn } from '../../compose/locate.js'
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { applyFlags, applyStack } from './apply.js'
+import { checkExternals } from './externals.js'
+import { keepOnOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
 import { readStack } from './read-stack.js'
+import { withPosition } from './refusals.js'
 import { unusedText } from './text.js'
 
 const usage = `Usage: skep deploy [STACK] [OPTIONS]
@@ -49,7 +52,12 @@ export const deployCommand = {
     const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])
     for (const key of unused) console.error(unusedText(key))
     const api = new DaemonClient(values.host)
-    const services = await pinImages(api, name, stack.services)
-    return await applyStack(api, name, { ...stack, services }, { ...values, prune, format })
+    try {
+      await checkExternals(api, project)
+      const services = await pinImages(api, name, await keepOnOneHost(api, name, stack.services))
+      return await applyStack(api, name, { ...stack, services }, { ...values, prune, format })
+    } catch (error) {
+      throw withPosition(error, project)
+    }
   },
 }

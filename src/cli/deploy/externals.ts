@@ -1,0 +1,54 @@
+import { ComposeError } from '../../compose/positions.js'
+import type { Project } from '../../compose/project.js'
+import { nodeNetworks } from '../../compose/stack/service.js'
+import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
+import { DaemonError, type DaemonClient } from '../daemon-client.js'
+
+type Api = Pick<DaemonClient, 'json'>
+
+/** Each returns why the swarm cannot use the object, with the cure, or undefined. */
+const checks = {
+  async networks(api, name) {
+    if (nodeNetworks.includes(name)) return undefined
+    const network = (await find(api, 'networks', name)) as { readonly Scope?: string } | undefined
+    const create = `'docker network create --driver overlay --attachable ${name}'`
+    if (network === undefined) return `network ${name} does not exist; create it with ${create}`
+    return network.Scope === 'swarm'
+      ? undefined
+      : `network ${name} belongs to one host; remove it, and create it again with ${create}`
+  },
+  /** A node would create an empty volume without a word. */
+  async volumes(api, name) {
+    if (name.includes('{{') || (await find(api, 'volumes', name)) !== undefined) return undefined
+    const { volumes, warnings } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList
+    if (volumes.some((volume) => volume.name === name)) return undefined
+    const unasked = warnings.length === 0 ? '' : ` (${warnings.join('; ')})`
+    return `no node has volume ${name}${unasked}; create it with 'docker volume create ${name}'`
+  },
+  secrets: (api, name) => whyMissing(api, 'secret', name),
+  configs: (api, name) => whyMissing(api, 'config', name),
+} satisfies Record<string, (api: Api, name: string) => Promise<string | undefined>>
+
+/** @throws {ComposeError} for the first `external` object that the swarm lacks. */
+export async function checkExternals(api: Api, { model, positions }: Project): Promise<void> {
+  for (const kind of ['networks', 'volumes', 'secrets', 'configs'] as const) {
+    for (const [key, { name, external }] of Object.entries(model[kind])) {
+      const problem = external === true ? await checks[kind](api, name) : undefined
+      if (problem !== undefined) throw new ComposeError(problem, [kind, key], positions.at([kind, key]))
+    }
+  }
+}
+
+async function whyMissing(api: Api, kind: string, name: string): Promise<string | undefined> {
+  if ((await find(api, `${kind}s`, name)) !== undefined) return undefined
+  return `${kind} ${name} does not exist; create it with 'docker ${kind} create ${name} FILE'`
+}
+
+async function find(api: Api, kind: string, name: string): Promise<unknown> {
+  try {
+    return await api.json('GET', `/${kind}/${encodeURIComponent(name)}`)
+  } catch (error) {
+    if (error instanceof DaemonError && error.status === 404) return undefined
+    throw error
+  }
+}

@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DaemonError } from '../../../src/cli/daemon-client.js'
+import { checkExternals } from '../../../src/cli/deploy/externals.js'
+import { onOneHost } from '../../../src/cli/deploy/one-host.js'
+import { withPosition } from '../../../src/cli/deploy/refusals.js'
+import type { ServiceSpec } from '../../../src/model/spec/index.js'
+import { projectOfText, stackOfText } from '../compose/stack-of.js'
+
+const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'
+const specsOf = (...services: string[]) =>
+  stackOfText(`services:\n${services.map((keys, at) => `  s${at}: { image: a, ${keys} }`).join('\n')}`)
+    .services
+const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[] = []) =>
+  onOneHost(specs, deployed, 'here').services.map(
+    ({ TaskTemplate: task }) => task?.Placement?.Constraints?.join() ?? '',
+  )
+const here = 'node.id==here'
+
+test('a reader of the socket shares a node with the services that it looks for', () => {
+  const others = ['labels: [traefik.enable=true]', 'environment: [VIRTUAL_HOST=a]', '']
+  assert.deepEqual(nodesOf(specsOf(socket, ...others)), [here, here, here, ''])
+  assert.deepEqual(nodesOf(specsOf(`${socket}, deploy: { mode: global }`, ...others)), ['', '', '', ''])
+})
+
+test("services in the host's network share a node, unless the file places them", () => {
+  const all = ['', '', 'scale: 2', 'deploy: { placement: { constraints: [a==b] } }']
+  assert.deepEqual(nodesOf(specsOf(...all.map((keys) => `network_mode: host, ${keys}`))), [
+    here,
+    here,
+    '',
+    'a==b',
+  ])
+})
+
+test('services that run already stay where they are', () => {
+  const first = specsOf(socket)
+  const next = specsOf(socket, 'labels: [a=b]')
+  assert.deepEqual(nodesOf(next, onOneHost(first, [], 'there').services), [
+    'node.id==there',
+    'node.id==there',
+  ])
+  assert.deepEqual(nodesOf(next, first), ['', ''])
+  assert.match(onOneHost(next, first, 'here').notes.join(), /shop_s0: may need a placement constraint/)
+})
+
+test('an external object must exist in the swarm', async () => {
+  const answers: Readonly<Record<string, unknown>> = {
+    '/networks/there': { Scope: 'swarm' },
+    '/networks/local': { Scope: 'local' },
+    '/secrets/there': {},
+    '/skep/v1/volumes': { volumes: [{ name: 'there' }], warnings: ['node-2 is down'] },
+  }
+  const json = (_: string, path: string) =>
+    path in answers ? Promise.resolve(answers[path]) : Promise.reject(new DaemonError(404, 'not found'))
+  const check = (kind: string, name: string) =>
+    checkExternals(
+      { json },
+      projectOfText(`services: { a: { image: a, ${kind}: ["xx${kind === 'volumes' ? ':/x' : ''}"] } }
+${kind}: { xx: { external: true, name: ${name} } }`),
+    )
+  for (const kind of ['networks', 'volumes', 'secrets']) await check(kind, 'there')
+  await check('networks', 'host')
+  await assert.rejects(
+    check('networks', 'gone'),
+    /:2: networks.xx: .* 'docker network create --driver overlay/,
+  )
+  await assert.rejects(check('networks', 'local'), /:2: networks.xx: network local belongs to one host/)
+  await assert.rejects(check('volumes', 'gone'), /:2: volumes.xx: no node has volume gone \(node-2 is down\)/)
+  await assert.rejects(check('configs', 'gone'), /:2: configs.xx: .* 'docker config create gone FILE'/)
+})
+
+test('a refused label is reported with the line of its key', () => {
+  const project = projectOfText('services:\n  a: { image: a }\n  b:\n    image: a\n    privileged: true')
+  const refusal = new DaemonError(403, 'label skep.privileged=true is not allowed in this swarm')
+  assert.match(
+    String(withPosition(refusal, project)),
+    /compose.yaml:5: services.b.privileged: label skep.privileged/,
+  )
+  const other = new DaemonError(500, 'no leader')
+  assert.equal(withPosition(other, project), other)
+})
