@@ -92,7 +92,8 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
   const policy = deploy?.restart_policy
   if (policy !== undefined) {
     return present<RestartPolicy>({
-      Condition: policy.condition,
+      // Compose also accepts the words of `restart` here.
+      Condition: conditions[policy.condition ?? ''] ?? policy.condition,
       Delay: nanos(policy.delay),
       MaxAttempts: policy.max_attempts,
       Window: nanos(policy.window),

@@ -167,6 +167,11 @@ test('volumes_from mounts the volumes of the other service, also those without a
   ])
 })
 
+test('a restart policy can use the words of restart', () => {
+  const { TaskTemplate: task } = serviceWith('deploy: { restart_policy: { condition: unless-stopped } }')
+  assert.deepEqual(task?.RestartPolicy, { Condition: 'any' })
+})
+
 test('older limits and the platform take effect', () => {
   const { TaskTemplate: task } = serviceWith(
     'cpu_quota: 50000, mem_limit: 64m, memswap_limit: 96m, mem_swappiness: 0, platform: linux/arm64/v8',
