@@ -125,6 +125,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   'needs another host': ['export DOCKER_HOST=ssh:', 'docker compose'],
   'e2e/attachable-data-path': ['docker run'],
   'e2e/doctor-faults': ['skep doctor'],
+  'e2e/local-images': ['docker build', 'docker service create --name app --label skep.image'],
   'e2e/network': ['docker stack deploy', 'wget'],
   'e2e/network-faults': ['skep net diff'],
   'e2e/registry': ['docker login', 'docker service ps --no-trunc'],
