@@ -5,7 +5,7 @@ import { createControl } from '../control/index.js'
 import { Attachments } from '../control/attachments.js'
 import type { ControlContext } from '../control/context.js'
 import type { Control } from '../control/interface.js'
-import { pinningControl, type ImageFinder } from '../control/services/pin-images.js'
+import { pinningControl } from '../control/services/pin-images.js'
 import { localNetworksIn } from '../control/services/resolve-networks.js'
 import { Dispatcher, type HostProbe } from '../dispatcher/index.js'
 import type { Env } from '../env/env.js'
@@ -21,7 +21,7 @@ import { NoLeaderError, type RaftDriver } from '../raft/index.js'
 import { obstaclesOn, rebalancerLoop, schedulerLoop } from '../scheduler/index.js'
 import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
-import { imageLoop, volumeMoverLoop } from '../transfer/index.js'
+import { imageLoop, volumeMoverLoop, type NodeImages } from '../transfer/index.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
@@ -112,7 +112,8 @@ export class Manager {
       readonly forward: Forward
       /** Name of the host engine's network that is called so. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
-      readonly findImage: ImageFinder['findImage']
+      /** The local images of this manager's engine. */
+      readonly images: Pick<NodeImages, 'find' | 'save'>
       /** The way to the leader, for what this manager relays. */
       readonly leader: LeaderRelay
       /** Opens a tunnel from this manager to a node. */
@@ -132,7 +133,11 @@ export class Manager {
     this.#raft = options.raft
     this.#node = options.node
     this.#newCluster = options.newCluster
-    this.#transferLoops = [volumeMoverLoop(obstaclesOn, options.openTunnel), imageLoop(options.openTunnel)]
+    const own = { nodeId: options.node.id, images: options.images }
+    this.#transferLoops = [
+      volumeMoverLoop(obstaclesOn, options.openTunnel),
+      imageLoop(options.openTunnel, own),
+    ]
     this.events = options.events
     this.changes = new ChangeFeed(store)
     this.members = new ManagerMembers(options.raft, store)
@@ -158,8 +163,7 @@ export class Manager {
         return this.#leader.persist(() => options.forward({ name, args, localNetworks }), hasNotReachedLeader)
       },
     )
-    const { findImage, node } = options
-    this.control = pinningControl(forwarding, { view: store.view, nodeId: node.id, findImage })
+    this.control = pinningControl(forwarding, { view: store.view, ...own })
     this.caServer = new CaServer(env, store, options.credentials)
     this.#relay = options.leader
     this.dispatcher = new Dispatcher(env, store, {

@@ -1,10 +1,10 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
-import type { ImageFinder } from '../control/services/pin-images.js'
 import type { Env } from '../env/env.js'
 import { Manager, noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText } from '../model/errors.js'
 import type { Cluster } from '../model/objects.js'
 import type { Store } from '../store/store.js'
+import type { NodeImages } from '../transfer/index.js'
 import type { HostPort } from './addresses.js'
 import { bind } from './cluster-port/bind.js'
 import { certificateCall } from './certificates.js'
@@ -24,7 +24,7 @@ export interface ManagerRunOptions {
   readonly state: SavedNodeState
   /** Only at the founding of the swarm. */
   readonly founding?: Founding
-  readonly findImage: ImageFinder['findImage']
+  readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** The other members removed this one. May be called again. */
   readonly onRemoved: () => void
@@ -156,7 +156,7 @@ function newManager(
   env: Env,
   replica: Replica,
   { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
-  { keys, identity, state, founding, findLocalNetwork, findImage, isAgentAlive }: ManagerRunOptions,
+  { keys, identity, state, founding, findLocalNetwork, images, isAgentAlive }: ManagerRunOptions,
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
@@ -169,7 +169,7 @@ function newManager(
     newCluster: founding?.newCluster,
     openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
     findLocalNetwork,
-    findImage,
+    images,
     events: replica.events,
     forward: (write) => {
       if (replica.leader === undefined) return Promise.reject(clusterError('Unknown', noLeaderText))

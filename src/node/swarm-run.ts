@@ -458,7 +458,7 @@ export class SwarmRun {
       identity: certificateIdentity(this.#keys.certificate),
       state: this.#state,
       findLocalNetwork: this.#host.findLocalNetwork,
-      findImage: (reference, keep) => this.#images.find(reference, keep),
+      images: this.#images,
       onRemoved: () => this.#onEvicted(raftMemberId),
       onUnsupported: this.#onUnsupported,
       isAgentAlive: () => this.#agent.isAtWork,

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { addAbortSignal, finished, type Duplex, type Readable } from 'node:stream'
 import { Type, type Static, type TSchema } from 'typebox'
+import { asError } from '../env/as-error.js'
 import { SwarmError, errorText, isPassing } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { cutText, plain, withoutFrames } from '../wire/index.js'
@@ -132,14 +133,41 @@ export function relay<A extends TSchema, B extends TSchema, C extends TSchema, R
   return withTunnel(target, signal, (output) =>
     withTunnel(source, signal, async (input) => {
       await readResult(source, input.end())
-      const broken = once(input, 'error').then(([error]: unknown[]) => {
-        throw unreachable(source.peer, error)
-      })
-      input.on('data', (chunk: Buffer) => onBytes(chunk.length))
-      pump(input, output)
-      return Promise.race([readResult(target, output), broken])
+      return feed(input, output, target, onBytes, (error) => unreachable(source.peer, error))
     }),
   )
+}
+
+/**
+ * As `relay`, for a stream of this process.
+ * @param open its signal aborts when the call has ended.
+ * @throws {SwarmError} as `invoke`; the stream's error.
+ */
+export function upload<Args extends TSchema, Result extends TSchema>(
+  open: (signal: AbortSignal) => Promise<Readable>,
+  target: NodeCall<Args, Result>,
+  onBytes: (count: number) => void,
+  signal: AbortSignal,
+): Promise<Static<Result>> {
+  const ended = new AbortController()
+  return withTunnel(target, signal, async (output) =>
+    feed(await open(AbortSignal.any([signal, ended.signal])), output, target, onBytes, asError),
+  ).finally(() => ended.abort())
+}
+
+function feed<Args extends TSchema, Result extends TSchema>(
+  input: Readable,
+  output: Duplex,
+  target: NodeCall<Args, Result>,
+  onBytes: (count: number) => void,
+  inputError: (cause: unknown) => Error,
+): Promise<Static<Result>> {
+  const broken = once(input, 'error').then(([error]: unknown[]) => {
+    throw inputError(error)
+  })
+  input.on('data', (chunk: Buffer) => onBytes(chunk.length))
+  pump(input, output)
+  return Promise.race([readResult(target, output), broken])
 }
 
 async function withTunnel<Args extends TSchema, Result extends TSchema, T>(

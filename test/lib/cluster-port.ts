@@ -148,7 +148,7 @@ export class PortCluster {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
-      findImage: () => Promise.resolve(undefined),
+      images: { find: () => Promise.resolve(undefined), save: () => Promise.reject(new Error('no engine')) },
       findLocalNetwork: () => Promise.resolve(undefined),
       onRemoved: () => undefined,
       onUnsupported: () => undefined,

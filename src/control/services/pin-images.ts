@@ -7,17 +7,16 @@ import type { View } from '../../store/store.js'
 import type { Control } from '../interface.js'
 
 /** The manager that has received a request. */
-export interface ImageFinder {
+interface ImageFinder {
   readonly view: View
   readonly nodeId: string
-  /**
-   * Looks for an image on this manager's engine.
-   * @param keep gives the image Skep's tag, so that it outlives its own tag.
-   */
-  readonly findImage: (
-    reference: string,
-    keep: boolean,
-  ) => Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
+  readonly images: {
+    /**
+     * Looks for an image on this manager's engine.
+     * @param keep gives the image Skep's tag, so that it outlives its own tag.
+     */
+    find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
+  }
 }
 
 interface Pinned {
@@ -76,7 +75,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
 }
 
 async function find(
-  { view, nodeId, findImage }: ImageFinder,
+  { view, nodeId, images }: ImageFinder,
   service: string,
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   keep: boolean,
@@ -85,7 +84,7 @@ async function find(
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {
-    const image = await findImage(reference, keep)
+    const image = await images.find(reference, keep)
     if (image !== undefined)
       return { ...image, nodeId, name: imageId.test(name) ? `${ownRegistry}/image` : name }
   }

@@ -5,13 +5,16 @@ import { errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
 import { hostnameOf, setHolder, takesImageCalls } from '../../store/local-images.js'
 import type { Store } from '../../store/store.js'
-import { invoke, relay, type Callee } from '../calls.js'
+import { invoke, relay, upload, type Callee } from '../calls.js'
+import type { NodeImages } from './node-images.js'
 import { imageCalls } from './protocol.js'
 
 export interface ImageContext {
   readonly env: Env
   readonly store: Store
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+  /** The leader's own node. A tunnel to itself would triple its work for TLS. */
+  readonly own: { readonly nodeId: string; readonly images: Pick<NodeImages, 'save'> }
 }
 
 /** For calls without a stream. */
@@ -54,7 +57,7 @@ export class ImageCopy {
   /** @throws {Error} with the reason for each holder. */
   async run(): Promise<void> {
     if (await this.#check(this.#target)) return
-    const { store, env } = this.#context
+    const { store, env, own } = this.#context
     const holders = (store.view.localImages.get(this.#digest)?.holders ?? [])
       .filter((id) => id !== this.#target.id)
       .flatMap((id) => store.view.nodes.get(id) ?? [])
@@ -62,9 +65,9 @@ export class ImageCopy {
     const reasons = holders
       .filter((node) => !sources.includes(node))
       .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)
-    // A random start spreads the load, and keeps one slow holder from delaying every attempt.
-    const first = sources.length === 0 ? 0 : env.randomInt(sources.length)
-    for (const source of [...sources.slice(first), ...sources.slice(0, first)]) {
+    // A random order spreads the load, and keeps one slow holder from delaying every attempt.
+    const ranked = sources.map((node) => ({ node, rank: node.id === own.nodeId ? -1 : env.randomInt(1000) }))
+    for (const { node: source } of ranked.sort((a, b) => a.rank - b.rank)) {
       this.#source = source
       try {
         if (!(await this.#check(source))) continue
@@ -98,7 +101,7 @@ export class ImageCopy {
   }
 
   async #relayFrom(source: Node): Promise<void> {
-    const { env } = this.#context
+    const { env, own } = this.#context
     const args = { digest: this.#digest }
     const purpose = `copy image ${this.#digest} from ${hostnameOf(source)} to ${hostnameOf(this.#target)}`
     const stalled = new AbortController()
@@ -111,13 +114,19 @@ export class ImageCopy {
       )
     }
     watch(0)
+    const target = { peer: calleeOf(this.#context, this.#target, purpose), call: imageCalls.receive, args }
+    const onBytes = (count: number) => (bytes += count)
+    const signal = AbortSignal.any([stalled.signal, this.#abort.signal])
     try {
-      await relay(
-        { peer: calleeOf(this.#context, source, purpose), call: imageCalls.send, args },
-        { peer: calleeOf(this.#context, this.#target, purpose), call: imageCalls.receive, args },
-        (count) => (bytes += count),
-        AbortSignal.any([stalled.signal, this.#abort.signal]),
-      )
+      if (source.id === own.nodeId)
+        await upload((until) => own.images.save(this.#digest, until), target, onBytes, signal)
+      else
+        await relay(
+          { peer: calleeOf(this.#context, source, purpose), call: imageCalls.send, args },
+          target,
+          onBytes,
+          signal,
+        )
     } catch (error) {
       stalled.signal.throwIfAborted()
       throw error

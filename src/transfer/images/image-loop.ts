@@ -177,6 +177,6 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
   }
 }
 
-export function imageLoop(openTunnel: ImageContext['openTunnel']): LoopFactory {
-  return (env, store, wake) => new ImageLoop({ env, store, openTunnel }, wake)
+export function imageLoop(openTunnel: ImageContext['openTunnel'], own: ImageContext['own']): LoopFactory {
+  return (env, store, wake) => new ImageLoop({ env, store, openTunnel, own }, wake)
 }

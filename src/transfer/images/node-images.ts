@@ -20,11 +20,10 @@ const exportTimeoutMs = 10 * 60_000
 export class NodeImages {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.check, async ({ digest }) => ({ result: await this.#check(digest) })),
-    handle(imageCalls.send, async ({ digest }, { signal }) => {
-      // The leader can read only images with Skep's tag.
-      const archive = await this.#images.save(localImageTag(digest), signal)
-      return { result: null, output: Readable.from(archive, { objectMode: false }) }
-    }),
+    handle(imageCalls.send, async ({ digest }, { signal }) => ({
+      result: null,
+      output: await this.save(digest, signal),
+    })),
     handle(imageCalls.receive, async ({ digest }, context) => {
       await this.#receive(digest, context)
       return { result: null }
@@ -61,6 +60,15 @@ export class NodeImages {
     this.#noteUse(digest)
     if (keep) await this.#tagging.run(() => this.#ensureTag(digest, image.id))
     return { digest, platform: image.platform }
+  }
+
+  /**
+   * The archive of an image. Only images with Skep's tag can leave the node.
+   * @throws {SwarmError} as `EngineImages`.
+   */
+  async save(digest: string, signal: AbortSignal): Promise<Readable> {
+    const archive = await this.#images.save(localImageTag(digest), signal)
+    return archive instanceof Readable ? archive : Readable.from(archive, { objectMode: false })
   }
 
   async #configDigestOf(id: string): Promise<string> {

@@ -24,7 +24,7 @@ const specOf = (Image: string, Labels: ServiceSpec['Labels'] = local): ServiceSp
   TaskTemplate: { ContainerSpec: { Image } },
 })
 
-/** Nodes a, b and c with simulated engines. Requests go to a. Time passes only during `until`. */
+/** Nodes a, b and c with simulated engines. Node a leads, and gets the requests. Time passes only during `until`. */
 async function setUp(t: TestContext) {
   const env = new SimulatedEnv()
   const store = instantStore(env)
@@ -44,13 +44,16 @@ async function setUp(t: TestContext) {
   const cleanUps: (() => void)[] = []
   const pairs: Promise<unknown>[] = []
   const leader = new LoopRunner(env, store, [
-    imageLoop(async (nodeId) => {
-      const pair = webSocketPair({ after: (cleanUp) => cleanUps.push(cleanUp) })
-      pairs.push(pair)
-      const { near, far } = await pair
-      nodes[nodeId as keyof typeof nodes].gate.serve(tunnelStream(far))
-      return tunnelStream(near)
-    }),
+    imageLoop(
+      async (nodeId) => {
+        const pair = webSocketPair({ after: (cleanUp) => cleanUps.push(cleanUp) })
+        pairs.push(pair)
+        const { near, far } = await pair
+        nodes[nodeId as keyof typeof nodes].gate.serve(tunnelStream(far))
+        return tunnelStream(near)
+      },
+      { nodeId: 'a', images: nodes.a.images },
+    ),
   ])
   t.after(async () => {
     await leader.stop()
@@ -65,7 +68,7 @@ async function setUp(t: TestContext) {
   const control = pinningControl(createControl(env, store), {
     view: store.view,
     nodeId: 'a',
-    findImage: (reference, keep) => nodes.a.images.find(reference, keep),
+    images: nodes.a.images,
   })
   const spec = () => store.view.services.list()[0]?.spec ?? {}
   const until = <T>(what: string, look: () => T | undefined | false) =>
