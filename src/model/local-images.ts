@@ -12,7 +12,7 @@ export const builtImageLabel = 'skep.built'
 export const ownRegistry = 'skep.invalid'
 
 /** An image that a manager has found on its own engine. */
-export interface FoundImage extends Pick<LocalImage, 'name' | 'platform'> {
+export interface FoundImage extends Pick<LocalImage, 'platform'> {
   /** The digest of its config: `sha256:…`. */
   readonly digest: string
   readonly nodeId: string

@@ -335,8 +335,6 @@ export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
  * revision uses the image and no node has it. See `src/transfer/DESIGN.md`.
  */
 export interface LocalImage extends Meta {
-  /** The name under which it was first deployed, for messages. */
-  readonly name: string
   readonly platform: Platform
   /** IDs of the nodes that have it. */
   readonly holders: readonly string[]

@@ -9,9 +9,9 @@ import type { Tx } from './transaction.js'
 
 /** Records the images of a write, in the transaction that starts to use them. */
 export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
-  for (const { digest, name, platform, nodeId } of images) {
+  for (const { digest, platform, nodeId } of images) {
     if (tx.localImages.get(digest) !== undefined) setHolder(tx, digest, nodeId, true)
-    else tx.create('localImages', { id: digest, name, platform, holders: [nodeId], failures: {} })
+    else tx.create('localImages', { id: digest, platform, holders: [nodeId], failures: {} })
   }
 }
 
@@ -27,10 +27,14 @@ export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean
 
 /** Whether the leader can call the node about images now. */
 export function takesImageCalls(node: Node): boolean {
-  return node.status.state === 'ready' && node.witness !== true && nodeHasFeature(node, 'localImages')
+  return node.status.state === 'ready' && storesImages(node)
 }
 
-export interface AwaitedImage {
+function storesImages(node: Node): boolean {
+  return node.witness !== true && nodeHasFeature(node, 'localImages')
+}
+
+interface AwaitedImage {
   readonly image: LocalImage
   /** Never empty. */
   readonly nodes: readonly Node[]
@@ -57,7 +61,9 @@ export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | 
   const holders = new Set(image.holders)
   const nodes = view.nodes
     .list()
-    .filter((node) => !holders.has(node.id) && takesImageCalls(node) && node.spec.Availability === 'active')
+    .filter((node) => !holders.has(node.id) && node.spec.Availability === 'active' && storesImages(node))
+    // After an election, the state of a node is unknown until it has reconnected.
+    .filter(({ status }) => status.state === 'ready' || status.state === 'unknown')
     .filter((node) => hasPlatform(node, [image.platform]) && nodeMatches(constraints, node))
   return nodes.length === 0 ? undefined : { image, nodes }
 }

@@ -1,6 +1,12 @@
 import { SwarmError } from '../../model/errors.js'
 import { parseImageReference } from '../../model/image-reference.js'
-import { imageSourceLabel, ownRegistry, usesLocalImage, type FoundImage } from '../../model/local-images.js'
+import {
+  imageSourceLabel,
+  localDigestOf,
+  ownRegistry,
+  usesLocalImage,
+  type FoundImage,
+} from '../../model/local-images.js'
 import type { Platform, ServiceSpec } from '../../model/spec/index.js'
 import { hostnameOf } from '../../store/local-images.js'
 import type { View } from '../../store/store.js'
@@ -55,17 +61,21 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
   const specs: ServiceSpec[] = []
   const images: FoundImage[] = []
   for (const spec of sent) {
-    const [name = '', digest] = (spec.TaskTemplate?.ContainerSpec?.Image ?? '').split('@')
+    const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+    const [name = '', digest] = reference.split('@')
     const known = finder.view.localImages.get(digest ?? '')
     if (!usesLocalImage(spec.Labels)) {
-      // The label was removed. No registry knows the digest of a config.
-      specs.push(known === undefined ? spec : withImage(spec, name, []))
+      const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
+      // The pin goes with the label, because no registry knows the digest of a config.
+      const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
+      specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
       specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
-    } else if (imageId.test(name) || parseImageReference(name) !== undefined) {
+    } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
       const image = await find(finder, spec.Name ?? '', { name, digest }, keep)
       images.push(image)
-      specs.push(withImage(spec, `${image.name}@${image.digest}`, [image.platform]))
+      const shown = imageId.test(name) ? `${ownRegistry}/image` : name
+      specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
     } else {
       // The leader refuses it, in Docker's words.
       specs.push(spec)
@@ -85,8 +95,7 @@ async function find(
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {
     const image = await images.find(reference, keep)
-    if (image !== undefined)
-      return { ...image, nodeId, name: imageId.test(name) ? `${ownRegistry}/image` : name }
+    if (image !== undefined) return { ...image, nodeId }
   }
   const node = view.nodes.get(nodeId)
   const host = node === undefined ? 'this manager' : hostnameOf(node)

@@ -1,5 +1,5 @@
 import { errorText } from '../../model/errors.js'
-import { localDigestOfTask } from '../../model/local-images.js'
+import { localDigestOfTask, usesLocalImage } from '../../model/local-images.js'
 import type { Node } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { setHolder, takesImageCalls } from '../../store/local-images.js'
@@ -53,8 +53,7 @@ class ImageLoop implements Loop {
   onCommit({ changes }: Commit): void {
     const hasImages = this.#context.store.view.localImages.size > 0
     for (const change of changes) {
-      if (change.table === 'services' || change.table === 'revisions' || change.table === 'deployments')
-        this.#use = undefined
+      if (mayChangeUse(change)) this.#use = undefined
       if (!hasImages) continue
       const task = change.table === 'tasks' ? change.after : undefined
       this.hasWork ||=
@@ -148,6 +147,17 @@ class ImageLoop implements Loop {
       })
     }
   }
+}
+
+/** Finding the images in use reads all services and revisions, so other changes must not cause it. */
+function mayChangeUse(change: Commit['changes'][number]): boolean {
+  if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
+  return [change.before, change.after].some(
+    (object) =>
+      object !== undefined &&
+      (usesLocalImage(object.spec.Labels) ||
+        ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels))),
+  )
 }
 
 function keyOf(digest: string, nodeId: string): string {

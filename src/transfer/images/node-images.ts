@@ -58,7 +58,7 @@ export class NodeImages {
     this.#unused.delete(image.id)
     const digest = await this.#configDigestOf(image.id)
     this.#noteUse(digest)
-    if (keep) await this.#tagging.run(() => this.#ensureTag(digest, image.id))
+    if (keep) await this.#tagging.run(() => this.#images.tag(image.id, localImageTag(digest)))
     return { digest, platform: image.platform }
   }
 
@@ -91,12 +91,6 @@ export class NodeImages {
       await this.#images.tag(digest, localImageTag(digest))
       return true
     })
-  }
-
-  /** On the containerd store, each build has a new ID. A tag that moved would leave the former ID behind. */
-  async #ensureTag(digest: string, id: string): Promise<void> {
-    const tag = localImageTag(digest)
-    if ((await this.#images.inspect(tag)) === undefined) await this.#images.tag(id, tag)
   }
 
   async #receive(digest: string, { input, signal }: CallContext): Promise<void> {

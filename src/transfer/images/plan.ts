@@ -61,14 +61,14 @@ export function wantedCopies(
     .flatMap(({ id }) => view.tasks.by('service', id))
     .flatMap((task): WantedCopy[] => {
       const [digest, nodeId = ''] = [awaitedDigest(task), task.nodeId]
-      return digest !== undefined && reachable.has(nodeId) ? [{ digest, nodeId, reason: 'task' }] : []
+      return digest === undefined ? [] : [{ digest, nodeId, reason: 'task' }]
     })
   const forUpdates = services
     .flatMap((service) => awaitedImage(view, service) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
       lacking.map(({ id }): WantedCopy => ({ digest: image.id, nodeId: id, reason: 'update' })),
     )
-  const urgent = [...forTasks, ...forUpdates]
+  const urgent = [...forTasks, ...forUpdates].filter(({ nodeId }) => reachable.has(nodeId))
   const spare = [...use.digests].flatMap((digest) => {
     const image = view.localImages.get(digest)
     if (image?.holders.some((id) => reachable.has(id)) !== true) return []

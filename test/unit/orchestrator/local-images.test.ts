@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { allocatorLoop } from '../../../src/allocator/index.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
-import type { Node } from '../../../src/model/objects.js'
+import type { Node, NodeState } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { serviceState } from '../../../src/orchestrator/index.js'
 import { schedulerLoop } from '../../../src/scheduler/index.js'
@@ -40,7 +40,7 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
     for (const node of nodes) tx.create('nodes', newObject(node))
     recordImages(
       tx,
-      [first, second].map((digest) => ({ digest, name: 'app', platform, nodeId: 'a' })),
+      [first, second].map((digest) => ({ digest, platform, nodeId: 'a' })),
     )
   })
   const id = await h.createService(specOf(first))
@@ -49,10 +49,16 @@ test('updates and rollbacks stop no task until all nodes that could run the serv
   await h.until('the first tasks', () => runs(first).length === 4)
   assert.deepEqual(new Set(runs(first).map(({ nodeId }) => nodeId)), new Set(['a', 'b']))
 
+  const setState = (state: NodeState) =>
+    h.write((tx) => tx.update('nodes', 'b', { status: { state, message: '', addr: '' } }))
+
   async function expectWait(from: string, to: string, during: string, after: string): Promise<void> {
     const tasks = runs(from).map((task) => task.id)
     await h.run(10_000)
+    await setState('unknown')
     await h.changeLeader()
+    await h.run(1000)
+    await setState('ready')
     await h.write((tx) => tx.update('localImages', to, { failures: { b: 'disk full' } }))
     await h.run(10_000)
     assert.deepEqual(new Set(h.live(id).map((task) => task.id)), new Set(tasks))
