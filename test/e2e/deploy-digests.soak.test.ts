@@ -36,7 +36,9 @@ test(
       await docker.ok(`commit --change ENV\tRELEASE=${release} ${id} ${tag}`)
     }
     const succeeds = async (...args: readonly string[]) => {
-      const result = await skep(node, [...args, '--with-registry-auth', '--timeout', '1m'], { DOCKER_CONFIG: docker.config })
+      const result = await skep(node, [...args, '--with-registry-auth', '--timeout', '1m'], {
+        DOCKER_CONFIG: docker.config,
+      })
       assert.equal(result.code, 0, `${result.stdout}\n${result.stderr}`)
       return result
     }

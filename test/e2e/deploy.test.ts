@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { DockerCli } from '../lib/docker-cli.js'
+import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { Skepd } from '../lib/skepd.js'
@@ -47,6 +48,19 @@ test('skep deploy on the simulated engine', async (t) => {
     )
     const { code, stderr } = await skep({ skepd }, ['deploy', 'other', '-c', other])
     assert.equal(code, 2, stderr)
+  })
+
+  await t.test('a deployment outlasts a crash of skepd', async () => {
+    const other = join(folder, 'other.yaml')
+    writeFileSync(other, 'services: { app: { image: busybox, deploy: { update_config: { monitor: 2s } } } }')
+    const deployed = skep({ skepd }, ['deploy', 'crash', '-c', other])
+    await eventually(
+      'the service',
+      async () => (await skepd.request('GET', '/services/crash_app')).status === 200,
+    )
+    await skepd.restart('SIGKILL')
+    const { code, stderr } = await deployed
+    assert.equal(code, 0, stderr)
   })
 
   await t.test('a network of the host keeps its name', async () => {

@@ -173,17 +173,20 @@ function applyService(
   return { kind: 'service', name, action: 'update', before, after: spec }
 }
 
-/** Keeps what no Compose file can say: forced updates, and the digest that was found for the image. */
+/** Keeps what no Compose file can say: forced updates, and the digest and platforms that were found for the image. */
 function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
   // No registry knows the digest of a local image.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
+  const isSameImage = keepsDigest || sent === former
+  const Platforms = isSameImage ? before.TaskTemplate?.Placement?.Platforms : undefined
   return {
     ...spec,
     TaskTemplate: {
       ...spec.TaskTemplate,
+      ...(Platforms !== undefined && { Placement: { Platforms, ...spec.TaskTemplate?.Placement } }),
       ForceUpdate: before.TaskTemplate?.ForceUpdate ?? 0,
       ContainerSpec: { ...container, ...(keepsDigest && { Image: former }) },
     },
