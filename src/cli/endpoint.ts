@@ -37,6 +37,14 @@ export function findEndpoint(flag: string | undefined, environment: Environment)
   return endpointOfContext(context, configFolder(environment))
 }
 
+/** The environment in which the docker CLI reaches the daemon that `findEndpoint` finds. */
+export function dockerEnvironment(flag: string | undefined, environment: Environment): Environment {
+  const usesContext =
+    (flag ?? environment['DOCKER_HOST'] ?? '') === '' && contextName(environment) !== 'default'
+  if (usesContext) return environment
+  return { ...environment, DOCKER_CONTEXT: undefined, DOCKER_HOST: findEndpoint(flag, environment).url }
+}
+
 function endpointOf(url: string, tls: TlsFiles | undefined): DaemonEndpoint {
   const { protocol, hostname, port, username, pathname } = parseUrl(url)
   if (protocol === 'unix:') {

@@ -68,6 +68,8 @@ export interface PortModel {
 }
 
 export interface MountModel {
+  /** The folder from which a source of the user's machine was named. Absent for other paths. Skep adds this key. */
+  readonly 'x-origin'?: 'project' | 'home'
   readonly type: string
   readonly source?: string
   readonly target: string
@@ -148,10 +150,46 @@ export interface HealthCheckModel {
   readonly disable?: boolean
 }
 
+/** The key `build` of a service, in its long form. */
+export interface BuildModel {
+  /** Where relative paths start. Skep adds this key. */
+  readonly 'x-directory': string
+  /** An absolute path or a URL. */
+  readonly context?: string
+  /** Relative to the context. */
+  readonly dockerfile?: string
+  readonly dockerfile_inline?: string
+  readonly additional_contexts?: Environment
+  readonly args?: Environment
+  readonly cache_from?: readonly string[]
+  readonly cache_to?: readonly string[]
+  readonly entitlements?: readonly string[]
+  /** `NAME=ADDRESS`. */
+  readonly extra_hosts?: readonly string[]
+  readonly isolation?: string
+  readonly labels?: Environment
+  readonly network?: string
+  readonly no_cache?: boolean
+  readonly no_cache_filter?: readonly string[]
+  readonly platforms?: readonly string[]
+  readonly privileged?: boolean
+  readonly provenance?: string | boolean
+  readonly pull?: boolean
+  readonly sbom?: string | boolean
+  readonly secrets?: readonly FileReference[]
+  readonly shm_size?: string
+  /** `ID` or `ID=PATH`; as a mapping, paths by ID. */
+  readonly ssh?: readonly string[] | Readonly<Record<string, string | null>>
+  readonly tags?: readonly string[]
+  readonly target?: string
+  readonly ulimits?: Named<number | { readonly soft: number; readonly hard: number }>
+}
+
 /** The keys that Skep reads. A service may have others of the specification. */
 export interface ServiceModel {
   readonly image?: string
-  readonly build?: object
+  readonly build?: BuildModel
+  readonly pull_policy?: string
   readonly provider?: object
   readonly platform?: string
   readonly profiles?: readonly string[]

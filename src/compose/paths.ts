@@ -1,5 +1,6 @@
 import { posix } from 'node:path'
-import { isMapping, PathRules, type Rewrite, type Value } from './tree.js'
+import { isWithin } from '../model/local-volumes.js'
+import { isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
 
 /** Makes paths absolute: they start at the folder of the file, or at the project's. */
 export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {
@@ -11,9 +12,17 @@ export function absolutePaths(directory: string, home: string | undefined): Path
   /** A URL, or a name that Docker knows, is no path. */
   const context = (path: Value): Value =>
     typeof path === 'string' && /^[a-z][\w+.-]*:|^git@|^github\.com\//i.test(path) ? path : absolute(path)
+  const origin = (path: Value): Mapping => {
+    if (typeof path !== 'string') return {}
+    if (path.startsWith('~')) return { 'x-origin': 'home' }
+    // `${PWD}/nginx.conf` is a file of the project, too.
+    const isOwn = !posix.isAbsolute(path) || (directory !== '/' && isWithin(path, directory))
+    return isOwn ? { 'x-origin': 'project' } : {}
+  }
   const file = (value: Value): Value =>
     isMapping(value) && value['file'] !== undefined ? { ...value, file: absolute(value['file']) } : value
   return new PathRules<Rewrite>({
+    'services.*.build': (build) => (isMapping(build) ? { ...build, 'x-directory': directory } : build),
     'services.*.build.context': context,
     'services.*.build.additional_contexts.*': context,
     'services.*.env_file.*.path': absolute,
@@ -21,7 +30,7 @@ export function absolutePaths(directory: string, home: string | undefined): Path
     'services.*.extends': file,
     'services.*.volumes.*': (volume) =>
       isMapping(volume) && volume['type'] === 'bind' && volume['source'] !== undefined
-        ? { ...volume, source: absolute(volume['source']) }
+        ? { ...volume, source: absolute(volume['source']), ...origin(volume['source']) }
         : volume,
     'configs.*': file,
     'secrets.*': file,

@@ -28,6 +28,8 @@ export interface ProjectSource {
 
 export interface Project {
   readonly model: ComposeModel
+  /** Where relative paths start. */
+  readonly directory: string
   readonly positions: Positions
   /** The variables that the files could name, with those of `.env`. */
   readonly environment: Environment
@@ -62,7 +64,7 @@ export function loadProject(source: ProjectSource): Project {
   })
   const model = { ...complete, services: Object.fromEntries(services) }
   checkReferences(model, complete.services, positions)
-  return { model: withoutUnused(model), positions, environment, warnings: [...warnings] }
+  return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings] }
 }
 
 /** The last `name` in the files. It is read first, because other values may name it as a variable. */

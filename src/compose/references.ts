@@ -71,6 +71,6 @@ function references(service: ServiceModel): readonly (readonly [kind: Kind, key:
       (type === 'volume' || type === 'cluster') && source !== undefined ? [['volumes', source] as const] : [],
     ),
     ...configs.map(({ source }) => ['configs', source] as const),
-    ...secrets.map(({ source }) => ['secrets', source] as const),
+    ...[...secrets, ...(service.build?.secrets ?? [])].map(({ source }) => ['secrets', source] as const),
   ]
 }

@@ -24,6 +24,7 @@ export function parseVolume(text: string): Mapping {
     type: isPath ? 'bind' : 'volume',
     ...(parts.length > 1 ? { source } : {}),
     target: posix.normalize(target).replace(/(.)\/$/, '$1'),
+    ...(flags.includes('rw') ? { read_only: false } : {}),
     ...(flags.includes('ro') ? { read_only: true } : {}),
     ...(Object.keys(bind).length === 0 ? {} : { bind }),
     ...(flags.includes('nocopy') ? { volume: { nocopy: true } } : {}),

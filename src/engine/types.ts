@@ -94,7 +94,7 @@ export interface EngineMount {
   readonly Target: string
   readonly ReadOnly?: boolean
   readonly Consistency?: string
-  readonly BindOptions?: object
+  readonly BindOptions?: { readonly CreateMountpoint?: boolean; readonly Propagation?: string }
   readonly VolumeOptions?: {
     readonly NoCopy?: boolean
     readonly Labels?: Readonly<Record<string, string>> | null

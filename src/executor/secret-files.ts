@@ -1,5 +1,6 @@
 import { errorText } from '../model/errors.js'
 import { taskName } from '../model/objects.js'
+import { shippedTargets } from '../model/shipped-files.js'
 import type { ContainerSpec } from '../model/spec/index.js'
 import { expandPayload, type PayloadSources } from '../model/template.js'
 import { containerSpecOf, templateContext } from './container-config.js'
@@ -16,6 +17,8 @@ export interface PlannedFile {
   readonly gid: number
   readonly mode: number
   readonly data: Buffer
+  /** The data is an archive: see `shippedFilesLabel`. */
+  readonly isArchive?: true
 }
 
 type Payload = ReturnType<Dependencies['secret']>
@@ -26,6 +29,7 @@ type Payload = ReturnType<Dependencies['secret']>
  */
 export function planFiles(task: AssignedTask, dependencies: Dependencies): readonly PlannedFile[] {
   const spec = containerSpecOf(task)
+  const archives = shippedTargets(spec.Labels)
   let sources: PayloadSources | undefined
   const render = (payload: NonNullable<Payload>): Buffer => {
     if (payload.templating !== 'golang') return payload.data
@@ -57,6 +61,7 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
       gid: Number(file.GID ?? 0),
       mode: file.Mode ?? 0o444,
       data: render(payload),
+      ...(kind === 'secret' && archives.includes(fileName) && { isArchive: true }),
     }
   }
   const secrets = (spec.Secrets ?? []).map(({ SecretID = '', SecretName = '', File }) =>

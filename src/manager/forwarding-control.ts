@@ -66,7 +66,9 @@ export function gatedControl(control: Control, check: (feature: Feature) => void
 export function featuresOfWrite(name: keyof Control, args: unknown): readonly Feature[] {
   const own = names[name]
   const specs = labelledSpecsIn(name, args)
-  const labels = specs.flatMap(({ Labels }) => Object.keys(Labels ?? {}))
+  const labels = specs.flatMap(({ Labels, TaskTemplate }) =>
+    Object.keys({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
+  )
   // An older leader could not read this value, and would publish the ports everywhere.
   const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
   return [
@@ -106,7 +108,10 @@ export function serviceSpecIn(name: keyof Control, args: unknown): ServiceSpec {
   return (args as Parameters<Control[typeof name]>[0]).spec
 }
 
-function labelledSpecsIn(name: keyof Control, args: unknown): readonly Pick<ServiceSpec, 'Labels'>[] {
+function labelledSpecsIn(
+  name: keyof Control,
+  args: unknown,
+): readonly Pick<ServiceSpec, 'Labels' | 'TaskTemplate'>[] {
   if (name === 'deployStack') return (args as Parameters<Control[typeof name]>[0]).stack.services
   if (name === 'updateSwarm') return [(args as Parameters<Control[typeof name]>[0]).spec]
   return [serviceSpecIn(name, args)]

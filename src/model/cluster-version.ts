@@ -22,6 +22,7 @@ export const features = {
   intermediateRoot: { since: 3, title: 'an intermediate CA as the root' },
   localImages: { since: 3, title: 'running an image without a registry' },
   portAddresses: { since: 3, title: 'publishing single ports at an address' },
+  shippedFiles: { since: 3, title: 'shipping the files of a project' },
 } as const satisfies Readonly<Record<string, { since: number; title: string }>>
 
 export type Feature = keyof typeof features
@@ -33,8 +34,9 @@ export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
   localImages: 'localImages',
 }
 
-/** Labels of services or of the swarm that the first version lacks. */
+/** Labels of services, of containers or of the swarm that the first version lacks. */
 export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
+  ['skep.files', 'shippedFiles'],
   ['skep.sticky', 'localData'],
   ['skep.volume-copies', 'localData'],
   ['skep.image', 'localImages'],

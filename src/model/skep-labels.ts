@@ -6,6 +6,7 @@ import { checkImageSourceLabel, imageSourceLabel } from './local-images.js'
 import { networkLabelNames, parseNetworkLabels } from './network-labels.js'
 import { parsePlacementLabels, placementLabelNames, swarmLabelNames } from './placement.js'
 import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
+import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
 
 /**
@@ -24,7 +25,7 @@ export const serviceLabelNames: readonly string[] = [
 ]
 
 /** Labels of containers that Skep understands. */
-export const containerLabelNames: readonly string[] = simLabelNames
+export const containerLabelNames: readonly string[] = [shippedFilesLabel, ...simLabelNames]
 
 /**
  * Checks the labels of a service and those of its containers.
@@ -40,6 +41,7 @@ export function checkSkepLabels(
   parseContainerOptions(serviceLabels)
   parseNetworkLabels(serviceLabels)
   checkImageSourceLabel(serviceLabels)
+  shippedTargets(containerLabels)
   parseSimLabels(
     Object.fromEntries(Object.entries(containerLabels).filter(([name]) => name.startsWith(simPrefix))),
   )

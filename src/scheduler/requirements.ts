@@ -4,6 +4,7 @@ import { tryParseConstraints, type Constraint } from '../model/constraint.js'
 import { usesLocalImage } from '../model/local-images.js'
 import type { Task } from '../model/objects.js'
 import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../model/placement.js'
+import { shippedFilesLabel } from '../model/shipped-files.js'
 import type { Platform } from '../model/spec/index.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
@@ -100,6 +101,7 @@ function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
   const needed: Feature[] = []
   if (mounts.some(({ Source = '' }) => isDockerSocket(Source))) needed.push('socketMounts')
   if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
+  if (spec.ContainerSpec?.Labels?.[shippedFilesLabel] !== undefined) needed.push('shippedFiles')
   return needed
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -87,6 +87,24 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 3, stderr)
     assert.match(stdout, /! shop_web fits on no node:\n {4}\S+: label disk is not set, wanted ssd/)
   })
+
+  await t.test(
+    'the plan says what happens to each mount',
+    { skip: process.platform !== 'linux' },
+    async () => {
+      mkdirSync(join(folder, 'src'))
+      writeFileSync(join(folder, 'src/main'), 'code')
+      write('1', '    volumes: [./compose.yaml:/a:ro, ./src:/b, ./data:/c, /d]\n')
+      const { stdout, stderr } = await deploy('--plan')
+      for (const note of [
+        './compose.yaml is shipped',
+        './src is on ',
+        './data is created',
+        'each replica keeps its data in /d',
+      ])
+        assert.ok(stdout.includes(`* shop_web: ${note}`), stdout + stderr)
+    },
+  )
 
   await t.test('a volume that is older than the stack ties its service to that node', async () => {
     await skepd.request('POST', '/volumes/create', { body: { Name: 'shop_data' } })

@@ -37,7 +37,7 @@ const session = words(`
   VolumeCreate VolumeList VolumeInspect VolumeUpdate VolumeDelete
   NetworkDelete NetworkPrune SecretDelete ConfigDelete StackPlan StackDeploy StackHistory SwarmBackup SwarmRecover
   SwarmJoin NodeVolumeList VolumeMoveCreate VolumeMoveInspect VolumeMoveCancel NodeVolumeForget
-  NodeDelete SwarmLeave SwarmRestore SwarmUnlock
+  PathCompare NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
 /** The same for what needs a real engine. */

@@ -26,6 +26,8 @@ export interface ApplyOptions {
   /** A Go duration. */
   readonly timeout: string
   readonly format: 'text' | 'json'
+  /** Sentences about mounts, which the plan shows before those of the daemon. */
+  readonly notes?: readonly string[]
 }
 
 const exitCodes = { converged: 0, failed: 2, late: 3, changes: 10 } as const
@@ -52,7 +54,8 @@ export async function applyStack(
       AbortSignal.timeout(answerTimeoutMs),
     )) as DeployPlan
   const makePlan = () => post(`${path}/plan?${prune}`)
-  const plan = await makePlan()
+  const answer = await makePlan()
+  const plan = { ...answer, volumeNotes: [...(options.notes ?? []), ...(answer.volumeNotes ?? [])] }
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 

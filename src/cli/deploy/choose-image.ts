@@ -75,6 +75,7 @@ function withImage(spec: ServiceSpec, Image: string): ServiceSpec {
   return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Image } } }
 }
 
-function asLocal(spec: ServiceSpec): ServiceSpec {
+/** Makes the service take its image from the manager's engine. */
+export function asLocal(spec: ServiceSpec): ServiceSpec {
   return { ...spec, Labels: { ...spec.Labels, [imageSourceLabel]: 'local' } }
 }

@@ -2,17 +2,15 @@ import { isOn } from '../../compose/locate.js'
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { applyFlags, applyStack } from './apply.js'
-import { checkExternals } from './externals.js'
-import { keepOnOneHost } from './one-host.js'
-import { pinImages } from './pin-images.js'
-import { readStack } from './read-stack.js'
+import { withPreparedStack } from './prepare.js'
+import { readProject } from './read-project.js'
 import { withPosition } from './refusals.js'
-import { unusedText } from './text.js'
 
 const usage = `Usage: skep deploy [STACK] [OPTIONS]
 
-Deploys a Compose file, which is read as Docker Compose does. Shows what changes, applies all of it or nothing, and
-waits until every service runs as it should. Without STACK, the stack gets the name of the Compose project.
+Deploys a Compose file, which is read as Docker Compose does. Builds its images, shows what changes, applies all of it
+or nothing, and waits until every service runs as it should. Without STACK, the stack gets the name of the Compose
+project.
 
 Exits with 0 if every service has converged, with 2 if one failed or was rolled back, and with 3 if time ran out.
 
@@ -21,6 +19,7 @@ Options:
       --env-file FILE      Variables for the Compose files (default .env)
       --project-directory DIR  Where relative paths start (default: the folder of the first file)
       --profile NAME       Also deploy the services of a profile
+      --build              Build every image that has a build, even if a registry has it
       --with-registry-auth  Send your registry logins to the nodes, so that they can pull the images
       --plan               Only show what would change; exit with 10 if anything would
       --prune              Remove services and networks that the file no longer has
@@ -37,6 +36,7 @@ const flags = {
   'env-file': { type: 'string', multiple: true },
   'project-directory': { type: 'string' },
   profile: { type: 'string', multiple: true },
+  build: { type: 'boolean', default: false },
   prune: { type: 'boolean', default: false },
 } as const
 
@@ -47,15 +47,14 @@ export const deployCommand = {
   usage,
   run: async (args: readonly string[]): Promise<number> => {
     const { values, positionals, format } = parseCommand(args, flags, { least: 0, most: 1 })
-    const { unused, project, ...stack } = readStack(positionals[0], values)
-    const { name } = project.model
+    const project = readProject(positionals[0], values)
     const prune = values.prune || isOn(project.environment['COMPOSE_REMOVE_ORPHANS'])
-    for (const key of unused) console.error(unusedText(key))
+    const options = { ...values, prune, format }
     const api = new DaemonClient(values.host)
     try {
-      await checkExternals(api, project)
-      const services = await pinImages(api, name, await keepOnOneHost(api, name, stack.services))
-      return await applyStack(api, name, { ...stack, services }, { ...values, prune, format })
+      return await withPreparedStack(api, project, options, (stack, notes) =>
+        applyStack(api, project.model.name, stack, { ...options, notes }),
+      )
     } catch (error) {
       throw withPosition(error, project)
     }

@@ -47,7 +47,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     devices dns dns_opt dns_search domainname entrypoint env_file environment extends extra_hosts gpus group_add
     healthcheck hostname image init isolation label_file labels links logging mem_limit mem_reservation mem_swappiness
     memswap_limit networks oom_score_adj pids_limit platform ports privileged profiles read_only scale secrets
-    shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user uts volumes working_dir`,
+    pull_policy shm_size stdin_open stop_grace_period stop_signal sysctls tmpfs tty ulimits user uts volumes working_dir`,
   ),
   ...keys(honoured, `${service}configs.*.`, fileReference),
   ...keys(honoured, `${service}secrets.*.`, fileReference),
@@ -108,7 +108,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(
     ignored,
     service,
-    `annotations blkio_config cgroup_parent cpu_shares cpuset oom_kill_disable pull_policy pull_refresh_after
+    `annotations blkio_config cgroup_parent cpu_shares cpuset oom_kill_disable pull_refresh_after
     storage_opt userns_mode networks.*.priority networks.*.gw_priority`,
   ),
   'networks.*.ipam.options': ignored,

@@ -33,7 +33,7 @@ export function toStack(project: Project, readFile: ReadFile): Stack {
     const fail = (name: string, text: string) => {
       throw new ComposeError(text, ['services', key, name], positions.at(['services', key, name]))
     }
-    if (image === undefined) fail('image', 'must be set: a swarm builds no images')
+    if (image === undefined) fail('image', 'must be set')
   }
   const sources = (kind: 'configs' | 'secrets') =>
     own(model[kind]).map(([key, source]) => at([kind, key], () => toSourceSpec(source, model, readFile)))

@@ -38,7 +38,7 @@ import type { Images } from './images.js'
 import { untilListening } from './listening.js'
 import { findLocalMounts } from './local-mounts.js'
 import { logQuery, readLog } from './log-reader.js'
-import { checkMountOptions } from './old-engines.js'
+import { checkMountOptions, withCreatedSources } from './old-engines.js'
 
 /** Shared by all controllers of one executor. */
 export interface ControllerHost {
@@ -90,7 +90,10 @@ export class DockerController implements Controller {
       await this.#createVolumes(signal)
       const network = await this.#host.networks.plan(task, signal)
       const mounts = await this.#writeFiles(files)
-      const config = containerConfig(task, this.#dependencies, mounts, network)
+      const config = withCreatedSources(
+        containerConfig(task, this.#dependencies, mounts, network),
+        this.#host.api.engine.apiVersion,
+      )
       const body = (await this.#host.socketMounts?.redirect(config)) ?? config
       try {
         await this.#host.api.createContainer(taskName(task), body, signal)

@@ -1,12 +1,15 @@
 import { createHash } from 'node:crypto'
-import { chmod, chown, lstat, mkdir, readdir, rename, rm, statfs, writeFile } from 'node:fs/promises'
+import { constants, existsSync } from 'node:fs'
+import { access, lstat, mkdir, readdir, rename, rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { HostIds } from '../../engine/docker/facts.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
+import { unpackFiles } from '../../model/shipped-files.js'
 import type { FileMount } from '../container-config.js'
 import { TaskError } from '../interface.js'
 import type { PlannedFile } from '../secret-files.js'
+import { writeTree } from './write-tree.js'
 
 /** `f_type` of a tmpfs. */
 const tmpfsMagic = 0x01021994
@@ -21,6 +24,7 @@ const tmpfsMagic = 0x01021994
 export class FileStore {
   readonly #env: Env
   readonly #dataRoot: string
+  readonly #diskRoot: string
   readonly #candidates: readonly string[]
   #root: Promise<string> | undefined
 
@@ -28,6 +32,7 @@ export class FileStore {
   constructor(env: Env, dataRoot: string, candidates: readonly string[] = ['/dev/shm', '/run']) {
     this.#env = env
     this.#dataRoot = dataRoot
+    this.#diskRoot = join(dataRoot, 'task-files')
     this.#candidates = candidates
   }
 
@@ -37,43 +42,60 @@ export class FileStore {
    * @throws {TaskError} where owner or mode cannot be set, as without root.
    */
   async write(taskId: string, files: readonly PlannedFile[], root: HostIds): Promise<readonly FileMount[]> {
-    if (files.length === 0) return []
-    const folder = join(await this.#open(), taskId)
-    await mkdir(folder, { recursive: true, mode: 0o700 })
     const mounts: FileMount[] = []
     for (const [index, file] of files.entries()) {
-      const source = join(folder, String(index))
-      // Renamed into place: a container that is being created at this moment sees it whole.
-      const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
       try {
-        await writeFile(temporary, file.data, { mode: 0o600 })
-        const [uid, gid] = [root.uid + file.uid, root.gid + file.gid]
-        if (uid !== process.getuid?.() || gid !== process.getgid?.()) await chown(temporary, uid, gid)
-        await chmod(temporary, file.mode)
+        const entries = file.isArchive
+          ? await unpackFiles(file.data)
+          : [{ ...file, path: '.', kind: 'file' } as const]
+        const hasPrograms =
+          file.isArchive && entries.some(({ kind, mode }) => kind === 'file' && (mode & 0o111) !== 0)
+        const folder = join(await (hasPrograms ? this.#openForPrograms() : this.#open()), taskId)
+        await mkdir(folder, { recursive: true, mode: 0o700 })
+        const source = join(folder, String(index))
+        // Renamed into place: a container that is being created at this moment sees it whole.
+        const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
+        await writeTree(temporary, entries, root)
+        // A rename cannot replace a folder.
+        if (entries[0]?.kind === 'folder') await rm(source, { recursive: true, force: true })
         await rename(temporary, source)
+        mounts.push({ source, target: file.target })
       } catch (error) {
         throw new TaskError(
           `cannot write the file for ${file.kind} target ${file.target}: ${errorText(error)}`,
-          {
-            cause: error,
-          },
+          { cause: error },
         )
       }
-      mounts.push({ source, target: file.target })
     }
     return mounts
   }
 
   async remove(taskId: string): Promise<void> {
-    await rm(join(await this.#open(), taskId), { recursive: true, force: true })
+    for (const root of await this.#roots()) await rm(join(root, taskId), { recursive: true, force: true })
   }
 
   /** Removes the files of all tasks but these: what an earlier run of the daemon left. */
   async keepOnly(taskIds: ReadonlySet<string>): Promise<void> {
-    const root = await this.#open()
-    for (const name of (await readdir(root)).sort()) {
-      if (!taskIds.has(name)) await rm(join(root, name), { recursive: true, force: true })
+    for (const root of await this.#roots()) {
+      for (const name of (await readdir(root)).sort()) {
+        if (!taskIds.has(name)) await rm(join(root, name), { recursive: true, force: true })
+      }
     }
+  }
+
+  async #roots(): Promise<ReadonlySet<string>> {
+    return new Set([await this.#open(), ...(existsSync(this.#diskRoot) ? [this.#diskRoot] : [])])
+  }
+
+  /** A bind mount inherits `noexec`, which hardened hosts set on their tmpfs. */
+  async #openForPrograms(): Promise<string> {
+    const root = await this.#open()
+    if (await allowsPrograms(root)) return root
+    this.#env.log.warn(
+      { path: this.#diskRoot },
+      `${root} has noexec: shipped files with programs are written to disk`,
+    )
+    return privateFolder(this.#diskRoot)
   }
 
   #open(): Promise<string> {
@@ -94,7 +116,7 @@ export class FileStore {
         this.#env.log.warn({ err: errorText(error) }, `cannot keep secrets of tasks in ${candidate}`)
       }
     }
-    const root = join(this.#dataRoot, 'task-files')
+    const root = this.#diskRoot
     this.#env.log.warn({ path: root }, 'no tmpfs for secrets: tasks’ secrets and configs are written to disk')
     return privateFolder(root)
   }
@@ -113,4 +135,13 @@ async function privateFolder(path: string): Promise<string> {
   const found = await lstat(path)
   if (found.isDirectory() && found.uid === process.getuid?.() && (found.mode & 0o777) === 0o700) return path
   throw new Error(`${path} belongs to another user, or others can enter it: remove it`)
+}
+
+async function allowsPrograms(folder: string): Promise<boolean> {
+  const probe = join(folder, '.program')
+  await writeFile(probe, '', { mode: 0o700 })
+  return access(probe, constants.X_OK).then(
+    () => true,
+    () => false,
+  )
 }

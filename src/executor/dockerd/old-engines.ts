@@ -1,4 +1,5 @@
 import { compareApiVersions } from '../../engine/docker/api-version.js'
+import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import type { Mount } from '../../model/spec/index.js'
 import { TaskError } from '../interface.js'
 
@@ -33,4 +34,18 @@ export function checkMountOptions(mounts: readonly Mount[], apiVersion: string):
       `${what} needs an engine with API ${since}, but the engine of this node has ${apiVersion}: upgrade it, or run the service on other nodes`,
     )
   }
+}
+
+/** Engines before API 1.42 ignore `CreateMountpoint`, but they create the sources of `Binds`. */
+export function withCreatedSources(body: ContainerCreateBody, apiVersion: string): ContainerCreateBody {
+  const mounts = body.HostConfig?.Mounts ?? []
+  const created = mounts.filter(({ BindOptions }) => BindOptions?.CreateMountpoint === true)
+  if (created.length === 0 || compareApiVersions(apiVersion, '1.42') >= 0) return body
+  const Mounts = mounts.filter((mount) => !created.includes(mount))
+  return { ...body, HostConfig: { ...body.HostConfig, Mounts, Binds: created.map(toBind) } }
+}
+
+function toBind({ Source, Target, ReadOnly, BindOptions }: EngineMount): string {
+  const options = [ReadOnly === true ? 'ro' : 'rw', BindOptions?.Propagation].filter(Boolean)
+  return `${Source}:${Target}:${options.join(',')}`
 }

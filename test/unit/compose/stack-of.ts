@@ -1,11 +1,12 @@
+import type { Environment } from '../../../src/compose/env-file.js'
 import type { ReadFile } from '../../../src/compose/load.js'
 import { loadProject, type Project } from '../../../src/compose/project.js'
 import { toStack, type Stack } from '../../../src/compose/stack/stack.js'
 
-/** The project `shop` in `/project/compose.yaml`. */
-function projectOf(readFile: ReadFile): Project {
-  const files = ['/project/compose.yaml']
-  return loadProject({ files, envFiles: [], name: 'shop', profiles: [], environment: {}, readFile })
+/** The project `shop` in the file `compose.yaml` of a folder. */
+function projectOf(readFile: ReadFile, environment: Environment = {}, directory = '/project'): Project {
+  const files = [`${directory}/compose.yaml`]
+  return loadProject({ files, envFiles: [], name: 'shop', profiles: [], environment, readFile })
 }
 
 export function stackOf(readFile: ReadFile): Stack {
@@ -13,12 +14,12 @@ export function stackOf(readFile: ReadFile): Stack {
 }
 
 function only(text: string): ReadFile {
-  return (path) => (path === '/project/compose.yaml' ? Buffer.from(text) : undefined)
+  return (path) => (path.endsWith('/compose.yaml') ? Buffer.from(text) : undefined)
 }
 
 /** The project of one Compose file. */
-export function projectOfText(text: string): Project {
-  return projectOf(only(text))
+export function projectOfText(text: string, environment?: Environment, directory?: string): Project {
+  return projectOf(only(text), environment, directory)
 }
 
 export function stackOfText(text: string): Stack {

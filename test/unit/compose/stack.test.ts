@@ -135,7 +135,7 @@ test('depends_on becomes dependencies, and a service that must complete for othe
 })
 
 const impossible: readonly (readonly [what: string, text: string, message: string])[] = [
-  ['a service that must be built', 'build: .', '2: services.a.image: must be set: a swarm builds no images'],
+  ['a build that has not become an image', 'build: .', '2: services.a.image: must be set'],
 ]
 
 for (const [what, text, message] of impossible) {

@@ -185,6 +185,12 @@ test('9.5 plugins: log and volume drivers must be there, unless the node does no
   ])
 })
 
+test('a task with shipped files gets no node that would mount their archive', () => {
+  const nodes = manyNodes(2, (at) => ({ build: { release: '', clusterVersion: 2 + at } }))
+  const tasks = manyTasks(2, { spec: { ContainerSpec: { Labels: { 'skep.files': '["/a"]' } } } })
+  assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { n00001: 2 })
+})
+
 const joining = (networkId: string) => ({ networks: [{ networkId, addresses: [], aliases: [] }] })
 
 test('overlay networks: only nodes that can carry them, as soon as there is one', () => {

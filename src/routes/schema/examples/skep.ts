@@ -102,6 +102,10 @@ export const skepExamples: Examples = {
     query: { timeout: 1 },
     answer: { version: 214, listAgain: true, changes: [] },
   },
+  PathCompare: {
+    query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
+    answer: { nodeId: ids.node, hostname: 'node-1', same: false },
+  },
   Doctor: {
     answer: {
       nodes: [

@@ -1,8 +1,6 @@
 import type { Environment } from '../../compose/env-file.js'
 import { locateProject } from '../../compose/locate.js'
 import { loadProject, type Project } from '../../compose/project.js'
-import { withLocalDataLabels } from '../../compose/stack/local-data.js'
-import { toStack, type Stack } from '../../compose/stack/stack.js'
 import { readIfThere } from './files.js'
 
 /** Flags of the command. */
@@ -13,14 +11,12 @@ interface Source {
   readonly profile?: readonly string[] | undefined
 }
 
-type ReadStack = Stack & { readonly project: Project }
-
 /**
  * Reads the Compose files, and prints what deserves a warning.
  * @param name of the stack; without it, the project's name.
  * @throws {ComposeError} with file, line and key of what is wrong.
  */
-export function readStack(name: string | undefined, source: Source): ReadStack {
+export function readProject(name: string | undefined, source: Source): Project {
   const project = loadProject({
     ...locateProject({
       workingDirectory: process.cwd(),
@@ -34,6 +30,5 @@ export function readStack(name: string | undefined, source: Source): ReadStack {
     profiles: source.profile ?? [],
   })
   for (const warning of project.warnings) console.error(`! ${warning}`)
-  const stack = toStack(project, readIfThere)
-  return { ...stack, project, services: stack.services.map(withLocalDataLabels) }
+  return project
 }

@@ -1,0 +1,103 @@
+import { spawnSync } from 'node:child_process'
+import type { ImageBuild } from '../../compose/builds/builds.js'
+import { ComposeError, type Positions } from '../../compose/positions.js'
+import { isSameTag } from '../../model/image-reference.js'
+import { builtImageLabel } from '../../model/local-images.js'
+import type { ManagerImages, ManagerImage } from './manager-images.js'
+
+/** Builds images with the user's docker CLI. */
+export class Builder {
+  readonly #images: ManagerImages
+  readonly #positions: Positions
+  readonly #environment: NodeJS.ProcessEnv
+  /** The ID that each tag had before its build. */
+  readonly #formerIds = new Map<string, string | undefined>()
+
+  /** @param environment leads the docker CLI to the engine of `images`. */
+  constructor(images: ManagerImages, positions: Positions, environment: NodeJS.ProcessEnv) {
+    this.#images = images
+    this.#positions = positions
+    this.#environment = {
+      ...environment,
+      // Another builder would keep the image in its own cache.
+      BUILDX_BUILDER: undefined,
+      // An attestation contains the time, so each build would get another digest.
+      BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
+    }
+  }
+
+  /**
+   * Leaves out the builds that a pull replaces, as `pull_policy` says.
+   * @param running images that services run without a registry.
+   */
+  async withoutPulled(
+    builds: readonly ImageBuild[],
+    running: readonly string[],
+  ): Promise<readonly ImageBuild[]> {
+    const needed = []
+    for (const build of builds) if (!(await this.#isPulled(build, running))) needed.push(build)
+    return needed
+  }
+
+  async #isPulled({ service, image, pull }: ImageBuild, running: readonly string[]): Promise<boolean> {
+    if (pull === 'never') return false
+    const wasBuilt = running.some((name) => isSameTag(name, image)) || isBuilt(await this.#images.find(image))
+    if (pull === 'first' && wasBuilt) return false
+    const failure = await this.#images.pull(image)
+    console.error(
+      failure === undefined
+        ? `! ${service} uses ${image} from its registry: to build it, add --build or set pull_policy: build`
+        : `! ${service} is built, because ${image} cannot be pulled: ${failure}`,
+    )
+    return failure === undefined
+  }
+
+  /**
+   * Runs the builds in their order. Their progress goes to standard error.
+   * @throws {ComposeError} if one fails, or before the first one if a tool is missing.
+   */
+  async build(builds: readonly ImageBuild[]): Promise<void> {
+    this.#checkTools(builds)
+    for (const build of builds) {
+      const { service, image, tags, call } = build
+      for (const tag of tags)
+        if (!this.#formerIds.has(tag)) this.#formerIds.set(tag, (await this.#images.find(tag))?.Id)
+      console.error(`Building ${image} for ${service}`)
+      const own = [...tags.map((tag) => `--tag=${tag}`), `--label=${builtImageLabel}=true`]
+      const { status } = spawnSync('docker', ['build', ...own, ...call.args], {
+        cwd: call.directory,
+        env: { ...this.#environment, ...call.variables },
+        input: call.input,
+        stdio: ['pipe', process.stderr, process.stderr],
+      })
+      if (status !== 0) this.#fail(build, 'docker build failed, so nothing was deployed')
+    }
+  }
+
+  /** Takes back the tags of all builds, so that each names the same image as before. */
+  async restoreTags(): Promise<void> {
+    for (const [tag, id] of this.#formerIds) await this.#images.setTag(tag, id)
+  }
+
+  #checkTools(builds: readonly ImageBuild[]): void {
+    const works = (...args: string[]) =>
+      spawnSync('docker', args, { env: this.#environment, stdio: 'ignore' }).status === 0
+    const [first] = builds
+    if (first !== undefined && !works('--version'))
+      this.#fail(first, 'needs the docker CLI on this machine: install it')
+    const modern = builds.find(({ buildxKey }) => buildxKey !== undefined)
+    if (modern?.buildxKey !== undefined && !works('buildx', 'version'))
+      this.#fail(modern, "needs Docker's plugin buildx on this machine: install it", modern.buildxKey)
+  }
+
+  #fail({ service }: ImageBuild, text: string, ...keys: readonly string[]): never {
+    const path = ['services', service, 'build', ...keys]
+    throw new ComposeError(text, path, this.#positions.at(path))
+  }
+}
+
+/** Whether the engine's image comes from a build there, by Skep or by others. A pull must not replace it. */
+function isBuilt(image: ManagerImage | undefined): boolean {
+  if (image === undefined) return false
+  return image.Config?.Labels?.[builtImageLabel] === 'true' || (image.RepoDigests ?? []).length === 0
+}

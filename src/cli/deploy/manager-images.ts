@@ -1,0 +1,60 @@
+import { errorText } from '../../model/errors.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { DaemonError, readAll, type DaemonClient } from '../daemon-client.js'
+import { pullHeaders } from './registry-headers.js'
+
+/** The part of `GET /images/NAME/json` that a deployment reads. */
+export interface ManagerImage {
+  readonly Id: string
+  readonly RepoDigests?: readonly string[] | null
+  readonly Config?: {
+    readonly Labels?: Readonly<Record<string, string>> | null
+    readonly Volumes?: Readonly<Record<string, unknown>> | null
+  }
+}
+
+/** The images on the engine of the manager that receives a deployment. */
+export class ManagerImages {
+  readonly #api: DaemonClient
+
+  constructor(api: DaemonClient) {
+    this.#api = api
+  }
+
+  /** Undefined if the engine lacks the image. */
+  async find(name: string): Promise<ManagerImage | undefined> {
+    try {
+      return (await this.#api.json('GET', `/images/${name}/json`)) as ManagerImage
+    } catch (error) {
+      if (error instanceof DaemonError && error.status === 404) return undefined
+      throw error
+    }
+  }
+
+  /** Pulls with the user's login. @returns why that failed, or undefined after a success. */
+  async pull(name: string): Promise<string | undefined> {
+    try {
+      const path = `/images/create?${queryOf('fromImage', name)}`
+      const progress = await readAll(await this.#api.open('POST', path, undefined, await pullHeaders(name)))
+      const last = progress.toString().trim().split('\n').at(-1) || '{}'
+      return (JSON.parse(last) as { readonly error?: string }).error
+    } catch (error) {
+      return errorText(error)
+    }
+  }
+
+  /** Gives a tag to the image with this ID. Without such an image, removes the tag but keeps the build cache. */
+  async setTag(name: string, id: string | undefined): Promise<void> {
+    if ((await this.find(name))?.Id === id) return
+    if (id === undefined || (await this.find(id)) === undefined)
+      await this.#api.json('DELETE', `/images/${name}?noprune=1&force=1`)
+    else await this.#api.json('POST', `/images/${id}/tag?${queryOf('repo', name)}`)
+  }
+}
+
+/** Without `tag`, an engine pulls all tags. */
+function queryOf(key: string, name: string): string {
+  const { tag = 'latest', digest } = parseImageReference(name) ?? {}
+  const repository = name.replace(/@.*/, '').replace(/:[^:/]+$/, '')
+  return new URLSearchParams({ [key]: repository, tag: digest ?? tag }).toString()
+}

@@ -1,0 +1,118 @@
+import { existsSync } from 'node:fs'
+import { splitBuilds } from '../../compose/builds/builds.js'
+import { placeBinds } from '../../compose/files/place.js'
+import { ComposeError } from '../../compose/positions.js'
+import type { Project } from '../../compose/project.js'
+import { withLocalDataLabels } from '../../compose/stack/local-data.js'
+import { toStack, type Stack } from '../../compose/stack/stack.js'
+import { parseDurationMs } from '../../model/duration.js'
+import { isSameTag } from '../../model/image-reference.js'
+import { usesLocalImage } from '../../model/local-images.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import type { DaemonClient } from '../daemon-client.js'
+import { dockerEnvironment } from '../endpoint.js'
+import { bindFacts, deployedServices } from './bind-facts.js'
+import { Builder } from './builder.js'
+import { asLocal, imageOf } from './choose-image.js'
+import { checkExternals } from './externals.js'
+import { readIfThere } from './files.js'
+import { keepVolumes, readImageVolumes } from './image-volumes.js'
+import { ManagerImages } from './manager-images.js'
+import { keepOnOneHost } from './one-host.js'
+import { pinImages } from './pin-images.js'
+import { unusedText, type DeployPlan } from './text.js'
+
+/** Flags of the command. */
+interface PrepareOptions {
+  readonly host?: string | undefined
+  readonly build: boolean
+  readonly plan: boolean
+  readonly prune: boolean
+  readonly timeout: string
+}
+
+/**
+ * Turns a project into a stack, builds its images, and calls `use` with sentences about its mounts.
+ * @throws {ComposeError | DaemonError} for what is wrong, before the first build if possible.
+ */
+export async function withPreparedStack<T>(
+  api: DaemonClient,
+  written: Project,
+  options: PrepareOptions,
+  use: (stack: Omit<Stack, 'unused'>, notes: readonly string[]) => Promise<T>,
+): Promise<T> {
+  parseDurationMs(options.timeout)
+  const { builds, project } = splitBuilds(written, existsSync)
+  const { unused, ...converted } = toStack(project, readIfThere)
+  for (const key of unused) console.error(unusedText(key))
+  const { name } = project.model
+  await checkExternals(api, project)
+  const deployed = await deployedServices(api, name)
+  const hosted = await keepOnOneHost(api, name, converted.services)
+  const placed = await placeBinds(project, hosted, bindFacts(api, deployed))
+  const stackOf = (services: readonly ServiceSpec[]) => ({
+    ...converted,
+    secrets: [...converted.secrets, ...placed.secrets],
+    services: services.map(withLocalDataLabels),
+  })
+  const planOf = async (services: readonly ServiceSpec[]) => {
+    const path = `/skep/v1/stacks/${encodeURIComponent(name)}/plan?prune=${options.prune}`
+    return (await api.json('POST', path, { json: stackOf(services) })) as DeployPlan
+  }
+  // Builds take long, so the swarm checks everything else first.
+  if (builds.length > 0) await planOf(placed.services)
+
+  const images = new ManagerImages(api)
+  const builder = new Builder(images, project.positions, dockerEnvironment(options.host, process.env))
+  const running = deployed.flatMap(({ spec }) => (usesLocalImage(spec.Labels) ? imageOf(spec) : []))
+  const needed = options.build ? builds : await builder.withoutPulled(builds, running)
+  const built = needed.flatMap(({ tags }) => tags)
+  const local = [...built, ...(await neverPulled(project, built, images))]
+  let keepsTags = false
+  try {
+    await builder.build(needed)
+    const services = await pinImages(
+      api,
+      name,
+      placed.services.map((spec) => withImageLabel(spec, local)),
+    )
+    const volumes = await readImageVolumes(images, services)
+    const isUnchanged = async (service: string) => keepsTasks(await planOf(services), service)
+    const kept = await Promise.all(services.map((spec) => keepVolumes(spec, volumes, deployed, isUnchanged)))
+    keepsTags = !options.plan
+    return await use(stackOf(kept.map(({ spec }) => spec)), [
+      ...placed.notes,
+      ...kept.flatMap(({ notes }) => notes),
+    ])
+  } finally {
+    if (!keepsTags) await builder.restoreTags()
+  }
+}
+
+/** Images with `pull_policy: never` that no build makes. @throws {ComposeError} if the engine lacks one. */
+async function neverPulled(
+  { model, positions }: Project,
+  built: readonly string[],
+  images: ManagerImages,
+): Promise<readonly string[]> {
+  const names = []
+  for (const [key, { image = '', pull_policy: policy }] of Object.entries(model.services)) {
+    if (policy !== 'never' || built.some((tag) => isSameTag(tag, image))) continue
+    if ((await images.find(image)) === undefined) {
+      const path = ['services', key, 'pull_policy']
+      const text = `the manager has no image ${image}: build or load it there, or remove this key`
+      throw new ComposeError(text, path, positions.at(path))
+    }
+    names.push(image)
+  }
+  return names
+}
+
+function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpec {
+  return local.some((tag) => isSameTag(tag, imageOf(spec))) ? asLocal(spec) : spec
+}
+
+function keepsTasks({ changes }: DeployPlan, service: string): boolean {
+  const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
+  return own.flatMap((change) => change.changes).every(({ path }) => !path.startsWith('TaskTemplate.'))
+}

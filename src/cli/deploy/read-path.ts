@@ -1,0 +1,53 @@
+import { lstatSync, readdirSync, readFileSync, readlinkSync, statSync, type Stats } from 'node:fs'
+import { join } from 'node:path'
+import type { PathContent } from '../../compose/files/binds.js'
+import { errorText } from '../../model/errors.js'
+import { shippingLimits, type ShippedEntry } from '../../model/shipped-files.js'
+
+/** Reads a file or a folder of the project, as a bind mount would show it. Stops as soon as it is too large to ship. */
+export function readPath(root: string): PathContent {
+  try {
+    const stats = statSync(root, { throwIfNoEntry: false })
+    return stats === undefined ? { kind: 'missing' } : readEntries(root, stats)
+  } catch (error) {
+    return { kind: 'unshippable', reason: `cannot be read (${errorText(error)})` }
+  }
+}
+
+function readEntries(root: string, rootStats: Stats): PathContent {
+  const unshippable = (reason: string): PathContent => ({ kind: 'unshippable', reason })
+  const entries: ShippedEntry[] = []
+  const paths = ['.']
+  let bytes = 0
+  // The iteration also visits the paths that it adds.
+  for (const path of paths) {
+    const file = join(root, path)
+    const stats = path === '.' ? rootStats : lstatSync(file)
+    if (stats.isDirectory()) {
+      const names = readdirSync(file).sort()
+      if (paths.length + names.length > shippingLimits.entries)
+        return unshippable(`has more than ${shippingLimits.entries} files`)
+      paths.push(...names.map((name) => `${path}/${name}`))
+      entries.push({ path, kind: 'folder', ...accessOf(stats, 0o005), data: Buffer.alloc(0) })
+    } else if (stats.isSymbolicLink()) {
+      entries.push({ path, kind: 'link', mode: 0o777, uid: 0, gid: 0, data: readlinkSync(file, 'buffer') })
+    } else if (stats.isFile()) {
+      bytes += stats.size
+      if (bytes > shippingLimits.bytes)
+        return unshippable(`is larger than ${shippingLimits.bytes / 2 ** 20} MiB`)
+      const needed = stats.mode & 0o100 ? 0o005 : 0o004
+      entries.push({ path, kind: 'file', ...accessOf(stats, needed), data: readFileSync(file) })
+    } else return unshippable('contains a socket, a pipe or a device')
+  }
+  return { kind: 'entries', entries }
+}
+
+/**
+ * The owner counts only if others lack a permission. Otherwise each colleague's deployment would update the service.
+ * @param needed the permissions of others that are enough to use the file.
+ */
+function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {
+  return (mode & needed) === needed
+    ? { mode: mode & 0o755, uid: 0, gid: 0 }
+    : { mode: mode & 0o777, uid, gid }
+}

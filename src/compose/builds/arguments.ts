@@ -1,0 +1,103 @@
+import { posix } from 'node:path'
+import type { Environment } from '../env-file.js'
+import type { BuildModel, ComposeModel, ServiceModel } from '../model.js'
+
+/** One call of `docker build`, without its tags. */
+export interface BuildCall {
+  /** Flags, and the context at the end. */
+  readonly args: readonly string[]
+  /** Values of secrets, which must not appear in the list of processes. */
+  readonly variables: Environment
+  /** Standard input. */
+  readonly input: string
+  /** Working folder. */
+  readonly directory: string
+}
+
+/** Keys whose flags the builder without BuildKit lacks. */
+export const buildxKeys = [
+  'additional_contexts',
+  'cache_to',
+  'entitlements',
+  'no_cache_filter',
+  'privileged',
+  'provenance',
+  'sbom',
+  'secrets',
+  'ssh',
+] as const satisfies readonly (keyof BuildModel)[]
+
+/** The context as an absolute path or a URL. */
+export function contextOf(build: BuildModel): string {
+  return build.context || build['x-directory']
+}
+
+/** The Dockerfile, as an absolute path if the context is a folder. Undefined for one in the Compose file. */
+export function dockerfileOf(build: BuildModel): string | undefined {
+  if (build.dockerfile_inline !== undefined) return undefined
+  const [context, file] = [contextOf(build), build.dockerfile || 'Dockerfile']
+  return posix.isAbsolute(context) ? posix.resolve(context, file) : file
+}
+
+/** The service whose image an additional context names. */
+export function serviceOfContext(context: string): string | undefined {
+  return /^service:(.+)/.exec(context)?.[1]
+}
+
+/** @param model in which every service has an `image`. */
+export function toBuildCall(build: BuildModel, service: ServiceModel, model: ComposeModel): BuildCall {
+  const pairs = (values: Environment = {}) => Object.entries(values).map((pair) => pair.join('='))
+  const contexts = Object.entries(build.additional_contexts ?? {}).map(([name, context]) => {
+    const image = model.services[serviceOfContext(context) ?? '']?.image
+    return `${name}=${image === undefined ? context : `docker-image://${image}`}`
+  })
+  const secrets = (build.secrets ?? []).map(({ source, target = source }, at) => {
+    const { file, content = '' } = model.secrets[source] ?? {}
+    const variable = `SKEP_BUILD_SECRET_${at}`
+    return file === undefined
+      ? { flag: `id=${target},env=${variable}`, variables: [[variable, content] as const] }
+      : { flag: `id=${target},"src=${file.replaceAll('"', '""')}"`, variables: [] }
+  })
+  const dockerfile = dockerfileOf(build) ?? '-'
+  const isUsual = ['Dockerfile', posix.join(contextOf(build), 'Dockerfile')].includes(dockerfile)
+  const flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>> = {
+    // Without the flag, Docker also finds `dockerfile`.
+    file: isUsual ? undefined : dockerfile,
+    target: build.target,
+    'build-arg': pairs(build.args),
+    label: pairs(build.labels),
+    network: build.network,
+    platform: service.platform ?? (build.platforms?.length === 1 ? build.platforms : undefined),
+    'add-host': build.extra_hosts?.map((host) => host.replace('=', ':')),
+    'no-cache': build.no_cache,
+    pull: build.pull,
+    'cache-from': build.cache_from,
+    isolation: build.isolation,
+    'shm-size': build.shm_size,
+    ulimit: Object.entries(build.ulimits ?? {}).map(
+      ([name, limit]) => `${name}=${typeof limit === 'number' ? limit : `${limit.soft}:${limit.hard}`}`,
+    ),
+    'build-context': contexts,
+    'cache-to': build.cache_to,
+    allow: [...(build.entitlements ?? []), ...(build.privileged === true ? ['security.insecure'] : [])],
+    'no-cache-filter': build.no_cache_filter,
+    provenance: build.provenance,
+    sbom: build.sbom,
+    secret: secrets.map(({ flag }) => flag),
+    ssh: sshKeys(build.ssh ?? []),
+  }
+  const args = Object.entries(flags).flatMap(([name, values]) =>
+    [values ?? []].flat().flatMap((value) => (value === false || value === '' ? [] : `--${name}=${value}`)),
+  )
+  return {
+    args: [...args, contextOf(build)],
+    variables: Object.fromEntries(secrets.flatMap(({ variables }) => variables)),
+    input: build.dockerfile_inline ?? '',
+    directory: build['x-directory'],
+  }
+}
+
+function sshKeys(keys: NonNullable<BuildModel['ssh']>): readonly string[] {
+  const isList = (value: unknown): value is readonly string[] => Array.isArray(value)
+  return isList(keys) ? keys : Object.entries(keys).map(([id, path]) => (path ? `${id}=${path}` : id))
+}

@@ -1,0 +1,98 @@
+import { posix } from 'node:path'
+import { promisify } from 'node:util'
+import { brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
+import { Type, type Static } from 'typebox'
+import { SwarmError } from './errors.js'
+import { Shape } from './shape.js'
+
+/**
+ * Files of a project travel to the nodes as an archive in a secret. This label of a container lists the targets of such
+ * secrets, as a JSON array. The node unpacks each one, and mounts the result read-only at its target.
+ */
+export const shippedFilesLabel = 'skep.files'
+
+/** Limits of one archive after unpacking. Nodes keep the files in memory, once for each task. */
+export const shippingLimits = { bytes: 8 * 1024 * 1024, entries: 2000 } as const
+
+const Id = Type.Integer({ minimum: 0, maximum: 2 ** 32 - 2 })
+const HeaderSchema = Type.Object({
+  /** `.` for the root, which comes first. Other paths start with `./`, and come after their folder. */
+  path: Type.String(),
+  kind: Type.Union([Type.Literal('file'), Type.Literal('folder'), Type.Literal('link')]),
+  mode: Type.Integer({ minimum: 0, maximum: 0o777 }),
+  uid: Id,
+  gid: Id,
+  size: Type.Integer({ minimum: 0 }),
+})
+const headersShape = new Shape(Type.Array(HeaderSchema, { minItems: 1, maxItems: shippingLimits.entries }))
+const targetsShape = new Shape(Type.Array(Type.String()))
+
+/** `./a/b`, where no name is empty, `.` or `..`. */
+const innerPath = /^\.(\/(?!\.\.?(\/|$))[^/]+)+$/
+
+export interface ShippedEntry extends Readonly<Omit<Static<typeof HeaderSchema>, 'size'>> {
+  /** The content of a file or of a symbolic link. */
+  readonly data: Buffer
+}
+
+/** A line of JSON with the headers, and then all data. It has no times, so the same files give the same bytes. */
+export function packFiles(entries: readonly ShippedEntry[]): Buffer {
+  const headers = entries.map(({ path, kind, mode, uid, gid, data }) => ({
+    path,
+    kind,
+    mode,
+    uid,
+    gid,
+    size: data.length,
+  }))
+  const plain = Buffer.concat([
+    Buffer.from(`${JSON.stringify(headers)}\n`),
+    ...entries.map(({ data }) => data),
+  ])
+  // Unlike gzip, Brotli gives the same result on every processor.
+  return brotliCompressSync(plain, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } })
+}
+
+/**
+ * Reads what `packFiles` wrote. No entry lies outside the root or behind a link.
+ * @throws {Error} for anything else.
+ */
+export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntry[]> {
+  const plain = await promisify(brotliDecompress)(archive, { maxOutputLength: 2 * shippingLimits.bytes })
+  let at = plain.indexOf('\n') + 1
+  const headers = parseJson(plain.toString('utf8', 0, at))
+  if (!headersShape.fits(headers)) throw new Error('the secret is not an archive of skep deploy')
+  const kinds = new Map<string, string>()
+  return headers.map(({ size, ...header }) => {
+    const { path, kind } = header
+    const isInside =
+      kinds.size === 0
+        ? path === '.' && kind !== 'link'
+        : innerPath.test(path) && kinds.get(posix.dirname(path)) === 'folder'
+    if (!isInside || kinds.has(path)) throw new Error('the archive has an entry outside its folders')
+    kinds.set(path, kind)
+    at += size
+    return { ...header, data: plain.subarray(at - size, at) }
+  })
+}
+
+/** The targets in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument. */
+export function shippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
+  const value = labels[shippedFilesLabel]
+  if (value === undefined) return []
+  const targets = parseJson(value)
+  if (targetsShape.fits(targets)) return targets
+  throw new SwarmError(
+    'InvalidArgument',
+    `invalid label ${shippedFilesLabel}=${value}: want a JSON array of paths`,
+  )
+}
+
+/** Undefined for invalid text. The parser's error would quote it, and it may be a secret. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}
