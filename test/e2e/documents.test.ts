@@ -124,6 +124,7 @@ const notRun: Readonly<Record<string, readonly string[]>> = {
   ],
   'needs another host': ['export DOCKER_HOST=ssh:', 'docker compose'],
   'e2e/attachable-data-path': ['docker run'],
+  'e2e/deploy-example': ['skep deploy hello', 'sed -i s/Hello/', 'skep history hello'],
   'e2e/doctor-faults': ['skep doctor'],
   'e2e/local-images': ['docker build', 'docker service create --name app --label skep.image'],
   'e2e/network': ['docker stack deploy', 'wget'],

@@ -301,7 +301,7 @@ suite(
         )
         return /^(Running .*\n){4}$/.test(states)
       })
-      for (const visit of commandsOf('README.md', 'wget')) {
+      for (const visit of commandsOf('README.md', ':8000/')) {
         await eventually('the stack to answer', async () => {
           const answer = await bed.hosts.outside.exec(
             'env',

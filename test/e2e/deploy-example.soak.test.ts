@@ -1,0 +1,116 @@
+import assert from 'node:assert/strict'
+import { resolve } from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { importAppImage } from '../lib/app-images.js'
+import type { TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { Hosts } from '../lib/hosts.js'
+import { Laptop, managersOn } from '../lib/laptop.js'
+import { needs } from '../lib/needs.js'
+import { assertShows, commandsOf } from '../lib/page-commands.js'
+
+const visit = 'wget -qO- -T 20 -t 1 http://10.201.0.2:8080/'
+
+describe(
+  'the example of README.md, from a laptop and without a registry',
+  { skip: needs('cli', 'current-docker', 'nftables', 'apt') },
+  () => {
+    let hosts: Hosts
+    let cluster: TestCluster
+    let laptop: Laptop
+
+    /** Runs a command of the README, and compares its output. */
+    async function follow(part: string, index = 0): Promise<void> {
+      const command = commandsOf('README.md', part)[index]
+      assert.ok(command)
+      const output = await laptop.ok(command.text)
+      assertShows(command, output, (text) =>
+        text.replace(/visitor \d+/, 'visitor N').replace(/\.[0-9a-f]{8}\b/g, ''),
+      )
+    }
+
+    /** Requests the page all the time while `action` runs, and fails unless every request succeeds. */
+    async function underLoad(action: () => Promise<unknown>): Promise<void> {
+      const load = laptop.ok(
+        `until [ -e /run/stop ]; do ${visit} || echo failed $?; sleep 0.1; done; rm /run/stop`,
+      )
+      try {
+        await action()
+      } finally {
+        await laptop.ok('touch /run/stop')
+      }
+      const answers = (await load).trim().split('\n')
+      assert.ok(answers.length > 10)
+      assert.deepEqual(
+        answers.filter((line) => !/^\w+, visitor \d+$/.test(line)),
+        [],
+      )
+    }
+
+    before(async () => {
+      hosts = await Hosts.create([{ engine: 'docker-current' }, { engine: 'docker' }, { engine: 'docker' }])
+      await hosts.startEngines()
+      for (const { socketPath, docker } of hosts.all) {
+        await importAppImage(socketPath, 'postgres')
+        await importAppImage(socketPath, 'nginx')
+        await docker.ok('tag postgres postgres:15')
+      }
+      cluster = await managersOn(hosts)
+      // The database must not be on the node that will be lost.
+      await hosts.host(3).docker.ok('volume create hello_data')
+      laptop = new Laptop(hosts.outside)
+      await laptop.ok(`cp -r ${resolve('examples/hello')}/. .`)
+    })
+
+    after(async () => {
+      await cluster.stop()
+      await hosts.stop()
+    })
+
+    test('one command leads to a page that answers', async () => {
+      await follow('skep deploy hello')
+      await follow(':8080/')
+    })
+
+    test('an unchanged project changes nothing', async () => {
+      assert.doesNotMatch(await laptop.ok('skep deploy hello --plan'), /^[+~-]/m)
+    })
+
+    test('a plan shows an edit, but neither it nor a failed build changes anything', async () => {
+      const state = () =>
+        laptop.ok('docker images -q hello-app; docker service inspect -f {{.Version.Index}} hello_app')
+      const unchanged = await state()
+      await follow('sed -i')
+      const plan = await laptop.run('skep deploy hello --plan')
+      assert.equal(plan.code, 10, plan.stderr)
+      assert.match(plan.stdout, /^~ +service +hello_app /m)
+      const failed = await laptop.run("echo 'RUN false' >>app/Dockerfile; skep deploy hello")
+      await laptop.ok("sed -i '$d' app/Dockerfile")
+      assert.equal(failed.code, 1)
+      assert.match(failed.stderr, /compose\.yaml:\d+: services\.app\.build: docker build failed/)
+      assert.equal(await state(), unchanged)
+    })
+
+    test('the edit is deployed without a failed request', async () => {
+      await underLoad(() => follow('skep deploy hello', 1))
+      await follow(':8080/', 1)
+    })
+
+    test('a rollback brings the old code back', async () => {
+      await underLoad(() => follow('skep history hello'))
+      assert.match(await laptop.ok(visit), /^Hello/)
+    })
+
+    test('a rollback works after the building node is lost', async () => {
+      await laptop.ok('skep deploy hello')
+      assert.match(await laptop.ok(visit), /^Welcome/)
+      await hosts.host(1).reboot()
+      laptop.manager = hosts.host(2).address
+      await eventually('the node to be down', async () =>
+        (await cluster.list(2)).some((line) => line.startsWith('node-1 down')),
+      )
+      await laptop.ok('skep history hello --rollback 1')
+      assert.match(await laptop.ok(visit), /^Hello/)
+    })
+  },
+)

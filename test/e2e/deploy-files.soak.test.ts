@@ -1,0 +1,186 @@
+import assert from 'node:assert/strict'
+import { after, before, describe, test } from 'node:test'
+import type { TestCluster } from '../lib/cluster.js'
+import { unpackDebian } from '../lib/debian-packages.js'
+import { Hosts } from '../lib/hosts.js'
+import { Laptop, managersOn } from '../lib/laptop.js'
+import { needs } from '../lib/needs.js'
+
+const idle = 'command: sleep 9999, stop_signal: SIGKILL'
+const quick = 'update_config: { monitor: 100ms, parallelism: 0 }'
+const numbers = [1, 2, 3]
+
+describe(
+  'skep deploy with files and builds, on three engines',
+  { skip: needs('cli', 'current-docker', 'podman', 'nftables', 'apt') },
+  () => {
+    let hosts: Hosts
+    let cluster: TestCluster
+    let laptop: Laptop
+
+    /** Runs a script in each container of a service. @returns the outputs of the hosts that have one. */
+    async function inside(service: string, script: string): Promise<readonly string[]> {
+      const outputs = []
+      for (const { docker } of hosts.all) {
+        const id = (await docker.ok(`ps -q --filter label=com.docker.swarm.service.name=${service}`)).trim()
+        if (id !== '') outputs.push((await docker.run(['exec', id, 'sh', '-c', script])).stdout.trim())
+      }
+      return outputs
+    }
+
+    before(async () => {
+      hosts = await Hosts.create([
+        { engine: 'docker-current', args: ['--feature', 'containerd-snapshotter=true'] },
+        { engine: 'docker' },
+        { engine: 'podman' },
+      ])
+      // As on hardened hosts. Shipped scripts must run all the same.
+      hosts.host(1).run('mount -o remount,noexec /dev/shm')
+      await hosts.startEngines()
+      cluster = await managersOn(hosts)
+      laptop = new Laptop(hosts.outside)
+    })
+
+    after(async () => {
+      await cluster.stop()
+      await hosts.stop()
+    })
+
+    test('shipped files look like a bind mount on every node, and follow edits and rollbacks', async () => {
+      laptop.write('tree/run', '#!/bin/sh\necho ran', 0o755)
+      laptop.write('tree/sub/empty', '', 0o600)
+      laptop.write('app.conf', 'one')
+      await laptop.ok('ln -s sub/empty tree/link')
+      const volumes =
+        "['./tree:/etc/tree:ro', './tree:/tmp:ro', './app.conf:/etc/passwd.conf', /etc/tree/cache]"
+      laptop.write(
+        'compose.yaml',
+        `services: { a: { build: hidden, ${idle}, volumes: ${volumes}, deploy: { mode: global, ${quick} } } }`,
+      )
+      laptop.write('hidden/Dockerfile', 'FROM busybox\nCOPY Dockerfile /tmp/hidden')
+      await laptop.ok('skep deploy ship')
+      const script = `cd /tmp; echo $(ls) $(./run) $(readlink link) $(stat -c '%a %s' sub/empty) $(cat /etc/passwd.conf) \
+      $(touch x || echo read-only) $(touch /etc/tree/cache/x && echo cache)`
+      const seen = (text: string) =>
+        numbers.map(() => `link run sub ran sub/empty 600 0 ${text} read-only cache`)
+      assert.deepEqual(await inside('ship_a', script), seen('one'))
+      await laptop.ok('touch app.conf; skep deploy ship --plan')
+
+      laptop.write('app.conf', 'two')
+      await laptop.ok('skep deploy ship')
+      assert.deepEqual(await inside('ship_a', script), seen('two'))
+      await laptop.ok('skep history ship --rollback 1')
+      assert.deepEqual(await inside('ship_a', script), seen('one'))
+      await laptop.ok('docker stack rm ship')
+    })
+
+    test('a missing folder is created, and it and the volumes keep their data across an update', async () => {
+      laptop.write('image/Dockerfile', 'FROM busybox\nVOLUME /declared')
+      const deploy = `deploy: { replicas: 3, placement: { max_replicas_per_node: 1 }, ${quick} }`
+      laptop.write(
+        'compose.yaml',
+        `services: { a: { build: image, ${idle}, environment: [ROUND], volumes: [./data:/data, /anonymous], ${deploy} } }`,
+      )
+      const append =
+        'for d in data anonymous declared; do echo $ROUND >>/$d/log; done; echo $(cat /data/log /anonymous/log /declared/log)'
+      await laptop.ok('ROUND=1 skep deploy keep')
+      assert.deepEqual(
+        await inside('keep_a', append),
+        numbers.map(() => '1 1 1'),
+      )
+      await laptop.ok('ROUND=2 skep deploy keep')
+      assert.deepEqual(
+        await inside('keep_a', append),
+        numbers.map(() => '1 2 1 2 1 2'),
+      )
+      await laptop.ok('docker stack rm keep')
+    })
+
+    test('a writable folder with files is refused from a laptop, and used on a manager', async () => {
+      const server = new Laptop(hosts.host(2))
+      server.manager = hosts.host(2).address
+      laptop.manager = server.manager
+      for (const machine of [laptop, server]) {
+        machine.write('src/main', 'code')
+        machine.write(
+          'compose.yaml',
+          `services:\n  a: { image: busybox, ${idle}, volumes: [./src:/app], deploy: { ${quick} } }`,
+        )
+      }
+      const refused = await laptop.run('skep deploy dev')
+      laptop.manager = hosts.host(1).address
+      assert.equal(refused.code, 1)
+      assert.match(refused.stderr, /compose\.yaml:2: .* node-2 does not have it/)
+      assert.match(
+        await server.ok('skep deploy dev'),
+        /dev_a: \.\/src is on node-2, so the service runs there/,
+      )
+      assert.deepEqual(await inside('dev_a', 'cat /app/main; echo new >/app/main'), ['code'])
+      assert.equal(await server.ok('cat src/main'), 'new\n')
+    })
+
+    test('Podman builds, too, and an image that cannot be pulled is built', async () => {
+      laptop.manager = hosts.host(3).address
+      laptop.write('image/Dockerfile', 'FROM busybox\nCOPY Dockerfile /')
+      const deploy = 'deploy: { placement: { constraints: [node.hostname==node-1] } }'
+      laptop.write(
+        'compose.yaml',
+        `services: { a: { build: image, image: 'example.test/a', ${idle}, ${deploy} } }`,
+      )
+      try {
+        assert.match(
+          await laptop.ok('skep deploy pod 2>&1'),
+          /a is built, because example.test\/a cannot be pulled/,
+        )
+        assert.deepEqual(await inside('pod_a', 'head -n 1 /Dockerfile'), ['FROM busybox'])
+        assert.doesNotMatch(await laptop.ok('skep deploy pod --plan 2>&1'), /cannot be pulled/)
+      } finally {
+        laptop.manager = hosts.host(1).address
+      }
+    })
+
+    test('BuildKit gets secrets, arguments and the images of other services', async () => {
+      laptop.write(
+        'compose.yaml',
+        `
+services:
+  app:
+    build:
+      dockerfile_inline: |
+        FROM base
+        ARG WORD
+        RUN --mount=type=secret,id=token --mount=type=secret,id=key echo $$WORD $$(cat /run/secrets/token /run/secrets/key) >>/log
+      args: [WORD]
+      additional_contexts: { base: 'service:base' }
+      secrets: [token, key]
+      network: none
+      tags: ['other:1']
+    scale: 0
+  base: { build: { dockerfile_inline: "FROM busybox\\nRUN echo base >/log", network: none }, scale: 0 }
+  user: { image: 'other:1', ${idle}, deploy: { placement: { constraints: [node.hostname==node-2] } } }
+secrets: { token: { environment: TOKEN }, key: { file: key } }`,
+      )
+      laptop.write('key', 'b')
+      laptop.write('.env', 'TOKEN=a\nWORD=word')
+      assert.match(
+        (await laptop.run('skep deploy kit')).stderr,
+        /build\.additional_contexts: needs Docker's plugin buildx/,
+      )
+      const buildx = unpackDebian('buildx', {
+        suite: 'sid',
+        packages: ['iptables'],
+        alone: ['docker-buildx'],
+      })
+      await laptop.ok(
+        `mkdir -p $DOCKER_CONFIG && ln -s ${buildx}/usr/libexec/docker/cli-plugins $DOCKER_CONFIG/`,
+      )
+      await laptop.ok('skep deploy kit')
+      assert.deepEqual(await inside('kit_user', 'cat /log'), ['base\nword ab'])
+      assert.equal(await laptop.ok('skep deploy kit --plan >&2 && docker secret ls -q -f name=kit_'), '')
+      const ids = 'docker image inspect -f {{.Id}} kit-app other:1'
+      const built = await laptop.ok(ids)
+      assert.equal((await laptop.run('WORD=other skep deploy kit --plan')).code, 10)
+      assert.equal(await laptop.ok(ids), built)
+    })
+  },
+)
