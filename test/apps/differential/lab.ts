@@ -32,7 +32,7 @@ interface Way {
 }
 
 /** Runs projects with Docker Compose, or with Skep. */
-export class ProjectRunner {
+class ProjectRunner {
   readonly name: string
   readonly #way: Way
   readonly #outside: Shell
