@@ -21,7 +21,7 @@ import type { IssuedCertificate } from '../manager/ca-server.js'
 import type { Manager } from '../manager/manager.js'
 import type { StopScope } from '../model/node-absence.js'
 import { NodeImages } from '../transfer/index.js'
-import { tunnelStream, type SessionMessage, type TunnelMessage } from '../wire/index.js'
+import type { SessionMessage, TunnelMessage } from '../wire/index.js'
 import { defaultClusterPort, parseHostPort, type NetworkInterface } from './addresses.js'
 import { createBackup, type Backup } from './backup/backup.js'
 import { CertificateRenewer } from './certificate-renewer.js'
@@ -38,7 +38,7 @@ import { noManagerText } from './refusals.js'
 import { Remotes, type RemoteManager } from './remotes.js'
 import { Replica } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
-import { tunnelPath } from './tunnels.js'
+import { serveTunnel, tunnelPath, tunnelTimeoutMs } from './tunnels.js'
 
 /** This host's contribution to a swarm. */
 export interface Host {
@@ -79,7 +79,6 @@ const logReadMs = 300
 /** How old a manager's knowledge of who can be reached may be. */
 const reachabilityAgeMs = 1000
 const reachabilityTimeoutMs = 1000
-const tunnelTimeoutMs = 5000
 /** Longer than the leader waits for the addresses. */
 const attachTimeoutMs = 15_000
 
@@ -393,9 +392,7 @@ export class SwarmRun {
       this.#env.log.info({ manager: addr, purpose }, 'a manager opens a tunnel to the engine')
     try {
       const socket = await this.#managers.open(address, tunnelPath, tunnelTimeoutMs)
-      const stream = tunnelStream(socket)
-      socket.send(JSON.stringify({ tunnelId }))
-      this.#gate.serve(stream)
+      serveTunnel(socket, tunnelId, this.#gate)
     } catch (error) {
       this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
     }

@@ -11,6 +11,19 @@ import { CloseCode, tunnelStream, wholeBuffer } from '../wire/index.js'
 
 /** Where nodes open the tunnels that they were asked for. */
 export const tunnelPath = '/tunnel'
+/** How long a node tries to connect. */
+export const tunnelTimeoutMs = 5000
+
+/** The node's side: names the tunnel, and lets `gate` answer what comes through it. */
+export function serveTunnel(
+  socket: WebSocket,
+  tunnelId: string,
+  gate: { serve(stream: Duplex): void },
+): void {
+  const stream = tunnelStream(socket)
+  socket.send(JSON.stringify({ tunnelId }))
+  gate.serve(stream)
+}
 
 const greetingShape = new Shape(Type.Object({ tunnelId: Type.String() }))
 

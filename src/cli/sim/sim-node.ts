@@ -1,6 +1,7 @@
 import type { WebSocket } from 'ws'
-import { Agent, simulatedNetwork } from '../../agent/index.js'
+import { Agent, EngineGate, simulatedNetwork } from '../../agent/index.js'
 import {
+  clientTlsOptions,
   issuerOf,
   parseCertificate,
   parseCertificates,
@@ -8,13 +9,22 @@ import {
   tlsInfo,
   verifyChain,
 } from '../../ca/index.js'
+import { SimulatedEngine } from '../../engine/sim/engine.js'
 import { SimWorld } from '../../engine/sim/world.js'
 import type { Env } from '../../env/env.js'
 import { SimExecutor } from '../../executor/sim/executor.js'
 import { errorText } from '../../model/errors.js'
+import { openSocket } from '../../node/cluster-port/open-socket.js'
 import { Remotes } from '../../node/remotes.js'
 import { dialSession } from '../../node/session-dial.js'
-import { webSocketConnection, type Connection, type SessionMessage } from '../../wire/index.js'
+import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../../node/tunnels.js'
+import { NodeImages } from '../../transfer/index.js'
+import {
+  webSocketConnection,
+  type Connection,
+  type SessionMessage,
+  type TunnelMessage,
+} from '../../wire/index.js'
 import type { NodePresence } from './chaos.js'
 import { renew, type JoinedWorker } from './cluster-access.js'
 import type { DialGate } from './dial-gate.js'
@@ -47,6 +57,8 @@ export class SimNode {
   #world: SimWorld
   #agent: Agent
   #socket: WebSocket | undefined
+  /** Made on first use: most of a thousand nodes never get a tunnel. */
+  #engineGate: EngineGate | undefined
   #presence: NodePresence = 'up'
   #isRemoved = false
   #isEnded = false
@@ -97,6 +109,7 @@ export class SimNode {
     this.#presence = 'up'
     if (before !== 'crashed' || this.#isRemoved) return
     this.#world = this.#newWorld()
+    this.#engineGate = undefined
     this.#agent = this.#newAgent()
     await this.#agent.start()
   }
@@ -140,8 +153,31 @@ export class SimNode {
         return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }
       },
       onSession: (session) => this.#onSession(session),
+      onTunnel: (message) => void this.#openTunnel(message),
       onRemoved: (reason) => this.#onRemoved(reason),
     })
+  }
+
+  async #openTunnel({ tunnelId, addr }: TunnelMessage): Promise<void> {
+    try {
+      const tls = clientTlsOptions(this.#member.credentials)
+      const socket = await openSocket(`wss://${addr}${tunnelPath}`, { tls, timeoutMs: tunnelTimeoutMs })
+      serveTunnel(socket, tunnelId, (this.#engineGate ??= this.#newEngineGate()))
+    } catch (error) {
+      this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
+    }
+  }
+
+  #newEngineGate(): EngineGate {
+    const engine = new SimulatedEngine(this.#env, this.#world)
+    const taskOf = (containerId: string) => this.#agent.taskOfContainer(containerId)
+    return new EngineGate(
+      this.#env,
+      engine,
+      taskOf,
+      () => Promise.resolve([]),
+      new NodeImages(this.#env, engine),
+    )
   }
 
   #onSession({ managers, node, rootCaPem }: SessionMessage): void {
