@@ -51,20 +51,18 @@ export class SimulatedEngine implements HostEngine {
   }
 
   async stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse> {
-    const answered = await this.#ask(request, AbortSignal.any([signal, this.#closed.signal]))
+    const answered = await (answerArchiveCall(this.world, request.path, request.archive) ??
+      this.#ask(request, AbortSignal.any([signal, this.#closed.signal])))
     return { status: answered.status, body: answered.stream ?? wholeBody(answered) }
   }
 
   #ask(request: EngineRequest, signal: AbortSignal): Promise<SimAnswer> {
     const url = new URL(request.path, 'http://engine')
-    return (
-      answerArchiveCall(this.world, url.pathname, request.archive) ??
-      answer(this.world, request.method, url.pathname, {
-        query: url.searchParams,
-        body: request.body,
-        signal,
-      })
-    )
+    return answer(this.world, request.method, url.pathname, {
+      query: url.searchParams,
+      body: request.body,
+      signal,
+    })
   }
 
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, _apiVersion: string): void {

@@ -84,13 +84,19 @@ async function setUp(t: TestContext) {
     until,
     digest: () => localDigestOf(spec()) ?? '',
     /** Gives the tag `app` to a new image on a. @returns its ID. */
-    async build(source: string): Promise<string> {
+    build: async (source: string): Promise<string> => {
       const image = await nodes.a.stored.pull(source, { delayMs: 0 })
       nodes.a.stored.tag(image, 'app')
       return image.id
     },
-    async deploy(service = specOf('app:latest'), dryRun = false) {
-      const stack = { networks: [], configs: [], secrets: [], dependencies: [], services: [service] }
+    deploy: async (service = specOf('app:latest'), dryRun = false) => {
+      const stack = {
+        networks: [],
+        configs: [],
+        secrets: [],
+        dependencies: [],
+        services: [{ ...service, Labels: { ...service.Labels, 'com.docker.stack.namespace': 'shop' } }],
+      }
       const { changes } = await control.deployStack({ name: 'shop', stack, prune: false, dryRun })
       return changes[0]?.action
     },
@@ -159,6 +165,7 @@ test("an ID names an image, a registry's digest does not, and the pin goes with 
   assert.equal(await imageAfter(specOf(id)), `skep.invalid/image@${pinned}`)
   assert.equal(await imageAfter(specOf(`app:latest@sha256:${'0'.repeat(64)}`)), `app:latest@${pinned}`)
   assert.equal(await imageAfter({ ...spec(), Labels: {} }), 'app:latest')
+  assert.equal(await imageAfter(specOf(`app@${pinned}`, {})), `app@${pinned}`)
   await assert.rejects(
     deploy(specOf('app', { 'skep.image': 'near' })),
     /invalid label skep.image=near: must be local/,

@@ -22,7 +22,10 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
         : []
     if (method === 'GET')
       return { Id: id, Os: 'linux', Architecture: 'amd64', Metadata: { LastTagTime: image.lastTagTime } }
-    if (method === 'POST') return image.tags.push(`${query.get('repo')}:${query.get('tag')}`)
+    if (method === 'POST') {
+      image.tags = [...new Set([...image.tags, `${query.get('repo')}:${query.get('tag')}`])]
+      return {}
+    }
     assert.equal(query.size, 0, 'a removal must not be forced')
     image.tags = image.tags.filter((tag) => pathname !== `/images/${tag}`)
     image.exists = image.tags.length > 0

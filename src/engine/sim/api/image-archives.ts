@@ -23,7 +23,7 @@ export function answerArchiveCall(
   path: string,
   archive: Readable | undefined,
 ): Promise<SimAnswer> | undefined {
-  if (path === '/images/load' && archive !== undefined) return load(world, archive).catch(failure)
+  if (path.startsWith('/images/load') && archive !== undefined) return load(world, archive).catch(failure)
   const [, name] = /^\/images\/(.+)\/get$/.exec(path) ?? []
   return name === undefined ? undefined : Promise.resolve(save(world, name))
 }
