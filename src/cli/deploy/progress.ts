@@ -11,7 +11,7 @@ export interface Expected {
   readonly mustComplete: boolean
 }
 
-export interface Step {
+export interface ProgressStep {
   /** A line for each service whose state has changed. */
   readonly lines: readonly string[]
   readonly outcome?: Outcome
@@ -40,7 +40,7 @@ export class DeployProgress {
   }
 
   /** @param services all that the stack has now. */
-  step(services: SwarmState['services'], nowMs: number): Step {
+  step(services: SwarmState['services'], nowMs: number): ProgressStep {
     const width = Math.max(...this.#expected.map(({ name }) => name.length))
     const judged = this.#expected.map((expected) => {
       const service = services.find(({ serviceName }) => serviceName === expected.name)
