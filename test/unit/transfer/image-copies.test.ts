@@ -9,6 +9,7 @@ import type { NodeState } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { LoopRunner } from '../../../src/store/loop.js'
+import { imageUse } from '../../../src/transfer/images/plan.js'
 import { imageLoop, NodeImages } from '../../../src/transfer/index.js'
 import { tunnelStream } from '../../../src/wire/index.js'
 import { aNode, aTask, newObject } from '../../lib/builders.js'
@@ -239,4 +240,25 @@ test('a holder cannot pass off another image', async (t) => {
     /\(copy from a failed: c: the archive has no config with the digest sha256:/,
   )
   assert.deepEqual(nodes.c.stored.list(), [])
+})
+
+test("an image is in use while a revision or the stack's history has it", async (t) => {
+  const { store, control, build, deploy, digest } = await setUp(t)
+  await build('deployed')
+  await deploy()
+  const digests = [digest()]
+  for (let count = 0; count < 12; count++) {
+    await build(`update-${count}`)
+    const version = store.view.services.list()[0]?.version ?? 0
+    await control.updateService({
+      id: 'web',
+      version,
+      spec: specOf('app'),
+      registryAuthFrom: 'spec',
+      rollback: 'none',
+    })
+    digests.push(digest())
+  }
+  // The first update is the only one that is older than the ten revisions.
+  assert.deepEqual(imageUse(store.view).digests, new Set(digests.toSpliced(1, 1)))
 })
