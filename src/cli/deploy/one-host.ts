@@ -1,26 +1,6 @@
 import { isDockerSocket } from '../../engine/docker-socket.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
-import type { DaemonClient } from '../daemon-client.js'
-
-/** Applies `onOneHost` to the stack that `api` has, and prints its sentences. */
-export async function keepOnOneHost(
-  api: DaemonClient,
-  stack: string,
-  services: readonly ServiceSpec[],
-): Promise<readonly ServiceSpec[]> {
-  if (!services.some(needsHost)) return services
-  const filters = encodeURIComponent(JSON.stringify({ label: [`${stackLabel}=${stack}`] }))
-  const deployed = (await api.json('GET', `/services?filters=${filters}`)) as readonly { Spec: ServiceSpec }[]
-  const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
-  const placed = onOneHost(
-    services,
-    deployed.map(({ Spec }) => Spec),
-    swarm.NodeID,
-  )
-  for (const note of placed.notes) console.error(`! ${note}`)
-  return placed.services
-}
 
 /**
  * Keeps services on one node if they count on Compose's single host: those in the host's network, those that read the

@@ -18,7 +18,7 @@ import { checkExternals } from './externals.js'
 import { readIfThere } from './files.js'
 import { keepVolumes, readImageVolumes } from './image-volumes.js'
 import { ManagerImages } from './manager-images.js'
-import { keepOnOneHost } from './one-host.js'
+import { onOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
 import { unusedText, type DeployPlan } from './text.js'
 
@@ -48,8 +48,13 @@ export async function withPreparedStack<T>(
   const { name } = project.model
   await checkExternals(api, project)
   const deployed = await deployedServices(api, name)
-  const hosted = await keepOnOneHost(api, name, converted.services)
-  const placed = await placeBinds(project, hosted, bindFacts(api, deployed))
+  const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
+  const hosted = onOneHost(
+    converted.services,
+    deployed.map(({ spec }) => spec),
+    swarm.NodeID,
+  )
+  const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,
     secrets: [...converted.secrets, ...placed.secrets],
@@ -81,6 +86,7 @@ export async function withPreparedStack<T>(
     const kept = await Promise.all(services.map((spec) => keepVolumes(spec, volumes, deployed, isUnchanged)))
     keepsTags = !options.plan
     return await use(stackOf(kept.map(({ spec }) => spec)), [
+      ...hosted.notes,
       ...placed.notes,
       ...kept.flatMap(({ notes }) => notes),
     ])
