@@ -15,7 +15,7 @@ export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting',
  * Whether the replicas stay up with the present spec. The worst replica decides.
  * - `stable`: it has completed, or has run for the monitor period. After a failure, it must also outlast the task that
  *   failed.
- * - `monitoring`: it runs, but not yet for that long.
+ * - `monitoring`: it runs, but not yet for that long, or its node has no session.
  * - `starting`: it does not run with the present spec yet.
  * - `restarting`: its task has ended, and the next one has not started.
  * - `given-up`: its task has failed, and the restart policy does not start it again.
@@ -40,6 +40,8 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   if (slot.state === 'done') return 'stable'
   if (task === undefined) return 'given-up'
   if (isSeenRunning(task, facts.nodeOf)) {
+    // A node without a session cannot report that the task has ended.
+    if (facts.nodeOf(task.nodeId ?? '')?.status.state !== 'ready') return 'monitoring'
     const neededMs = monitorPeriodMs(facts.service.spec.UpdateConfig) + failedRunMs(tasks, task, facts.nowMs)
     return facts.nowMs - statusTimeMs(task) >= neededMs ? 'stable' : 'monitoring'
   }

@@ -377,3 +377,14 @@ test('two services can swap their ports', async () => {
   assert.deepEqual(ports(), [81, 80])
   await shop.h.stop()
 })
+
+test('a task is not stable while its node has no session', async () => {
+  const shop = await Shop.open({})
+  await shop.deploy('1', '1')
+  await shop.until('db', 'db:1')
+  await shop.h.setNodeState('node001', 'unknown')
+  assert.deepEqual(await shop.stabilities('db', 10_000), ['monitoring'])
+  await shop.h.setNodeState('node001', 'ready')
+  assert.deepEqual(await shop.stabilities('db', 1000), ['stable'])
+  await shop.h.stop()
+})
