@@ -205,8 +205,8 @@ export class Rollout {
     const overdue = this.#takeOverdue(view, most)
     for (const slot of overdue) updates.push(planSlotUpdate(slot, view, true))
     const isHeld = view.awaitsImage && this.#queue.length > 0
-    while (!isHeld && updates.length < most) {
-      const slot = this.#takeNext(view, limit)
+    while (updates.length < most) {
+      const slot = isHeld ? undefined : this.#takeNext(view, limit)
       if (slot === undefined) break
       const key = placeKey(service.id, slot.place)
       this.#idleInQueue.delete(key)
