@@ -69,7 +69,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(
     honoured,
     `${service}volumes.*.`,
-    `source target read_only bind bind.propagation bind.create_host_path bind.recursive bind.selinux
+    `source target read_only bind bind.propagation bind.create_host_path bind.recursive
     volume volume.labels volume.nocopy volume.subpath tmpfs tmpfs.size tmpfs.mode image image.subpath`,
   ),
   ...keys(
@@ -109,7 +109,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
     ignored,
     service,
     `annotations blkio_config cgroup_parent cpu_shares cpuset oom_kill_disable pull_refresh_after
-    storage_opt userns_mode networks.*.priority networks.*.gw_priority`,
+    storage_opt userns_mode networks.*.priority networks.*.gw_priority volumes.*.bind.selinux`,
   ),
   'networks.*.ipam.options': ignored,
 

@@ -46,7 +46,7 @@ test('every key of the schema has a verdict, and every verdict a key', () => {
 
 /** Keys that take effect before `toStack`, or after it. Their own tests cover them. */
 const elsewhere =
-  /^(name|include)|\.(build|pull_policy|env_file|extends|label_file|profiles|external\.name|create_host_path|selinux)\b|^(configs|secrets)\.\*\.environment$/
+  /^(name|include)|\.(build|pull_policy|env_file|extends|label_file|profiles|external\.name|create_host_path)\b|^(configs|secrets)\.\*\.environment$/
 
 /** A copy of `value` without the keys that match the pattern. */
 function without(value: unknown, [first, ...rest]: readonly string[]): unknown {
