@@ -133,6 +133,10 @@ test('the examples of the API work when they are pasted into a shell in their or
 
   /** What users wait for or have made before they paste the example. */
   const before: Readonly<Record<string, () => Promise<unknown>>> = {
+    NetworkList: () =>
+      eventually('the allocator', async () =>
+        JSON.stringify(await get('/networks/backend')).includes('vxlanid'),
+      ),
     TaskList: () =>
       eventually('two running tasks', async () => {
         const running = (await tasks()).filter(({ Status }) => Status.State === 'running')
