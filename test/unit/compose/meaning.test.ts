@@ -196,6 +196,13 @@ const refusals: readonly (readonly [keys: string, rest: string, message: RegExp]
   ['links: ["b:a"]', b, /:2: services.a.links: a would name both b and a/],
   ['links: [b], network_mode: bridge', b, /:2: services.a.links: .* remove network_mode/],
   ['volumes_from: [b]', b, /:2: services.a.volumes_from: .* mount a named volume in both/],
+  [
+    'volumes: ["./conf:etc:ro"]',
+    '',
+    /:2: services.a.volumes.0: etc is not an absolute path .* start it with/,
+  ],
+  ['volumes: ["m:/m"]', 'volumes: { m: }', /:2: services.a.volumes.0: .* give the volume a longer name/],
+  ['tmpfs: [/run, tmp]', '', /:2: services.a.tmpfs.1: tmp is not an absolute path/],
   ['external_links: ["db:mysql"]', '', /:2: services.a.external_links: /],
   ['', '  A: { image: busybox }', /:2: services.a: would have the same name in a swarm as A/],
   ['configs: [c]', 'configs: { c: { content: "" } }', /:3: configs.c: is empty/],

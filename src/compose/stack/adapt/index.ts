@@ -2,6 +2,7 @@ import type { ComposeModel } from '../../model.js'
 import { ComposeError, type Position } from '../../positions.js'
 import type { Project } from '../../project.js'
 import { checkKeys } from '../keys.js'
+import { checkMountTargets } from './mount-targets.js'
 import { adaptNames } from './names.js'
 import { adaptNetworks } from './networks.js'
 import { adaptPorts } from './ports.js'
@@ -24,6 +25,7 @@ const adaptations: readonly Adaptation[] = [
   adaptPorts,
   adaptNetworks,
   adaptNames,
+  checkMountTargets,
   adaptVolumesFrom,
   escapeTemplates,
   adaptSwarmNames,
