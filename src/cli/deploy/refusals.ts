@@ -1,9 +1,10 @@
 import { ComposeError } from '../../compose/positions.js'
 import type { Project } from '../../compose/project.js'
+import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { containerOptionLabels } from '../../compose/stack/labels.js'
 import { DaemonError } from '../daemon-client.js'
 
-/** If the swarm refuses a label that stands for a key of the file, adds the key and its line. Other errors stay. */
+/** If the swarm refuses a service, or a label that stands for a key of the file, adds the line. Other errors stay. */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
   for (const [key, service] of Object.entries(model.services)) {
@@ -13,5 +14,11 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
       return new ComposeError(error.message, path, positions.at(path))
     }
   }
-  return error
+  const [, name, reason = ''] =
+    /^service (\S+): (?:rpc error: code = \w+ desc = )?(.*)/s.exec(error.message) ?? []
+  const key = Object.keys(model.services).find((one) => serviceNameOf(model.name, one) === name)
+  if (key === undefined) return error
+  const isPortTaken = /^port .* is already in use/.test(reason)
+  const path = ['services', key, ...(isPortTaken ? ['ports'] : [])]
+  return new ComposeError(isPortTaken ? `${reason}; publish another port` : reason, path, positions.at(path))
 }

@@ -80,3 +80,22 @@ test('a refused label is reported with the line of its key', () => {
   const other = new DaemonError(500, 'no leader')
   assert.equal(withPosition(other, project), other)
 })
+
+test('a refused service is reported with its line', () => {
+  const project = projectOfText('services:\n  a: { image: a }\n  b.c:\n    image: a\n    ports: ["80:80"]')
+  const told = (name: string, text: string) =>
+    String(
+      withPosition(
+        new DaemonError(400, `service ${name}: rpc error: code = InvalidArgument desc = ${text}`),
+        project,
+      ),
+    )
+  assert.match(
+    told('shop_a', 'invalid memory value 1'),
+    /compose.yaml:2: services.a: invalid memory value 1$/,
+  )
+  assert.match(
+    told('shop_b-c', "port '80' is already in use by service 'x'"),
+    /compose.yaml:5: services.b.c.ports: port '80' .* publish another port$/,
+  )
+})

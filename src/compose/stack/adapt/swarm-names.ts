@@ -13,9 +13,18 @@ function validName(name: string, longest: number): string {
   return `${plain.slice(0, Math.max(0, longest - hashLength - 1))}-${hash}`
 }
 
+/** The name in the swarm of the service that has this key in the file. */
+export function serviceNameOf(stack: string, key: string): string {
+  return `${stack}_${validKey(stack, key)}`
+}
+
+function validKey(stack: string, key: string): string {
+  return validName(key, longestName - `${stack}_`.length)
+}
+
 /** A swarm allows fewer names than Compose. A renamed service keeps its name in the file as an alias. */
 export const adaptSwarmNames: Adaptation = (model, report) => {
-  const valid = (key: string) => validName(key, longestName - `${model.name}_`.length)
+  const valid = (key: string) => validKey(model.name, key)
   const withValidKeys = <T>(named: Named<T>): Named<T> =>
     Object.fromEntries(Object.entries(named).map(([key, value]) => [valid(key), value]))
   const keys = Object.keys(model.services)
@@ -27,7 +36,7 @@ export const adaptSwarmNames: Adaptation = (model, report) => {
     if (twin !== undefined)
       report.refuse(path, `would have the same name in a swarm as ${twin}; rename one of them`)
     const isRenamed = key !== valid(key)
-    if (isRenamed) report.note(path, `is called ${model.name}_${valid(key)} in the swarm`)
+    if (isRenamed) report.note(path, `is called ${serviceNameOf(model.name, key)} in the swarm`)
     const networks = Object.entries(service.networks ?? {}).map(([network, settings]) => {
       const aliases = [...(settings?.aliases ?? []), ...(isRenamed ? [key] : [])]
       return [network, { ...settings, aliases }] as const
