@@ -34,6 +34,8 @@ export interface Project {
   /** The variables that the files could name, with those of `.env`. */
   readonly environment: Environment
   readonly warnings: readonly string[]
+  /** The services that `model` lacks because none of their profiles is active. */
+  readonly inactive: ComposeModel['services']
 }
 
 /**
@@ -64,7 +66,10 @@ export function loadProject(source: ProjectSource): Project {
   })
   const model = { ...complete, services: Object.fromEntries(services) }
   checkReferences(model, complete.services, positions)
-  return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings] }
+  const inactive = Object.fromEntries(
+    Object.entries(complete.services).filter(([, service]) => !hasProfile(service, profiles)),
+  )
+  return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings], inactive }
 }
 
 /** The last `name` in the files. It is read first, because other values may name it as a variable. */

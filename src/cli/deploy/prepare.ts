@@ -20,6 +20,7 @@ import { keepVolumes, readImageVolumes } from './image-volumes.js'
 import { ManagerImages } from './manager-images.js'
 import { onOneHost } from './one-host.js'
 import { pinImages } from './pin-images.js'
+import { checkPrune } from './refusals.js'
 import { unusedText, type DeployPlan } from './text.js'
 
 /** Flags of the command. */
@@ -48,12 +49,10 @@ export async function withPreparedStack<T>(
   const { name } = project.model
   await checkExternals(api, project)
   const deployed = await deployedServices(api, name)
+  const deployedSpecs = deployed.map(({ spec }) => spec)
+  if (options.prune) checkPrune(project, deployedSpecs)
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
-  const hosted = onOneHost(
-    converted.services,
-    deployed.map(({ spec }) => spec),
-    swarm.NodeID,
-  )
+  const hosted = onOneHost(converted.services, deployedSpecs, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,

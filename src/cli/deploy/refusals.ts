@@ -2,6 +2,7 @@ import { ComposeError } from '../../compose/positions.js'
 import type { Project } from '../../compose/project.js'
 import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
 import { containerOptionLabels } from '../../compose/stack/labels.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../daemon-client.js'
 
 /** If the swarm refuses a service, or a label that stands for a key of the file, adds the line. Other errors stay. */
@@ -21,4 +22,18 @@ export function withPosition(error: unknown, { model, positions }: Project): unk
   const isPortTaken = /^port .* is already in use/.test(reason)
   const path = ['services', key, ...(isPortTaken ? ['ports'] : [])]
   return new ComposeError(isPortTaken ? `${reason}; publish another port` : reason, path, positions.at(path))
+}
+
+/**
+ * Compose's `--remove-orphans` spares the services of inactive profiles, but the swarm would prune them.
+ * @throws {ComposeError} if such a service is deployed.
+ */
+export function checkPrune({ model, inactive, positions }: Project, deployed: readonly ServiceSpec[]): void {
+  for (const [key, { profiles: [profile] = [] }] of Object.entries(inactive)) {
+    const name = serviceNameOf(model.name, key)
+    if (!deployed.some(({ Name }) => Name === name)) continue
+    const path = ['services', key, 'profiles']
+    const text = `pruning would remove ${name}, which is still in the file: add --profile ${profile} to keep it, or run 'docker service rm ${name}'`
+    throw new ComposeError(text, path, positions.at(path))
+  }
 }

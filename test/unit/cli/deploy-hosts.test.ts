@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { DaemonError } from '../../../src/cli/daemon-client.js'
 import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { onOneHost } from '../../../src/cli/deploy/one-host.js'
-import { withPosition } from '../../../src/cli/deploy/refusals.js'
+import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { projectOfText, stackOfText } from '../compose/stack-of.js'
 
@@ -97,5 +97,14 @@ test('a refused service is reported with its line', () => {
   assert.match(
     told('shop_b-c', "port '80' is already in use by service 'x'"),
     /compose.yaml:5: services.b.c.ports: port '80' .* publish another port$/,
+  )
+})
+
+test('pruning is refused if it would remove a service of an inactive profile', () => {
+  const project = projectOfText('services:\n  a: { image: a }\n  b: { image: a, profiles: [debug] }')
+  checkPrune(project, [{ Name: 'shop_a' }, { Name: 'shop_orphan' }])
+  assert.throws(
+    () => checkPrune(project, [{ Name: 'shop_b' }]),
+    /:3: services.b.profiles: .* --profile debug/,
   )
 })
