@@ -59,6 +59,7 @@ function looseMountNotes(
   const isApart = (spec: ServiceSpec) =>
     spec.Mode?.Global === undefined &&
     spec.Labels?.['skep.affinity'] === undefined &&
+    !nodeConstraintsOf(spec).some((text) => nodeConstraintsOf(writer).includes(text)) &&
     !commonVolumeKeys(spec).some((key) => keys.includes(key))
   const seesFiles = ({ Type, Source = '', ReadOnly }: Mount) =>
     Type === 'bind' &&
@@ -69,6 +70,12 @@ function looseMountNotes(
       ({ Name }) =>
         `path ${path}: ${Name} may run on another node than ${writer.Name}, and then sees other files. Use a named volume, or constrain both to one node`,
     )
+}
+
+/** The constraints that name one node, without spaces. */
+function nodeConstraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+  const constraints = (task?.Placement?.Constraints ?? []).map((text) => text.replaceAll(' ', ''))
+  return constraints.filter((text) => /^node\.(id|hostname)==/.test(text))
 }
 
 function singleCopyNote(view: View, key: string, services: ReadonlySet<string>): string {

@@ -53,3 +53,21 @@ test('the plan warns of services that share a folder, but may run on different n
     ['web', 'thumbs'],
   )
 })
+
+test('the plan does not warn of services that are constrained to the same node', () => {
+  const warned = (...constraints: string[]) => {
+    const services = constraints.map((constraint, at) =>
+      withLocalDataLabels({
+        Name: `s${at}`,
+        TaskTemplate: {
+          ContainerSpec: { Mounts: [{ Type: 'bind', Source: '/srv/www', ReadOnly: at > 0 }] },
+          Placement: { Constraints: [constraint] },
+        },
+      }),
+    )
+    return volumeNotes(emptyTables(), services).some((note) => note.includes('may run on another node'))
+  }
+  assert.equal(warned('node.id==a', 'node.id == a'), false)
+  assert.equal(warned('node.id==a', 'node.id==b'), true)
+  assert.equal(warned('node.role==worker', 'node.role==worker'), true)
+})
