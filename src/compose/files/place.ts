@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { isWithin } from '../../model/local-volumes.js'
 import { shippedFilesLabel } from '../../model/shipped-files.js'
 import type { Mount, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
@@ -124,8 +125,23 @@ export async function placeBinds(
     notes: [
       ...services.flatMap(decisionsOf).map(({ bind, text }) => `${bind.service.Name}: ${bind.name} ${text}`),
       ...devices.map(({ note }) => note),
+      ...temporaryFolderNotes(decisions),
     ],
   }
+}
+
+/** Many systems keep these in memory, or clean them regularly. */
+const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
+
+/** CI systems check projects out into temporary folders, and the node uses the same path. */
+function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[] {
+  return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
+    bind.written['x-origin'] !== undefined &&
+    ReadOnly !== true &&
+    temporaryFolders.some((folder) => isWithin(Source, folder))
+      ? `${bind.service.Name}: ${bind.name} is ${Source} on the node, so a reboot may delete its data. Use a named volume, or an absolute path that lasts`
+      : [],
+  )
 }
 
 /** Another laptop has the project in another folder, but its deployment must find the same data on the node. */

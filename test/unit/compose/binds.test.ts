@@ -183,3 +183,15 @@ test('a deployment takes no volume away from running tasks', async () => {
     notes: ['db: its next update loses the data in /data. Copy it to a named volume first'],
   })
 })
+
+test('the plan warns of data in a temporary folder of the node', async () => {
+  const warnings = async (directory: string) => {
+    const { notes } = await place(['./data:/a', './src:/b:ro', '/run/app:/c'], { directory })
+    return notes.filter((note) => note.includes('a reboot may delete'))
+  }
+  assert.match(
+    (await warnings('/tmp/build')).join('\n'),
+    /^shop_s0: .\/data is \/tmp\/build\/data on the node.*$/,
+  )
+  assert.deepEqual(await warnings('/home/build'), [])
+})
