@@ -100,7 +100,7 @@ test('skep deploy on the simulated engine', async (t) => {
         './compose.yaml is shipped',
         './src is on ',
         './data is created',
-        'each replica keeps its data in /d',
+        'its new tasks start without the data that is in /d',
       ])
         assert.ok(stdout.includes(`* shop_web: ${note}`), stdout + stderr)
     },

@@ -52,7 +52,11 @@ export async function keepVolumes(
     const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
   }
-  const notes = targets.map((target) => `${name}: each replica keeps its data in ${target} across updates`)
+  const notes = targets.map((target) =>
+    before === undefined || keptBefore.includes(target)
+      ? `${name}: each replica keeps its data in ${target} across updates`
+      : `${name}: its new tasks start without the data that is in ${target} now. Later updates keep the data there`,
+  )
   if ('failure' in found)
     notes.push(
       `${name}: an update may lose data in a VOLUME of its image, which the manager cannot pull: ${found.failure}`,

@@ -177,7 +177,13 @@ test('a deployment takes no volume away from running tasks', async () => {
       Promise.resolve(isUnchanged),
     )
   assert.deepEqual((await keep({ failure: 'no registry' }, kept, false)).spec, kept)
-  assert.deepEqual((await keep({ paths: ['/data'] }, spec, false)).spec, kept)
+  assert.match(
+    (await keep({ paths: ['/data'] }, kept, false)).notes.join(),
+    /^db: each replica keeps its data/,
+  )
+  const first = await keep({ paths: ['/data'] }, spec, false)
+  assert.deepEqual(first.spec, kept)
+  assert.match(first.notes.join(), /^db: its new tasks start without the data that is in \/data now/)
   assert.deepEqual(await keep({ paths: ['/data'] }, spec, true), {
     spec,
     notes: ['db: its next update loses the data in /data. Copy it to a named volume first'],
