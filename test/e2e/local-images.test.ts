@@ -50,25 +50,31 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
     await runs(first)
   })
 
-  test('a task without a holder is rejected, and runs after a new build', { skip: !isSoak }, async () => {
-    const [id = ''] = (await on(leader, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web'))
-      .split('sha256:')
-      .slice(1)
-    await on(leader, 'service scale -d web=0')
-    await eventually('the containers to go', async () => (await on(worker, 'ps -q')) === '')
-    const image = await on(worker, `image inspect -f {{.Id}} skep.invalid/image:${id}`)
-    await eventually('all copies to go', async () => {
-      const removals = cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`))
-      return (await Promise.all(removals)).every(({ status }) => status === 404)
-    })
-    await on(leader, 'service scale -d web=1')
-    await eventually('the rejection', async () =>
-      /Rejected.*No such image: app:latest@sha256:\w+ \(no node has the image: build it and deploy again\)/.test(
-        await on(leader, 'service ps --no-trunc web'),
-      ),
-    )
-    await build('first')
-    await on(follower, 'service update -d --image app web')
-    await runs(image)
-  })
+  test(
+    'a task without a holder is rejected, and runs after a new build',
+    { skip: !isSoak && 'only in the long form' },
+    async () => {
+      const [id = ''] = (
+        await on(leader, 'service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} web')
+      )
+        .split('sha256:')
+        .slice(1)
+      await on(leader, 'service scale -d web=0')
+      await eventually('the containers to go', async () => (await on(worker, 'ps -q')) === '')
+      const image = await on(worker, `image inspect -f {{.Id}} skep.invalid/image:${id}`)
+      await eventually('all copies to go', async () => {
+        const removals = cluster.nodes.map(({ skepd }) => skepd.request('DELETE', `/images/${image}?force=1`))
+        return (await Promise.all(removals)).every(({ status }) => status === 404)
+      })
+      await on(leader, 'service scale -d web=1')
+      await eventually('the rejection', async () =>
+        /Rejected.*No such image: app:latest@sha256:\w+ \(no node has the image: build it and deploy again\)/.test(
+          await on(leader, 'service ps --no-trunc web'),
+        ),
+      )
+      await build('first')
+      await on(follower, 'service update -d --image app web')
+      await runs(image)
+    },
+  )
 })

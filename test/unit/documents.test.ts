@@ -67,7 +67,9 @@ test('docs/settings.md names every label of Skep', () => {
   )
   const simulated = readFileSync('docs/simulated.md', 'utf8')
   assert.deepEqual(
-    containerLabelNames.filter((label) => !simulated.includes(`\`${label}\``)),
+    containerLabelNames.filter(
+      (label) => !(label.startsWith('skep.sim.') ? simulated : page).includes(`\`${label}\``),
+    ),
     [],
   )
 })

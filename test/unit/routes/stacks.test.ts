@@ -41,6 +41,7 @@ test('a plan shows what changes in each service, and what fits on no node', asyn
       name: 'shop_web',
       action: 'update',
       changes: [{ path: 'TaskTemplate.ContainerSpec.Image', before: 'busybox', after: 'busybox:2' }],
+      revision: 2,
     },
   ])
   assert.deepEqual(json['unplaced'], [
