@@ -12,7 +12,7 @@ const overrideNames = [
   'docker-compose.override.yaml',
 ]
 
-/** What the user typed, and where. Relative paths start at `workingDirectory`. */
+/** The user's flags and environment. Relative paths start at `workingDirectory`. */
 export interface ComposeInvocation {
   readonly workingDirectory: string
   readonly files: readonly string[]

@@ -36,7 +36,7 @@ export interface StackChange {
   readonly after?: ServiceSpec
   /** The revision that a service of the stack has afterwards. */
   readonly revision?: number
-  /** What the action alone does not say, for users. */
+  /** Explains the action to users. */
   readonly note?: string
 }
 

@@ -55,7 +55,7 @@ export function isPublicKey(text: string): boolean {
 }
 
 /**
- * What managers keep of a node's description. A node with an unusable address carries no overlay networks, and one with
+ * Cleans a node's description for the store. A node with an unusable address carries no overlay networks, and one with
  * unusable keys carries no encrypted ones.
  * @returns also `fault`, which says why the node has lost either.
  */

@@ -21,7 +21,7 @@ import type { Destination, Scene } from './probes.js'
 export interface BedOptions {
   /** `docker`: the engines' own swarm mode, without what needs IPVS. */
   readonly orchestrator: 'skep' | 'docker'
-  /** Of the first host, where the senders run. The others have the current Docker. */
+  /** The engine of the first host, where the senders run. The others have the current Docker. */
   readonly engine: EngineKind
   /** The nodes reach each other over IPv6. */
   readonly ipv6?: true
@@ -294,7 +294,7 @@ export class IsolationBed {
     return all.filter((address) => pattern.test(address))
   }
 
-  /** Of the task of `plain` on the second host. */
+  /** The mesh addresses of the task of `plain` on the second host. */
   async #meshAddresses(): Promise<readonly string[]> {
     const id = await this.manager.ok('service ps -q --filter node=node-2 plain')
     const offset = /"Addresses": \[\s*"10\.0\.0\.(\d+)\//.exec(

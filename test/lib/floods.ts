@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws'
 import { encodeLogFrame } from '../../src/wire/index.js'
 import { closed, type Attacker } from './attacker.js'
 
-/** What a worker can send to keep the leader busy. Each flood lasts until `signal` aborts. */
+/** Keeps the leader busy with messages of a worker. Each flood lasts until `signal` aborts. */
 export type Flood = (attacker: Attacker, signal: AbortSignal) => Promise<void>
 
 export const evilHello = {

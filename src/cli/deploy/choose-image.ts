@@ -2,7 +2,7 @@ import { isSameTag, parseImageReference } from '../../model/image-reference.js'
 import { imageSourceLabel, usesLocalImage } from '../../model/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 
-/** What is known about a tag. */
+/** The facts that decide which image a tag stands for. */
 export interface ImageFacts {
   /** The registry's answer. `isRefusal`: it was reached, and lacks the tag or hides it from this user. */
   readonly registry: { readonly digest: string } | { readonly failure: string; readonly isRefusal: boolean }

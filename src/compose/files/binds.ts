@@ -6,7 +6,7 @@ import type { MountModel } from '../model.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 
-/** What a path holds on the machine that deploys. */
+/** The content of a path on the machine that deploys. */
 export type PathContent =
   | { readonly kind: 'missing' }
   | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }

@@ -45,7 +45,7 @@ export interface PlacedBinds {
   readonly notes: readonly string[]
 }
 
-/** What becomes of one bind mount: an archive, or a mount on the node. */
+/** The result for one bind mount: an archive, or a mount on the node. */
 interface Decision {
   readonly bind: Bind
   /** Completes "./data …". */

@@ -3,7 +3,7 @@ import { isList, isMapping, PathRules, textsOf, type Path, type Value } from '..
 import type { KeyReport } from './adapt/report.js'
 
 /**
- * What a swarm makes of a key of the Compose schema.
+ * The effect that a key of the Compose schema has in a swarm.
  * - `honoured`: it has Compose's effect. The keys below it have their own verdicts.
  * - `harmless`: no container can tell the difference, so Skep says nothing.
  * - `ignored`: it only tunes how containers share a host, or describes them. Skep lists it.

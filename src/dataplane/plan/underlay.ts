@@ -7,7 +7,7 @@ export interface Underlay {
   readonly address: string
   /** Name of the interface that has it. Absent: none, or the loopback device. */
   readonly device?: string
-  /** Of that interface. */
+  /** The MTU of that interface. */
   readonly mtu: number
 }
 

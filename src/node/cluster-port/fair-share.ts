@@ -6,7 +6,7 @@ import type { Env } from '../../env/env.js'
 const limits = { perSecond: 50, burst: 500 }
 const sweepEveryMs = 60_000
 
-/** What a message costs, in milliseconds. */
+/** Returns the cost of a message, in milliseconds. */
 export type MessageCost = (data: Buffer, isBinary: boolean) => number
 
 /** Options of `ws` against frames that cost time, but are not messages. No node splits a message. */

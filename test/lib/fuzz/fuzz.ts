@@ -7,7 +7,7 @@ import type { Gauge } from './gauge.js'
 import { pick, type Random } from './mutations.js'
 import { threadMs } from './thread-time.js'
 
-/** What an attack can ask about the processes behind the socket. */
+/** Lets an attack observe the processes behind the socket. */
 export interface Victim {
   /** Waits until `isDone`, or else until the processes have no more work. @returns `isDone()` */
   settle(isDone?: () => boolean): Promise<boolean>

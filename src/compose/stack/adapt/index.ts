@@ -15,7 +15,7 @@ import { adaptVolumesFrom } from './volumes-from.js'
 export interface Unused {
   /** `web.cpu_shares`. */
   readonly key: string
-  /** What the swarm does instead. Absent: nothing. */
+  /** Describes the swarm's substitute for the key. Absent: it has none. */
   readonly text?: string
   readonly position?: Position
 }
