@@ -40,12 +40,16 @@ volumes:
   data:
 `
 
-/** Prints the number of each acknowledged commit. It would also write to an empty database. */
+/**
+ * Prints the number of each acknowledged commit. It would also write to an empty database. Without keepalives, it would
+ * wait for hours if a partition lost the response to its query.
+ */
 const clientScript = `
 n=0
 while sleep 0.1; do
   n=$((n + 1))
-  psql -qc "create table if not exists commits (n int); insert into commits values ($n)" 2>/dev/null && echo $n
+  psql -d "keepalives_idle=5 keepalives_interval=1 keepalives_count=5" \\
+    -qc "create table if not exists commits (n int); insert into commits values ($n)" 2>/dev/null && echo $n
 done`
 
 const lines = (text: string) => text.split('\n').filter((line) => line !== '')
