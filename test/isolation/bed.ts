@@ -150,7 +150,12 @@ export class IsolationBed {
     }
     const loopback = (port: number) =>
       ['tcp', 'udp'].map((protocol) => `-p 127.0.0.1:${port}:80/${protocol}`).join(' ')
-    await manager.ok(`run -d --name private --network plain ${loopback(ports.loopback)} whoami`)
+    // With Podman, only a service can publish at a single address in an overlay network.
+    await manager.ok(
+      this.#options.engine === 'podman'
+        ? `service create -q --no-resolve-image --name private --network plain ${except(2, 3)} ${publish(ports.loopback)} -l skep.publish-addr=127.0.0.1 -l skep.ingress=local whoami`
+        : `run -d --name private --network plain ${loopback(ports.loopback)} whoami`,
+    )
     // Skep's rules exist by now, so Docker 20.10 puts this network's above them.
     await manager.ok('network create --subnet 172.28.0.0/24 --ipv6 --subnet fd28::/64 local')
     const containers = {
@@ -182,8 +187,10 @@ export class IsolationBed {
     const [plain, secret, closed] = [await pairOf('plain'), await pairOf('secret'), await pairOf('closed')]
     const [host, peer, outside] = [Place.of(first), Place.of(second), Place.of(this.hosts.outside)]
     const bridged = await Place.inContainer(first, 'bridged')
-    const standalone = await Place.inContainer(first, 'private')
-    const listeners = [...plain, ...secret, ...closed, standalone, host, peer, outside, bridged]
+    const atLoopback = await (this.#options.engine === 'podman'
+      ? this.#task('private')
+      : Place.inContainer(first, 'private'))
+    const listeners = [...plain, ...secret, ...closed, atLoopback, host, peer, outside, bridged]
     await Promise.all([
       ...listeners.map((place) => place.listen()),
       this.#task('other', 2),
@@ -211,7 +218,7 @@ export class IsolationBed {
       ['VXLAN frame for an encrypted network', await this.#injections('secret', secret)],
       ['unpublished port at a gateway endpoint', gatewayTargets],
       ['port published in host mode', at(plain, nodes, ports.host)],
-      ['port published at 127.0.0.1', at([standalone], ['127.0.0.1'], ports.loopback)],
+      ['port published at 127.0.0.1', at([atLoopback], ['127.0.0.1'], ports.loopback)],
       ['container in a bridge network', await each([bridged], /./)],
       ['the host', at([host], [first.address, first.address6, ...gateways])],
       ['the host at 127.0.0.1 or ::1', at([host], ['127.0.0.1', '::1'])],

@@ -169,7 +169,10 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       ]
       const opened = moreOpen(measuredTable(probes, 'any'), documented)
       assert.deepEqual(
-        opened.filter((cell) => /^internal ->|127\.0\.0\.1/.test(cell)),
+        opened
+          .filter((cell) => /^internal ->|127\.0\.0\.1/.test(cell))
+          // Podman opens 127.0.0.1 to its own bridges, and only Skep's rules close it.
+          .filter((cell) => options.engine !== 'podman' || !cell.startsWith('bridge ->')),
         [],
       )
     })

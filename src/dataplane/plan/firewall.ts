@@ -45,7 +45,8 @@ export function firewallRules(
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
       // Docker 20.10 would translate these packets to the ports that its containers publish at 127.0.0.1.
-      `iifname "skg*" ip daddr ${loopbackSubnet} drop`,
+      // Podman turns on `route_localnet` for its bridges, which opens the host's own services there.
+      `iifname { "skg*", "podman*", "cni-podman*" } ip daddr ${loopbackSubnet} drop`,
       'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
       ...families.flatMap(({ ip, ownSubnets }) =>
         ['saddr', 'daddr'].map((field) => `${ip} ${field} { ${ownSubnets.join(', ')} } drop`),
