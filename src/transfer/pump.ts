@@ -1,4 +1,5 @@
 import type { Readable, Writable } from 'node:stream'
+import { collectBuffers } from '../env/buffer-garbage.js'
 
 /** Limits the memory of a transfer, and its work in one turn of the event loop. */
 const batchBytes = 512 * 1024
@@ -9,6 +10,7 @@ const batchBytes = 512 * 1024
  */
 export function pump(from: Readable, to: Writable): void {
   from.on('data', (chunk: Buffer) => {
+    collectBuffers(chunk.length)
     if (!to.writable) return
     if (to.writableCorked === 0) {
       to.cork()

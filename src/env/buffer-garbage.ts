@@ -1,0 +1,26 @@
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+/** Well below the growth at which V8 starts a full collection. */
+const collectEveryBytes = 2 * 1024 * 1024
+
+let uncollectedBytes = 0
+let collect: ((options: { type: 'minor' }) => void) | undefined
+
+/**
+ * Frees the buffers of a bulk stream early. Call it for each chunk.
+ *
+ * A stream allocates many buffers but few objects, so V8 sees no reason for a cheap minor collection. It answers the
+ * growing memory with full collections, which took half of the CPU time of an image copy. Their cost grows with the heap.
+ */
+export function collectBuffers(streamedBytes: number): void {
+  uncollectedBytes += streamedBytes
+  if (uncollectedBytes < collectEveryBytes) return
+  uncollectedBytes = 0
+  if (collect === undefined) {
+    // The flag takes effect only in new contexts.
+    setFlagsFromString('--expose-gc')
+    collect = runInNewContext('gc') as NonNullable<typeof collect>
+  }
+  collect({ type: 'minor' })
+}
