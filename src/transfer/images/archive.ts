@@ -1,9 +1,10 @@
 import { createHash } from 'node:crypto'
-import { Readable } from 'node:stream'
+import { Readable, type Transform } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { createGunzip } from 'node:zlib'
+import zlib from 'node:zlib'
 import { Type } from 'typebox'
 import { readTar, tarFile, type TarFile } from '../../engine/tar.js'
+import { collectBuffers } from '../../env/buffer-garbage.js'
 import { Shape } from '../../model/shape.js'
 
 /** The archives of `docker save`. Each engine has its own layout, but all contain the config and the layers as files. */
@@ -12,6 +13,10 @@ const maxJsonBytes = 4 * 1024 * 1024
 const maxFiles = 10_000
 const gzipMagic = '1f8b08'
 const zstdMagic = '28b52ffd'
+
+type Decompressor = (options: { chunkSize: number }) => Transform
+/** Absent before Node.js 22.15. */
+const createZstdDecompress = Reflect.get(zlib, 'createZstdDecompress') as Decompressor | undefined
 
 const configShape = new Shape(
   Type.Object({
@@ -45,13 +50,17 @@ export async function* verifiedImage(
     yield { name, size, content: file.pass(content) }
     names.set(file.digest, name)
     hasZstd ||= file.startsWith(zstdMagic)
-    if (file.digest === digest && !file.startsWith(gzipMagic)) config = { name, json: file.text }
+    if (file.digest === digest && !file.startsWith(gzipMagic) && !file.startsWith(zstdMagic))
+      config = { name, json: file.text }
   }
   if (config === undefined) throw new Error(`the archive has no config with the digest ${digest}`)
   const parsed: unknown = JSON.parse(config.json)
   if (!configShape.fits(parsed))
     throw new Error(`the image's config is malformed${configShape.misfit(parsed)}`)
-  const hint = hasZstd ? '; Skep cannot verify layers that are compressed with zstd' : ''
+  const hint =
+    hasZstd && createZstdDecompress === undefined
+      ? '; layers that are compressed with zstd need Node.js 22.15 or newer on this node'
+      : ''
   const Layers = (parsed.rootfs.diff_ids ?? []).map((layer) => {
     const name = names.get(layer)
     if (name === undefined) throw new Error(`the archive has no layer with the digest ${layer}${hint}`)
@@ -103,7 +112,12 @@ class HashedFile {
     for await (const chunk of inBatches(content)) {
       if (hasher === undefined) {
         this.#start = Buffer.from(chunk.subarray(0, 4))
-        hasher = this.startsWith(gzipMagic) ? gzipHasher() : plainHasher()
+        const decompressor = this.startsWith(gzipMagic)
+          ? zlib.createGunzip
+          : this.startsWith(zstdMagic)
+            ? createZstdDecompress
+            : undefined
+        hasher = decompressor === undefined ? plainHasher() : decompressingHasher(decompressor)
       }
       if (this.#keepsContent) this.#kept.push(chunk)
       await hasher.update(chunk)
@@ -125,22 +139,22 @@ function plainHasher(): Hasher {
 }
 
 /** A file that cannot be decompressed gets an empty digest, so it is no layer. */
-function gzipHasher(): Hasher {
+function decompressingHasher(create: Decompressor): Hasher {
   const hash = createHash('sha256')
-  const gunzip = createGunzip({ chunkSize: batchBytes }).on('data', (chunk: Buffer) => hash.update(chunk))
+  const stream = create({ chunkSize: batchBytes }).on('data', (chunk: Buffer) => hash.update(chunk))
   let resume: () => void = () => undefined
   const digest = new Promise<string>((resolve) => {
-    gunzip.once('end', () => resolve(hash.digest('hex'))).on('error', () => resolve(''))
+    stream.once('end', () => resolve(hash.digest('hex'))).on('error', () => resolve(''))
   })
-  gunzip.once('close', () => resume())
+  stream.once('close', () => resume())
   return {
     update: (chunk) =>
       new Promise<void>((resolve) => {
         resume = resolve
-        gunzip.write(chunk, () => resolve())
+        stream.write(chunk, () => resolve())
       }),
     end: () => {
-      gunzip.end()
+      stream.end()
       return digest
     },
   }
@@ -153,6 +167,7 @@ async function* inBatches(chunks: TarFile['content']): AsyncGenerator<Buffer> {
   let batch: Buffer[] = []
   let size = 0
   for await (const chunk of chunks) {
+    collectBuffers(chunk.length)
     batch.push(chunk)
     size += chunk.length
     if (size < batchBytes) continue

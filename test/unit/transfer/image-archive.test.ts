@@ -3,7 +3,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import zlib, { gzipSync } from 'node:zlib'
 import { readTar, writeTar } from '../../../src/engine/tar.js'
 import { configDigestIn, verifiedImage } from '../../../src/transfer/images/archive.js'
 
@@ -61,7 +61,7 @@ const refusals: readonly (readonly [what: string, changes: Files, error: RegExp]
   ['a changed compressed layer', { base: gzipSync(top) }, /no layer/],
   ['a compressed layer that is cut off', { base: gzipSync(base).subarray(0, -4) }, /no layer/],
   ['a damaged compressed layer', { base: Buffer.concat([gzipSync(top).subarray(0, 10), base]) }, /no layer/],
-  ['a layer in zstd', { base: Buffer.from('28b52ffd00', 'hex') }, /compressed with zstd/],
+  ['a damaged layer in zstd', { base: Buffer.from('28b52ffd00ffffffff', 'hex') }, /no layer/],
 ]
 for (const [what, changes, error] of refusals) {
   test(`the engine gets no manifest for an archive with ${what}`, async () => {
@@ -70,6 +70,15 @@ for (const [what, changes, error] of refusals) {
     assert.equal(files.has('manifest.json'), false)
   })
 }
+
+test('a layer in zstd passes, or the error names the version of Node.js that reads it', async () => {
+  // A frame with one raw block.
+  const header = Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0x20, top.length, (top.length << 3) | 1, 0, 0])
+  const layer = Buffer.concat([header, top])
+  const received = receive(await tarOf({ ...whole, '../top': layer }))
+  if ('createZstdDecompress' in zlib) assert.deepEqual((await received).get('file-3'), layer)
+  else await assert.rejects(received, /zstd need Node.js 22.15 or newer/)
+})
 
 test('an archive that is cut off, or is no tar, is refused', async () => {
   await assert.rejects(receive((await tarOf(whole)).subarray(0, 400_000)), /Unexpected end of data/)
