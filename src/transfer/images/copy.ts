@@ -8,6 +8,7 @@ import type { Store } from '../../store/store.js'
 import { invoke, relay, upload, type Callee } from '../calls.js'
 import type { NodeImages } from './node-images.js'
 import { imageCalls } from './protocol.js'
+import { FellBehind, type SharedExports } from './shared-exports.js'
 
 export interface ImageContext {
   readonly env: Env
@@ -15,6 +16,8 @@ export interface ImageContext {
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
   /** The leader's own node. A tunnel to itself would triple its work for TLS. */
   readonly own: { readonly nodeId: string; readonly images: Pick<NodeImages, 'save'> }
+  /** Exports of the leader's own node. */
+  readonly exports: SharedExports
 }
 
 /** For calls without a stream. */
@@ -101,7 +104,7 @@ export class ImageCopy {
   }
 
   async #relayFrom(source: Node): Promise<void> {
-    const { env, own } = this.#context
+    const { env, own, exports } = this.#context
     const args = { digest: this.#digest }
     const purpose = `copy image ${this.#digest} from ${hostnameOf(source)} to ${hostnameOf(this.#target)}`
     const stalled = new AbortController()
@@ -119,7 +122,15 @@ export class ImageCopy {
     const signal = AbortSignal.any([stalled.signal, this.#abort.signal])
     try {
       if (source.id === own.nodeId)
-        await upload((until) => own.images.save(this.#digest, until), target, onBytes, signal)
+        await upload(
+          (until) => Promise.resolve(exports.open(this.#digest, until)),
+          target,
+          onBytes,
+          signal,
+        ).catch((error: unknown) => {
+          if (!(error instanceof FellBehind)) throw error
+          return upload((until) => own.images.save(this.#digest, until), target, onBytes, signal)
+        })
       else
         await relay(
           { peer: calleeOf(this.#context, source, purpose), call: imageCalls.send, args },

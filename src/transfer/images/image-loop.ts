@@ -7,6 +7,7 @@ import type { Loop, LoopFactory } from '../../store/loop.js'
 import type { Commit, Tx } from '../../store/store.js'
 import { ImageCopy, type ImageContext } from './copy.js'
 import { awaitedDigest, imageUse, wantedCopies, type ImageUse } from './plan.js'
+import { SharedExports } from './shared-exports.js'
 import { Sweeper } from './sweeper.js'
 
 /** All copies cross the leader. Spare copies leave room for those that somebody waits for. */
@@ -188,5 +189,8 @@ function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): vo
 }
 
 export function imageLoop(openTunnel: ImageContext['openTunnel'], own: ImageContext['own']): LoopFactory {
-  return (env, store, wake) => new ImageLoop({ env, store, openTunnel, own }, wake)
+  return (env, store, wake) => {
+    const exports = new SharedExports(env, (digest, signal) => own.images.save(digest, signal))
+    return new ImageLoop({ env, store, openTunnel, own, exports }, wake)
+  }
 }
