@@ -90,7 +90,7 @@ const listening = 0x10000
 export async function listensHere(socketPath: string): Promise<boolean> {
   const wanted = await realpath(socketPath)
   // Num RefCount Protocol Flags Type St Inode Path
-  const lines = (await readFile('/proc/self/net/unix', 'utf8')).split('\n').map((line) => line.split(/\s+/))
+  const lines = (await readFile('/proc/thread-self/net/unix', 'utf8')).split('\n').map((line) => line.split(/\s+/))
   for (const [, , , flags = '', , , , path = ''] of lines) {
     if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
     if (path === wanted || (await realpath(path).catch(() => path)) === wanted) return true

@@ -1,0 +1,72 @@
+import { closeSync, openSync } from 'node:fs'
+import { getSystemErrorName } from 'node:util'
+import type Koffi from 'koffi'
+
+const CLONE_NEWNET = 0x4000_0000
+
+/** A failed system call, or a request that the kernel refused. */
+export class SystemCallError extends Error {
+  override readonly name = 'SystemCallError'
+  /** `ENOBUFS` */
+  readonly code: string
+
+  /** @param errno positive. */
+  constructor(call: string, errno: number, detail = '') {
+    const code = getSystemErrorName(-errno)
+    super(`${call}: ${code}${detail === '' ? '' : `: ${detail}`}`)
+    this.code = code
+  }
+}
+
+type SystemCall = (...args: readonly (number | Buffer | Int32Array)[]) => number
+
+function bindAll(koffi: typeof Koffi) {
+  const libc = koffi.load(null)
+  /** @param expected values of `errno` for which the call returns `-errno`. It throws for all others. */
+  const bind = (result: string, name: string, parameters: string, ...expected: number[]): SystemCall => {
+    const call = libc.func(`${result} ${name}(${parameters})`)
+    return (...args) => {
+      const value = Number(call(...args))
+      if (value !== -1) return value
+      const errno = koffi.errno()
+      if (expected.includes(errno)) return -errno
+      throw new SystemCallError(name, errno)
+    }
+  }
+  const setns = bind('int', 'setns', 'int, int')
+  const home = openSync('/proc/thread-self/ns/net', 'r')
+  return {
+    bind,
+    poll: koffi.node.poll,
+    /**
+     * Runs `work` with this thread in another network namespace. Sockets and files below `/proc/sys/net` that `work`
+     * opens stay in that namespace. `work` must be synchronous. Meanwhile, `/proc/self/net` shows that namespace to
+     * other threads, so they must read `/proc/thread-self/net`.
+     * @param path undefined: the namespace of this process.
+     */
+    inNamespace<T>(path: string | undefined, work: () => T): T {
+      if (path === undefined) return work()
+      const fd = openSync(path, 'r')
+      try {
+        setns(fd, CLONE_NEWNET)
+      } finally {
+        closeSync(fd)
+      }
+      try {
+        return work()
+      } finally {
+        setns(home, CLONE_NEWNET)
+      }
+    },
+  }
+}
+
+export type Libc = ReturnType<typeof bindAll>
+
+let loading: Promise<Libc> | undefined
+
+/** Gives access to system calls that Node.js lacks. Rejects on a host where koffi does not load. */
+export function loadLibc(): Promise<Libc> {
+  loading ??= import('koffi').then((koffi) => bindAll(koffi.default))
+  return loading
+}
