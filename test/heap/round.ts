@@ -1,0 +1,175 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
+import type { NetworkSpec, SecretSpec, ServiceSpec } from '../../src/model/spec/index.js'
+import type { ClusterNode, TestCluster } from '../lib/cluster.js'
+import { eventually } from '../lib/eventually.js'
+import { request } from '../lib/http-client.js'
+
+const namespaceLabel = 'com.docker.stack.namespace'
+
+interface Stack {
+  readonly networks: readonly NetworkSpec[]
+  readonly configs: readonly SecretSpec[]
+  readonly secrets: readonly SecretSpec[]
+  readonly services: readonly ServiceSpec[]
+}
+
+interface Listed {
+  readonly ID?: string
+  readonly Id?: string
+  readonly Version?: { readonly Index: number }
+  readonly Spec?: ServiceSpec
+  readonly Status?: { readonly State: string }
+}
+
+/**
+ * Deploys a stack, updates it, looks at it and removes it. All names are new in each round, so whatever remembers one
+ * grows. Rounds take turns between the two managers (nodes 1 and 2), and between Docker's calls and Skep's own.
+ */
+export async function playRound(cluster: TestCluster, round: number): Promise<void> {
+  const name = `stack${round}`
+  const manager = cluster.node(1 + (round % 2))
+  const deploy = round % 4 < 2 ? deployAsDocker : deployAsSkep
+  const streams = [await open(manager, '/events'), await open(manager, '/skep/v1/watch')]
+  for (const version of [1, 2]) {
+    await deploy(manager, name, stackOf(name, round, version))
+    await eventually(`version ${version} of ${name} to run`, async () => {
+      const states = (await list(manager, 'tasks', name))
+        .filter(({ Spec }) => JSON.stringify(Spec).includes(`VERSION=${version}`))
+        .map(({ Status }) => Status?.State)
+      const count = (state: string) => states.filter((other) => other === state).length
+      return count('running') === 2 && (version === 2 || count('failed') > 0)
+    })
+    streams.push(await open(manager, `/services/${name}_web/logs?stdout=1&stderr=1&follow=1`))
+  }
+  await call(manager, 'GET', `/services/${name}_db/logs?stdout=1`)
+  await call(manager, 'GET', '/services?status=1')
+  await call(manager, 'GET', '/skep/v1/status')
+  // One client leaves before its service does, the others after it.
+  streams.pop()?.destroy()
+  await remove(cluster, manager, name)
+  for (const stream of streams) stream.destroy()
+}
+
+/** Version 2 changes `web` and the config. */
+function stackOf(name: string, round: number, version: number): Stack {
+  const Labels = { [namespaceLabel]: name }
+  const named = (part: string) => ({ Name: `${name}_${part}`, Labels })
+  const file = (part: string) => ({ ...named(part), Data: Buffer.from(name + part).toString('base64') })
+  const File = (Name: string) => ({ Name, UID: '0', GID: '0', Mode: 0o444 })
+  const container = (script: string) => ({
+    Image: 'busybox:latest',
+    Labels,
+    Command: ['sh', '-c', script],
+    StopGracePeriod: 1e8,
+  })
+  const Networks = [{ Target: `${name}_net` }]
+  const web: ServiceSpec = {
+    ...named('web'),
+    Mode: { Replicated: { Replicas: 2 } },
+    UpdateConfig: { Parallelism: 2, Monitor: 1e8 },
+    EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 20_000 + (round % 10_000) }] },
+    TaskTemplate: {
+      Networks,
+      ContainerSpec: {
+        ...container(`nslookup ${name}_db; nslookup ${name}.example; exec sleep 100000`),
+        Env: [`VERSION=${version}`],
+        Secrets: [{ SecretName: `${name}_password`, File: File('password') }],
+        Configs: [{ ConfigName: `${name}_settings${version}`, File: File('/settings') }],
+      },
+    },
+  }
+  const db: ServiceSpec = {
+    ...named('db'),
+    EndpointSpec: { Mode: 'dnsrr' },
+    TaskTemplate: {
+      Networks,
+      ContainerSpec: {
+        ...container('exec sleep 100000'),
+        Mounts: [{ Type: 'volume', Source: `${name}_data`, Target: '/data', VolumeOptions: { Labels } }],
+      },
+    },
+  }
+  const failing: ServiceSpec = {
+    ...named('failing'),
+    TaskTemplate: {
+      ContainerSpec: { ...container('exit 1'), Env: ['VERSION=1'] },
+      RestartPolicy: { Delay: 3600e9 },
+    },
+  }
+  const unplaced: ServiceSpec = {
+    ...named('unplaced'),
+    TaskTemplate: { ContainerSpec: container('true'), Placement: { Constraints: [`node.labels.${name}==1`] } },
+  }
+  return {
+    networks: [{ ...named('net'), Driver: 'overlay' }],
+    secrets: [file('password')],
+    configs: [file(`settings${version}`)],
+    services: [web, db, failing, unplaced],
+  }
+}
+
+async function deployAsSkep(manager: ClusterNode, name: string, stack: Stack): Promise<void> {
+  await call(manager, 'POST', `/skep/v1/stacks/${name}/plan`, stack)
+  await call(manager, 'POST', `/skep/v1/stacks/${name}`, stack)
+  await call(manager, 'GET', `/skep/v1/stacks/${name}/history`)
+}
+
+/** The calls of `docker stack deploy`. The CLI itself would take most of the processor time. */
+async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack): Promise<void> {
+  const create = async (kind: string, spec: unknown) =>
+    JSON.parse(await call(manager, 'POST', `/${kind}/create`, spec)) as Listed
+  if ((await list(manager, 'networks', name)).length === 0)
+    for (const spec of stack.networks) await create('networks', spec)
+  const ids = new Map<string | undefined, string | undefined>()
+  for (const kind of ['secrets', 'configs'] as const) {
+    for (const { ID, Spec } of await list(manager, kind, name)) ids.set(Spec?.Name, ID)
+    for (const spec of stack[kind]) if (!ids.has(spec.Name)) ids.set(spec.Name, (await create(kind, spec)).ID)
+  }
+  for (const service of stack.services) {
+    const { Secrets = [], Configs = [], ...rest } = service.TaskTemplate?.ContainerSpec ?? {}
+    const ContainerSpec = {
+      ...rest,
+      Secrets: Secrets.map((ref) => ({ ...ref, SecretID: ids.get(ref.SecretName) })),
+      Configs: Configs.map((ref) => ({ ...ref, ConfigID: ids.get(ref.ConfigName) })),
+    }
+    const spec = { ...service, TaskTemplate: { ...service.TaskTemplate, ContainerSpec } }
+    const old = (await list(manager, 'services', name)).find(({ Spec }) => Spec?.Name === spec.Name)
+    if (old === undefined) await create('services', spec)
+    else await call(manager, 'POST', `/services/${old.ID}/update?version=${old.Version?.Index}`, spec)
+  }
+}
+
+/** As `docker stack rm`. Then removes the volume, which the swarm otherwise remembers on purpose. */
+async function remove(cluster: TestCluster, manager: ClusterNode, name: string): Promise<void> {
+  for (const kind of ['services', 'secrets', 'configs', 'networks']) {
+    for (const { Id, ID = Id } of await list(manager, kind, name))
+      await eventually(`${kind} of ${name} to go`, () => call(manager, 'DELETE', `/${kind}/${ID}`))
+  }
+  await eventually(`tasks of ${name} to go`, async () => (await call(manager, 'GET', '/tasks')).trim() === '[]')
+  for (const node of cluster.nodes)
+    await eventually(`the volume of ${name} to go`, () => call(node, 'DELETE', `/volumes/${name}_data?force=1`))
+  if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(`${name}_data`))
+    await call(manager, 'POST', `/skep/v1/volumes/forget?name=${name}_data`)
+}
+
+async function list(manager: ClusterNode, kind: string, name: string): Promise<readonly Listed[]> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [`${namespaceLabel}=${name}`] }))
+  return JSON.parse(await call(manager, 'GET', `/${kind}?filters=${filters}`)) as readonly Listed[]
+}
+
+/** @returns the body of the answer, which must be a success. */
+async function call({ skepd }: ClusterNode, method: string, path: string, body?: unknown): Promise<string> {
+  const { status, text } = await request({ socketPath: skepd.socketPath }, method, path, { body })
+  assert.ok(status < 300, `${method} ${path}: ${status} ${text}`)
+  return text
+}
+
+/** A stream that is read until the caller destroys it. */
+async function open({ skepd }: ClusterNode, path: string): Promise<IncomingMessage> {
+  const asked = get({ socketPath: skepd.socketPath, path, agent: false })
+  const [response] = (await once(asked, 'response')) as [IncomingMessage]
+  assert.equal(response.statusCode, 200, path)
+  return response.resume()
+}

@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TestCluster, type Site } from '../lib/cluster.js'
+import { Probes } from './probes.js'
+import { processTree, unlessGone } from './processes.js'
+import { playRound } from './round.js'
+import { growthOf, type Point } from './trend.js'
+
+const minutes = Number(process.env['SKEP_HEAP_MINUTES'] ?? 60)
+/** Of one core, for the test with all its daemons, engines and containers. */
+const cpuShare = Number(process.env['SKEP_HEAP_CPU'] ?? 0.1)
+const snapshotFolder = process.env['SKEP_HEAP_SNAPSHOTS']
+
+/** An hour has one for each minute, and a short run has enough for a trend. */
+const samples = Math.max(12, Math.round(minutes))
+
+/** By how much each measure may grow in the second half. The others are only printed. */
+const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 300, fds: 3, files: 3, processes: 1 }
+
+/** Values by measure, such as `fds`, then by what was measured, such as `node-1`. */
+type Sample = Map<string, Map<string, number>>
+
+/**
+ * Deploys and removes stacks on two managers and workers, and fails if anything still grows in the second half.
+ * @param sites one for each node.
+ * @param engine `--engine` of all nodes.
+ */
+export async function soak(sites: readonly Required<Site>[], engine: string): Promise<void> {
+  const nodes = await Promise.all(sites.map(async (site) => ({ site, probes: await Probes.listen() })))
+  let cluster: TestCluster | undefined
+  try {
+    cluster = await TestCluster.start(nodes.length, [], {
+      engines: nodes.map(() => engine),
+      sites: nodes.map(({ site, probes }) => ({
+        address: site.address,
+        wrap: (_node, ...args) => site.wrap?.(probes.node, ...args) ?? [probes.node, args],
+      })),
+    })
+    await cluster.init()
+    for (let number = 2; number <= nodes.length; number++)
+      await cluster.join(number, number === 2 ? 'manager' : 'worker')
+    assertLevel(await play(cluster, nodes.map(({ probes }) => probes)))
+  } finally {
+    await cluster?.stop()
+    for (const { probes } of nodes) probes.close()
+  }
+}
+
+/** @returns the samples of the second half. */
+async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<readonly Sample[]> {
+  const cpuMs = () => processTree(process.pid).reduce((sum, one) => sum + one.cpuMs, 0)
+  const [startMs, startCpuMs] = [performance.now(), cpuMs()]
+  const elapsedMs = () => performance.now() - startMs
+  const periodMs = (minutes * 60_000) / samples
+  const taken: Sample[] = []
+  let round = 0
+  while (taken.length < samples) {
+    // However busy the machine is, each sample follows at least one round.
+    do {
+      await sleep(Math.min(periodMs, Math.max(0, (cpuMs() - startCpuMs) / cpuShare - elapsedMs())))
+      await playRound(cluster, round++)
+    } while (elapsedMs() < (taken.length + 1) * periodMs)
+    const sample = await measure(cluster, probes)
+    taken.push(sample)
+    const percent = Math.round((100 * (cpuMs() - startCpuMs)) / elapsedMs())
+    console.log(`minute ${(elapsedMs() / 60_000).toFixed(1)}, ${round} rounds, ${percent} % of a core`)
+    for (const [what, values] of sample) {
+      const names = taken.length === 1 ? `  (${[...values.keys()].join(', ')})` : ''
+      console.log(`  ${what.padEnd(10)}${[...values.values()].join(' ')}${names}`)
+    }
+    if (snapshotFolder !== undefined && [Math.floor(samples / 2), samples].includes(taken.length))
+      await writeSnapshots(probes, join(snapshotFolder, `round-${round}`))
+  }
+  return taken.slice(Math.floor(samples / 2))
+}
+
+async function measure(cluster: TestCluster, probes: readonly Probes[]): Promise<Sample> {
+  const sample: Sample = new Map()
+  const note = (what: string, of: string, value: number) =>
+    sample.set(what, (sample.get(what) ?? new Map<string, number>()).set(of, Math.round(value)))
+  for (const [index, { name, skepd }] of cluster.nodes.entries()) {
+    for (const [program, { dataBytes, codeBytes }] of (await probes[index]?.heaps()) ?? []) {
+      note('heap kB', `${name} ${program}`, dataBytes / 1000)
+      note('code kB', `${name} ${program}`, codeBytes / 1000)
+    }
+    const tree = processTree(skepd.pid)
+    note('processes', name, tree.length)
+    note('fds', name, tree.flatMap(({ pid }) => unlessGone(() => readdirSync(`/proc/${pid}/fd`)) ?? []).length)
+    const sizes = sizesBelow(skepd.dataRoot)
+    note('files', name, sizes.length)
+    note('disk kB', name, sizes.reduce((sum, size) => sum + size, 0) / 1000)
+  }
+  return sample
+}
+
+/** The bytes of each file and folder. */
+function sizesBelow(folder: string): readonly number[] {
+  return (unlessGone(() => readdirSync(folder)) ?? []).flatMap((name) => {
+    const stat = unlessGone(() => statSync(join(folder, name)))
+    if (stat === undefined) return []
+    return [stat.size, ...(stat.isDirectory() ? sizesBelow(join(folder, name)) : [])]
+  })
+}
+
+async function writeSnapshots(probes: readonly Probes[], folder: string): Promise<void> {
+  mkdirSync(folder, { recursive: true })
+  for (const [index, ofNode] of probes.entries()) {
+    for (const [program, snapshot] of await ofNode.snapshots())
+      writeFileSync(join(folder, `node-${index + 1}-${program}.heapsnapshot`), snapshot)
+  }
+}
+
+function assertLevel(half: readonly Sample[]): void {
+  const growing: string[] = []
+  console.log('growth in the second half')
+  for (const [what, values] of half.at(-1) ?? []) {
+    const growths = [...values.keys()].map((of) => {
+      const points = half.flatMap((sample, x): Point[] => {
+        const y = sample.get(what)?.get(of)
+        return y === undefined ? [] : [{ x, y }]
+      })
+      const growth = Math.round(growthOf(points))
+      if (growth > (allowedGrowth[what] ?? Infinity)) growing.push(`${what} of ${of}: +${growth}`)
+      return `${of} ${growth}`
+    })
+    console.log(`  ${what.padEnd(10)}${growths.join(', ')}`)
+  }
+  assert.deepEqual(growing, [])
+}
