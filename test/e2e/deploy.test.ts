@@ -38,6 +38,8 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 0, stderr)
     assert.match(stdout, /shop_web   converged     1 of 1\n$/)
     assert.equal((await deploy('--plan')).code, 0)
+    const service = JSON.stringify((await skepd.request('GET', '/services/shop_web')).json())
+    assert.match(service, /"Platforms":\[{"Architecture":"amd64","OS":"linux"}\]/)
   })
 
   await t.test('a new service that fails soon after its start gives exit code 2', async () => {

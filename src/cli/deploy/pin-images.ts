@@ -4,14 +4,21 @@ import { usesLocalImage } from '../../model/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
-import { chooseImage, imageOf, type ImageFacts } from './choose-image.js'
+import { chooseImage, imageOf, type ImageFacts, type RegistryPlatform } from './choose-image.js'
 import { pullHeaders } from './registry-headers.js'
 
 const registryTimeoutMs = 20_000
 
+/** The part of `GET /distribution/NAME/json` that a deployment reads. */
+interface Distribution {
+  readonly Descriptor: { readonly digest: string }
+  readonly Platforms?: readonly RegistryPlatform[] | null
+}
+
 /**
- * Pins each tag to the digest that its registry has now, so that all replicas and rollbacks get the same image. The
- * manager's engine asks the registry, with the user's login. Prints a warning for each tag without an answer.
+ * Pins each tag to the digest that its registry has now, so that all replicas and rollbacks get the same image, and
+ * adds the image's platforms. The manager's engine asks the registry, with the user's login. Prints a warning for each
+ * tag without an answer.
  * @throws {DaemonError} if the daemon is no manager.
  */
 export async function pinImages(
@@ -21,12 +28,12 @@ export async function pinImages(
 ): Promise<readonly ServiceSpec[]> {
   const filters = encodeURIComponent(JSON.stringify({ label: [`${stackLabel}=${stack}`] }))
   const deployed = (await api.json('GET', `/services?filters=${filters}`)) as readonly { Spec: ServiceSpec }[]
-  const tags = new Set(services.filter(needsDigest).map(imageOf))
+  const tags = new Set(services.filter(usesRegistry).map(imageOf))
   const found = new Map(
     await Promise.all([...tags].map(async (tag) => [tag, await lookUp(api, tag)] as const)),
   )
   return services.map((sent) => {
-    const facts = needsDigest(sent) ? found.get(imageOf(sent)) : undefined
+    const facts = usesRegistry(sent) ? found.get(imageOf(sent)) : undefined
     if (facts === undefined) return sent
     const { spec, warning } = chooseImage(
       sent,
@@ -38,9 +45,8 @@ export async function pinImages(
   })
 }
 
-function needsDigest(spec: ServiceSpec): boolean {
-  const reference = parseImageReference(imageOf(spec))
-  return reference !== undefined && reference.digest === undefined && !usesLocalImage(spec.Labels)
+function usesRegistry(spec: ServiceSpec): boolean {
+  return parseImageReference(imageOf(spec)) !== undefined && !usesLocalImage(spec.Labels)
 }
 
 async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
@@ -62,7 +68,8 @@ async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['
       await pullHeaders(tag),
       signal,
     )
-    return { digest: (answer as { readonly Descriptor: { readonly digest: string } }).Descriptor.digest }
+    const { Descriptor, Platforms } = answer as Distribution
+    return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {
     const failure = signal.aborted ? 'no answer in time' : errorText(error).replace(/\s+/g, ' ').trim()
     // Engines pass some of these answers on with status 500.

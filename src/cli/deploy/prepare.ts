@@ -119,5 +119,8 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  return own.flatMap((change) => change.changes).every(({ path }) => !path.startsWith('TaskTemplate.'))
+  // Tasks stay if their nodes still fit.
+  return own
+    .flatMap((change) => change.changes)
+    .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))
 }

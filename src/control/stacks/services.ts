@@ -21,6 +21,7 @@ import { hasCompletedTask, withDefaultRestart } from './default-restart.js'
 import { mustRunAgain, isFailureOver } from './former-failures.js'
 import { keepOrder } from './keep-order.js'
 import { nameConflict } from './ownership.js'
+import { isOnWrongPlatform, withoutPlatforms } from './platforms.js'
 
 interface PlannedService {
   readonly name: string
@@ -81,16 +82,17 @@ function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
 function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
   const complete = (spec: ServiceSpec) =>
     keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
-  const keepsTasks = (spec: ServiceSpec) => isDeepStrictEqual(spec.TaskTemplate, existing.spec.TaskTemplate)
+  const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
   const plain = complete(sent)
   // The default alone is no reason to restart a server that `docker stack deploy` created.
   const spec =
     keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
-  return keepsTasks(spec) && mustRunAgain(tx, existing) ? forced(spec) : spec
+  const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
+  return keepsTasks(spec) && needsNewTasks ? forced(spec) : spec
 }
 
-function getsNewTasks({ existing, spec }: PlannedService): boolean {
-  return existing !== undefined && !isDeepStrictEqual(spec.TaskTemplate, existing.spec.TaskTemplate)
+function getsNewTasks({ existing, spec }: Omit<PlannedService, 'name'>): boolean {
+  return existing !== undefined && !isDeepStrictEqual(withoutPlatforms(spec), withoutPlatforms(existing.spec))
 }
 
 function forced(spec: ServiceSpec): ServiceSpec {
@@ -173,15 +175,16 @@ function applyService(
   return { kind: 'service', name, action: 'update', before, after: spec }
 }
 
-/** Keeps what no Compose file can say: forced updates, and the digest and platforms that were found for the image. */
+/** Keeps what no Compose file can say: forced updates, and the digest and platforms that were found for a bare tag. */
 function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
   // No registry knows the digest of a local image.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
-  const isSameImage = keepsDigest || sent === former
-  const Platforms = isSameImage ? before.TaskTemplate?.Placement?.Platforms : undefined
+  // Without a digest, no registry has answered, so the platforms came from the file.
+  const Platforms =
+    keepsDigest && former.includes('@') ? before.TaskTemplate?.Placement?.Platforms : undefined
   return {
     ...spec,
     TaskTemplate: {

@@ -11,7 +11,13 @@ const web = (Image: string, Labels = {}): ServiceSpec => ({
   TaskTemplate: { ContainerSpec: { Image } },
 })
 
-const answers = { digest: b }
+const answers = {
+  digest: b,
+  platforms: [
+    { architecture: 'arm64', os: 'linux' },
+    { architecture: 'arm', os: 'linux' },
+  ],
+}
 const away = { failure: 'connection refused', isRefusal: false }
 const refuses = { failure: 'denied', isRefusal: true }
 const built = { Id: b, RepoDigests: [] }
@@ -54,6 +60,26 @@ for (const [name, [registry, image, deployed, expected, warns]] of Object.entrie
     assert.match(warning, warns)
   })
 }
+
+test('a service gets the platform of its file, or else those of its image', () => {
+  const amd64 = [{ OS: 'linux', Architecture: 'amd64' }]
+  const onAmd64 = (Image: string) => ({
+    Name: 'web',
+    TaskTemplate: { ContainerSpec: { Image }, Placement: { Platforms: amd64 } },
+  })
+  const choose = (sent: ServiceSpec, registry: ImageFacts['registry'], deployed?: ServiceSpec) => {
+    const { spec } = chooseImage(sent, deployed, { registry, local: undefined })
+    return [imageOf(spec), spec.TaskTemplate?.Placement?.Platforms]
+  }
+  const ofImage = [{ OS: 'linux', Architecture: 'arm64' }, { OS: 'linux' }]
+  assert.deepEqual(choose(web('app:1'), answers, onAmd64(`app:1@${b}`)), [`app:1@${b}`, ofImage])
+  assert.deepEqual(choose(pinned, answers), [`app:1@${a}`, ofImage])
+  assert.deepEqual(choose(onAmd64('app:1'), answers), [`app:1@${b}`, amd64])
+  for (const sent of [web('app:1'), pinned])
+    assert.deepEqual(choose(sent, away, onAmd64(`app:1@${a}`)), [`app:1@${a}`, amd64])
+  assert.deepEqual(choose(pinned, away, onAmd64(`app:1@${b}`)), [`app:1@${a}`, undefined])
+  assert.deepEqual(choose(web('app:1'), away, onAmd64('app:1')), ['app:1', undefined])
+})
 
 test('a plan shows digests only if the tag stays', () => {
   const text = (after: string) =>

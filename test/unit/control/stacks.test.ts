@@ -5,7 +5,7 @@ import { stackHistory } from '../../../src/control/stacks/history.js'
 import type { Dependency } from '../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { aTask } from '../orchestrator/builders.js'
+import { aNode, aTask } from '../orchestrator/builders.js'
 import { Fixture } from './fixture.js'
 
 const ours = { 'com.docker.stack.namespace': 'shop' }
@@ -365,6 +365,42 @@ test('the image of the file wins over that of docker service update', async () =
   const { changes } = await fixture.deploy(stack())
   assert.equal(webOf(fixture).spec.TaskTemplate?.ContainerSpec?.Image, 'busybox:latest')
   assert.equal(changes.at(-1)?.revision, 3)
+})
+
+function onPlatform(Image: string, Architecture?: string): StackSpec {
+  const Placement = Architecture === undefined ? {} : { Platforms: [{ OS: 'linux', Architecture }] }
+  return withWeb({}, { TaskTemplate: { ContainerSpec: { Image }, Placement } })
+}
+
+test('a platform goes when the file no longer has it', async () => {
+  for (const image of ['busybox:latest', `busybox:latest@sha256:${'a'.repeat(64)}`]) {
+    const fixture = new StackFixture()
+    await fixture.deploy(onPlatform(image, 'arm64'))
+    await fixture.deploy(onPlatform(image))
+    assert.equal(webOf(fixture).spec.TaskTemplate?.Placement?.Platforms, undefined)
+  }
+})
+
+test('new platforms replace the tasks only if they exclude the node of one', async () => {
+  const fixture = new StackFixture()
+  const {
+    networks,
+    services: [created = {}],
+  } = onPlatform('busybox:latest')
+  for (const spec of networks) await fixture.control.createNetwork({ spec })
+  await fixture.addService(created)
+  await fixture.write((tx) => {
+    tx.create('nodes', aNode('intel', { description: { Platform: { OS: 'linux', Architecture: 'x86_64' } } }))
+    tx.create('tasks', aTask(webOf(fixture), { nodeId: 'intel' }))
+  })
+  const deploy = async (architecture: string) => {
+    await fixture.deploy(onPlatform('busybox:latest', architecture))
+    const { ForceUpdate, RestartPolicy } = webOf(fixture).spec.TaskTemplate ?? {}
+    return [ForceUpdate, RestartPolicy]
+  }
+  assert.deepEqual(await deploy('amd64'), [0, undefined])
+  assert.deepEqual(await deploy('arm64'), [1, undefined])
+  assert.deepEqual(await deploy('arm64'), [1, undefined])
 })
 
 test('a network gets new labels, and any other change is refused', async () => {
