@@ -7,6 +7,7 @@ import type { DaemonClient } from '../daemon-client.js'
 import { commit } from './commit.js'
 import { follow } from './follow.js'
 import { OutOfTime, Patience } from './patience.js'
+import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
 import { hasChanges, planText, type DeployPlan } from './text.js'
 
@@ -85,13 +86,17 @@ export async function applyStack(
   }
 }
 
-function expectedServices({ services, dependencies }: Omit<Stack, 'unused'>, changes: DeployPlan['changes']) {
-  return services.map(({ Name: name = '' }) => ({
+/** What the wait expects of each service of a stack. */
+export function expectedServices(
+  { services, dependencies }: Pick<Stack, 'services' | 'dependencies'>,
+  changes: DeployPlan['changes'],
+): readonly Expected[] {
+  return services.map(({ Name: name = '', Mode: mode }) => ({
     name,
     revision: changes.find((change) => change.kind === 'service' && change.name === name)?.revision,
-    mustComplete: dependencies.some(
-      ({ dependsOn, condition }) => dependsOn === name && condition === 'completed',
-    ),
+    mustComplete:
+      (mode?.ReplicatedJob ?? mode?.GlobalJob) !== undefined ||
+      dependencies.some(({ dependsOn, condition }) => dependsOn === name && condition === 'completed'),
   }))
 }
 

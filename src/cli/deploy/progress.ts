@@ -7,7 +7,7 @@ export interface Expected {
   readonly name: string
   /** The revision that the deployment gave it. Absent if the daemon is older. */
   readonly revision?: number | undefined
-  /** Another service waits for it to complete, so it is not enough that it runs. */
+  /** It is a job, or another service waits for it to complete. So it is not enough that it runs. */
   readonly mustComplete: boolean
 }
 
@@ -93,5 +93,8 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
+  // Every replica runs again, but the swarm counts none that has failed recently.
+  if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
+    return row(stability === 'monitoring' ? 'monitoring' : 'running', desired, `restarted after ${reason}`)
   return row(state, running, reason)
 }

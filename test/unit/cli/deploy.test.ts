@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DaemonError } from '../../../src/cli/daemon-client.js'
+import { expectedServices } from '../../../src/cli/deploy/apply.js'
 import { commit } from '../../../src/cli/deploy/commit.js'
 import { follow } from '../../../src/cli/deploy/follow.js'
 import { OutOfTime, Patience } from '../../../src/cli/deploy/patience.js'
@@ -46,6 +47,28 @@ test('a service that keeps restarting fails the deployment after a while, also i
     [undefined, undefined, undefined, 'failed'],
   )
   assert.equal(outcomeOf(service('failing', 'stable')), 'converged')
+})
+
+test('a service that runs again after failures is not shown as failing', () => {
+  const progress = new DeployProgress([web])
+  const reason = 'shop_web.1 failed: exit 1'
+  assert.deepEqual(
+    ['restarting', 'monitoring', 'stable'].flatMap(
+      (stability) => progress.step([service('failing', stability, { reason })], 0).lines,
+    ),
+    [
+      `shop_web   failing       0 of 1   ${reason}`,
+      `shop_web   monitoring    1 of 1   restarted after ${reason}`,
+      'shop_web   converged     1 of 1',
+    ],
+  )
+})
+
+test('a job that runs again after a failure must still complete', () => {
+  const services = [{ Name: 'shop_web', Mode: { ReplicatedJob: {} } }]
+  const progress = new DeployProgress(expectedServices({ services, dependencies: [] }, []))
+  assert.equal(progress.step([service('failing', 'stable')], 0).outcome, undefined)
+  assert.equal(progress.step([service('complete', 'stable')], 0).outcome, 'converged')
 })
 
 test('only the revisions of this deployment count', () => {
