@@ -1,4 +1,5 @@
 export { invoke, relay, serveCall, transferPrefix, type Callee } from './calls.js'
+export { isPlain } from './volumes/engine-volumes.js'
 export { NodeVolumes } from './volumes/node-volumes.js'
 export { volumeCalls, type NodeVolume } from './volumes/protocol.js'
 export { volumeMoverLoop } from './volumes/mover.js'

@@ -118,6 +118,25 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await deploy()).code, 0)
     assert.equal(await isRecorded(), true)
   })
+
+  await t.test('settings that an existing volume would ignore are refused or named', async () => {
+    const plan = (volume: string) => {
+      write('4', `    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: ${volume} }\n`)
+      return deploy('--plan')
+    }
+    assert.match((await plan('{ labels: { a: b } }')).stderr, /! volume shop_data keeps its labels/)
+    await skepd.request('DELETE', '/services/shop_web')
+    assert.doesNotMatch((await plan('{}')).stderr, /volume/)
+    assert.match((await plan('{ labels: { a: b } }')).stderr, /shop_data exists on \S+ and keeps the labels/)
+
+    const DriverOpts = { type: 'nfs', device: ':/a' }
+    await skepd.request('POST', '/volumes/create', { body: { Name: 'share', DriverOpts } })
+    const share = (device: string) => plan(`{ name: share, driver_opts: { type: nfs, device: "${device}" } }`)
+    assert.doesNotMatch((await share(':/a')).stderr, /volume/)
+    const { code, stderr } = await share(':/b')
+    assert.equal(code, 1)
+    assert.match(stderr, /compose\.yaml:7: volumes\.data: volume share exists on \S+ with another driver or/)
+  })
 })
 
 test('a stack of docker stack deploy is taken over without new tasks', { skip: needs('cli') }, async (t) => {

@@ -14,6 +14,7 @@ import { dockerEnvironment } from '../endpoint.js'
 import { bindFacts, deployedServices } from './bind-facts.js'
 import { Builder } from './builder.js'
 import { asLocal, imageOf } from './choose-image.js'
+import { checkExistingVolumes } from './existing-volumes.js'
 import { checkExternals } from './externals.js'
 import { readIfThere } from './files.js'
 import { keepVolumes, readImageVolumes } from './image-volumes.js'
@@ -52,6 +53,8 @@ export async function withPreparedStack<T>(
   const deployedSpecs = deployed.map(({ spec }) => spec)
   if (options.prune) checkPrune(project, deployedSpecs)
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
+  const specs = { wanted: converted.services, deployed: deployedSpecs }
+  for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
   const hosted = onOneHost(converted.services, deployedSpecs, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))
   const stackOf = (services: readonly ServiceSpec[]) => ({

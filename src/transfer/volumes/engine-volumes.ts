@@ -18,7 +18,7 @@ export interface VolumeUser {
 }
 
 /** Whether the files are in an ordinary folder of the engine. Only Podman's options for the owner leave it so. */
-export function isPlain({ Driver, Options }: EngineVolume): boolean {
+export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
   const isOwner = ([key, value]: [string, string]) =>
     key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
   return Driver === 'local' && Object.entries(Options ?? {}).every(isOwner)

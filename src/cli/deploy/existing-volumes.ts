@@ -1,0 +1,133 @@
+import { isDeepStrictEqual } from 'node:util'
+import { mountsOf } from '../../compose/files/binds.js'
+import { ComposeError } from '../../compose/positions.js'
+import type { Project } from '../../compose/project.js'
+import type { EngineVolume } from '../../engine/answers.js'
+import type { Mount, ServiceSpec } from '../../model/spec/index.js'
+import { stackLabel } from '../../model/stack.js'
+import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
+import { isPlain } from '../../transfer/index.js'
+import { DaemonError, type DaemonClient } from '../daemon-client.js'
+
+type Wanted = NonNullable<Mount['VolumeOptions']>
+type Texts = Readonly<Record<string, string>>
+
+/** One node's copy of a volume. Only the manager that receives the deployment shows its options and labels. */
+export interface VolumeCopy {
+  readonly driver: string
+  /** It is an ordinary folder of the engine. False if that is unknown. */
+  readonly isPlain: boolean
+  readonly options?: Texts
+  readonly labels?: Texts
+}
+
+/**
+ * Compares a stack's volumes with those that exist, because an engine never changes a volume. The swarm itself refuses
+ * new options for a volume that a service mounts.
+ * @param nodeId the manager behind `api`.
+ * @returns sentences for the user about settings that have no effect, or may have none.
+ * @throws {ComposeError} if a node has a volume with another driver or other options.
+ */
+export async function checkExistingVolumes(
+  api: Pick<DaemonClient, 'json'>,
+  { model, positions }: Pick<Project, 'model' | 'positions'>,
+  specs: { readonly wanted: readonly ServiceSpec[]; readonly deployed: readonly ServiceSpec[] },
+  nodeId: string,
+): Promise<readonly string[]> {
+  const warnings = []
+  let found: Awaited<ReturnType<typeof findCopies>> | undefined
+  for (const [key, { name }] of Object.entries(model.volumes)) {
+    const [wanted] = declarationsOf(specs.wanted, name)
+    if (wanted === undefined) continue
+    const mounted = declarationsOf(specs.deployed, name)
+    if (mounted.length > 0) {
+      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, wanted.Labels)))
+        warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${cure(name)}`)
+      continue
+    }
+    // Nodes measure their volumes for this list, so only a volume that is new to the stack causes the request.
+    found ??= await findCopies(api, nodeId)
+    if (wanted.DriverConfig !== undefined && found.unasked.length > 0)
+      warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
+    const own = found.copies.filter((copy) => copy.name === name)
+    const hosts = (verdict: Verdict) =>
+      own.flatMap((copy) => (compareVolume(wanted, copy) === verdict ? copy.hostname : [])).join(', ')
+    if (hosts('conflict') !== '') {
+      // The options may hold a password, so the text does not show them.
+      const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${cure(name)}`
+      throw new ComposeError(text, ['volumes', key], positions.at(['volumes', key]))
+    }
+    for (const kept of ['driver and driver_opts', 'labels'] as const) {
+      if (hosts(kept) === '') continue
+      warnings.push(
+        `volume ${name} exists on ${hosts(kept)} and keeps the ${kept} that it has there. ${cure(name)}`,
+      )
+    }
+  }
+  return warnings
+}
+
+function cure(name: string): string {
+  return `To apply the file's settings, give it a new \`name\`, or delete it with 'docker volume rm ${name}' on each node that has it`
+}
+
+/** A certain conflict, or the settings that may differ from the file. */
+type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
+
+/** Judges whether an existing volume is what a mount would create. */
+export function compareVolume({ DriverConfig: config, Labels = {} }: Wanted, copy: VolumeCopy): Verdict {
+  const { [stackLabel]: stack, ...labels } = Labels
+  const wanted = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
+  const isSame = hasSameSettings(wanted, copy)
+  if (isSame === undefined) return 'driver and driver_opts'
+  // As in Compose, a file that says nothing about a volume may use one that somebody has prepared.
+  if (!isSame)
+    return isPlain(wanted) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
+  return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
+}
+
+/** Undefined if that is unknown. */
+function hasSameSettings(wanted: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
+  if (driverName(copy.driver) !== wanted.Driver) return false
+  if (copy.isPlain && Object.keys(wanted.Options).length === 0) return true
+  if (copy.options === undefined) return copy.isPlain && !isPlain(wanted) ? false : undefined
+  // Podman adds keys in capitals.
+  const options = Object.entries(copy.options).filter(([key]) => key in wanted.Options || /[a-z]/.test(key))
+  if (isDeepStrictEqual(Object.fromEntries(options), { ...wanted.Options })) return true
+  // An engine does not know the options of a plugin's volume that another node has created.
+  return wanted.Driver === 'local' || options.length > 0 ? false : undefined
+}
+
+function driverName(name: string | undefined): string {
+  return (name || 'local').replace(/:latest$/, '')
+}
+
+/** External volumes have no label of the stack. */
+function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Wanted[] {
+  return services
+    .flatMap(mountsOf)
+    .flatMap(({ Source, VolumeOptions: options }) =>
+      Source === name && options?.Labels?.[stackLabel] !== undefined ? options : [],
+    )
+}
+
+async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
+  const { volumes, warnings: unasked } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList
+  const { Volumes } = (await api.json('GET', '/volumes').catch((error: unknown) => {
+    // A manager can deploy while its own engine is away.
+    if (error instanceof DaemonError) return {}
+    throw error
+  })) as { readonly Volumes?: readonly EngineVolume[] | null }
+  const copies = volumes
+    .filter(({ status }) => !/missing|node removed/.test(status))
+    .map(({ name, hostname, nodeId, driver, sizeBytes }) => {
+      const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
+      // Nodes measure only plain volumes.
+      const copy: VolumeCopy =
+        own === undefined
+          ? { driver, isPlain: sizeBytes !== undefined }
+          : { driver, isPlain: isPlain(own), options: own.Options ?? {}, labels: own.Labels ?? {} }
+      return { ...copy, name, hostname }
+    })
+  return { copies, unasked }
+}

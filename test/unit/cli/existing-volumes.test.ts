@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { compareVolume, type VolumeCopy } from '../../../src/cli/deploy/existing-volumes.js'
+
+const ours = { 'com.docker.stack.namespace': 'shop' }
+const nfs = (address: string) => ({ type: 'nfs', o: `addr=${address}`, device: ':/data' })
+const share = { DriverConfig: { Options: nfs('a') } }
+const plugin = { DriverConfig: { Name: 'rclone', Options: { remote: 'a' } } }
+const labelled = { Labels: { ...ours, backup: 'daily' } }
+const plain = { driver: 'local', isPlain: true }
+const mounted = { driver: 'local', isPlain: false }
+const unsure = 'driver and driver_opts'
+
+const cases: Readonly<Record<string, readonly [wanted: object, VolumeCopy, string]>> = {
+  'a plain volume': [{}, plain, 'same'],
+  'a plain volume that Skep has moved to Podman': [
+    {},
+    { ...plain, options: { o: 'uid=0', UID: '0' } },
+    'same',
+  ],
+  'the same share': [share, { ...mounted, options: nfs('a') }, 'same'],
+  'the same owner on Podman': [
+    { DriverConfig: { Options: { o: 'uid=5' } } },
+    { ...plain, options: { o: 'uid=5', UID: '5' } },
+    'same',
+  ],
+  'another share': [share, { ...mounted, options: nfs('b') }, 'conflict'],
+  'a share on another node': [share, mounted, unsure],
+  'a plain volume on another node that should be a share': [share, plain, 'conflict'],
+  'a share that the file no longer has': [{}, { ...mounted, options: nfs('a'), labels: ours }, 'conflict'],
+  'a share that somebody has prepared': [{}, { ...mounted, options: nfs('a'), labels: {} }, unsure],
+  'another driver': [plugin, mounted, 'conflict'],
+  "a plugin's volume without known options": [
+    plugin,
+    { driver: 'rclone:latest', isPlain: false, options: {} },
+    unsure,
+  ],
+  'the same labels': [labelled, { ...plain, options: {}, labels: { backup: 'daily' } }, 'same'],
+  'other labels': [labelled, { ...plain, options: {}, labels: ours }, 'labels'],
+  'labels on another node': [labelled, plain, 'labels'],
+}
+
+for (const [name, [wanted, copy, verdict]] of Object.entries(cases)) {
+  test(`the verdict on ${name}`, () => {
+    assert.equal(compareVolume({ Labels: ours, ...wanted }, copy), verdict)
+  })
+}
