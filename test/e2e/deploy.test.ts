@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { DockerCli } from '../lib/docker-cli.js'
 import { eventually } from '../lib/eventually.js'
-import { needs } from '../lib/needs.js'
+import { findProgram, needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { Skepd } from '../lib/skepd.js'
 
@@ -107,6 +107,22 @@ test('skep deploy on the simulated engine', async (t) => {
         assert.ok(stdout.includes(`* shop_web: ${note}`), stdout + stderr)
     },
   )
+
+  await t.test('a refusal after the build takes its tag back', { skip: needs('cli') }, async () => {
+    // The simulated engine cannot build. This build also takes the name of the stack's network.
+    const docker = findProgram('docker')
+    const build = `${docker} pull busybox && ${docker} tag busybox late-app && ${docker} network create late_default`
+    const project = join(folder, 'late')
+    mkdirSync(project)
+    writeFileSync(join(project, 'docker'), `#!/bin/sh\n[ "$1" != build ] || { ${build}; }\n`, { mode: 0o755 })
+    writeFileSync(join(project, 'Dockerfile'), 'FROM busybox\n')
+    writeFileSync(join(project, 'compose.yaml'), 'services: { app: { build: . } }')
+    const args = ['deploy', 'late', '-c', join(project, 'compose.yaml')]
+    const { code, stderr } = await skep({ skepd }, args, { PATH: project })
+    assert.equal(code, 1)
+    assert.match(stderr, /network .*late_default .*exists/)
+    assert.equal((await skepd.request('GET', '/images/late-app/json')).status, 404)
+  })
 
   await t.test('a volume that is older than the stack ties its service to that node', async () => {
     await skepd.request('POST', '/volumes/create', { body: { Name: 'shop_data' } })

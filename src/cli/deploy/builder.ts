@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import type { ImageBuild } from '../../compose/builds/builds.js'
 import { ComposeError, type Positions } from '../../compose/positions.js'
+import { errorText } from '../../model/errors.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'
 import type { ManagerImages, ManagerImage } from './manager-images.js'
@@ -74,9 +75,16 @@ export class Builder {
     }
   }
 
-  /** Takes back the tags of all builds, so that each names the same image as before. */
+  /** Takes back the tags of all builds, so that each names the same image as before. Prints the tags that stay. */
   async restoreTags(): Promise<void> {
-    for (const [tag, id] of this.#formerIds) await this.#images.setTag(tag, id)
+    for (const [tag, id] of this.#formerIds) {
+      // An error here must not hide why the deployment has failed.
+      await this.#images
+        .setTag(tag, id)
+        .catch((error: unknown) =>
+          console.error(`! ${tag} may name a build that was not deployed: ${errorText(error)}`),
+        )
+    }
   }
 
   #checkTools(builds: readonly ImageBuild[]): void {

@@ -35,6 +35,7 @@ interface PrepareOptions {
 
 /**
  * Turns a project into a stack, builds its images, and calls `use` with sentences about its mounts.
+ * @param use throws only if it has deployed nothing.
  * @throws {ComposeError | DaemonError} for what is wrong, before the first build if possible.
  */
 export async function withPreparedStack<T>(
@@ -86,13 +87,15 @@ export async function withPreparedStack<T>(
     const volumes = await readImageVolumes(images, services)
     const isUnchanged = async (service: string) => keepsTasks(await planOf(services), service)
     const kept = await Promise.all(services.map((spec) => keepVolumes(spec, volumes, deployed, isUnchanged)))
-    keepsTags = !options.plan
-    return await use(stackOf(kept.map(({ spec }) => spec)), [
+    const result = await use(stackOf(kept.map(({ spec }) => spec)), [
       ...hosted.notes,
       ...placed.notes,
       ...kept.flatMap(({ notes }) => notes),
     ])
+    keepsTags = !options.plan
+    return result
   } finally {
+    // Nodes remove a build without a tag. With one, they cannot tell it from an image of the user.
     if (!keepsTags) await builder.restoreTags()
   }
 }

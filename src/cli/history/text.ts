@@ -59,7 +59,7 @@ function valueText(value: unknown, separator: string): string {
   return text.length <= longestValue ? text : `${text.slice(0, longestValue)}…`
 }
 
-/** Configs, secrets, ports and mounts are known by few of their members. */
+/** Configs, secrets, ports, mounts and platforms are known by few of their members. */
 function itemText(item: unknown): string {
   if (typeof item === 'string') return item
   const known = (item ?? {}) as Readonly<Record<string, string | number | undefined>>
@@ -70,9 +70,12 @@ function itemText(item: unknown): string {
     TargetPort: target,
     Source,
     Target,
+    OS,
+    Architecture = 'any',
   } = known
   if (config !== undefined || secret !== undefined) return String(config ?? secret)
   if (target !== undefined) return `${port ?? ''}:${target}`
   if (Source !== undefined && Target !== undefined) return `${Source}:${Target}`
+  if (OS !== undefined) return `${OS}/${Architecture}`
   return JSON.stringify(item)
 }

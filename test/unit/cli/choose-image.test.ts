@@ -87,3 +87,11 @@ test('a plan shows digests only if the tag stays', () => {
   assert.equal(text(`app:2@${b}`), 'Image: app:1 -> app:2')
   assert.equal(text(`app:1@${b}`), 'Image: app:1@sha256:aaaaaaaaaaaa -> app:1@sha256:bbbbbbbbbbbb')
 })
+
+test('a plan shows platforms as a Compose file names them', () => {
+  const after = [{ Architecture: 'amd64', OS: 'linux' }, { OS: 'linux' }]
+  assert.equal(
+    changeText({ path: 'TaskTemplate.Placement.Platforms', after }),
+    'Placement.Platforms: + linux/amd64, linux/any',
+  )
+})
