@@ -59,6 +59,7 @@ test(
         assert.equal(await release(), name)
       }
       assert.match((await deploy()).stdout, /^= +service +shop_app$/m)
+      assert.match(await docker.ok('service inspect shop_app'), /"Platforms": \[[^\]]*"OS": "linux"/)
     })
 
     await t.test('a rollback returns to the former digest', async () => {
@@ -71,7 +72,7 @@ test(
       await registry.kill()
       assert.match(
         (await deploy()).stderr,
-        /^! cannot ask the registry .*connection refused.*keeps the image/,
+        /^! cannot ask the registry .*connection refused.*keeps the image and the platforms/,
       )
       assert.equal(await container(), before)
       await registry.startAgain()
