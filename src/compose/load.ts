@@ -21,8 +21,25 @@ import {
 } from './tree.js'
 import { resolveVariables } from './variables.js'
 
-/** The content of a file, or undefined if there is none. */
+/** The content of a file, or undefined if there is none. @throws {FolderError} */
 export type ReadFile = (path: string) => Buffer | undefined
+
+/** A path that must be a file is a folder. */
+export class FolderError extends Error {
+  constructor(path: string) {
+    super(`${path} is a folder, not a file`)
+  }
+}
+
+/** Compose skips a folder with the name `.env`, which Python projects often have. */
+export function hasFile(path: string, readFile: ReadFile): boolean {
+  try {
+    return readFile(path) !== undefined
+  } catch (error) {
+    if (error instanceof FolderError) return false
+    throw error
+  }
+}
 
 /** Everything that decides how the files of one project are read. */
 export interface Surroundings {
@@ -169,7 +186,7 @@ function includedProject(item: Value, file: string, surroundings: Surroundings):
   const [inner = posix.dirname(main)] = resolved('project_directory')
   const named = resolved('env_file')
   const standard = posix.join(inner, '.env')
-  const envFiles = named.length > 0 || readFile(standard) === undefined ? named : [standard]
+  const envFiles = named.length > 0 || !hasFile(standard, readFile) ? named : [standard]
   const environment = loadEnvironment(envFiles, surroundings.environment, readFile)
   return loadFiles(files, { ...surroundings, directory: inner, environment, including })
 }

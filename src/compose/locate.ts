@@ -1,6 +1,6 @@
 import { posix } from 'node:path'
 import type { Environment } from './env-file.js'
-import { loadEnvironment, type ReadFile } from './load.js'
+import { hasFile, loadEnvironment, type ReadFile } from './load.js'
 import { ComposeError } from './positions.js'
 import type { ProjectSource } from './project.js'
 
@@ -52,7 +52,7 @@ export function projectEnvironment(
 ): Environment {
   const standard = posix.join(directory, '.env')
   const usesStandard =
-    envFiles.length === 0 && !isOn(outer['COMPOSE_DISABLE_ENV_FILE']) && readFile(standard) !== undefined
+    envFiles.length === 0 && !isOn(outer['COMPOSE_DISABLE_ENV_FILE']) && hasFile(standard, readFile)
   return loadEnvironment(usesStandard ? [standard] : envFiles, outer, readFile)
 }
 

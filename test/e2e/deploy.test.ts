@@ -124,6 +124,14 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal((await skepd.request('GET', '/images/late-app/json')).status, 404)
   })
 
+  await t.test('a folder is refused as a secret, and skipped as .env', async () => {
+    mkdirSync(join(folder, '.env'))
+    write('1', '    secrets: [keys]\nsecrets:\n  keys: { file: .env }\n')
+    const { code, stderr } = await deploy('--plan')
+    assert.equal(code, 1)
+    assert.match(stderr, /compose\.yaml:7: secrets\.keys: \S+ is a folder, not a file; list the folder under/)
+  })
+
   await t.test('a volume that is older than the stack ties its service to that node', async () => {
     await skepd.request('POST', '/volumes/create', { body: { Name: 'shop_data' } })
     write('4', '    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: }\n')

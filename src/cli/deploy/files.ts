@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { FolderError } from '../../compose/load.js'
 
 /** The standard input can be read only once. */
 let standardInput: Buffer | undefined
@@ -10,7 +11,8 @@ export function readIfThere(path: string): Buffer | undefined {
     if (path === resolve('-')) return (standardInput ??= readFileSync(0))
     return readFileSync(path)
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
+    const { code } = error as NodeJS.ErrnoException
+    if (code === 'ENOENT') return undefined
+    throw code === 'EISDIR' ? new FolderError(path) : error
   }
 }

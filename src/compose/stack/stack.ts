@@ -1,7 +1,7 @@
 import type { Dependency } from '../../model/dependencies.js'
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
-import type { ReadFile } from '../load.js'
+import { FolderError, type ReadFile } from '../load.js'
 import type { ComposeModel, Named, NetworkModel, SourceModel } from '../model.js'
 import { ComposeError, located } from '../positions.js'
 import type { Project } from '../project.js'
@@ -84,7 +84,7 @@ function toSourceSpec(source: SourceModel, model: ComposeModel, readFile: ReadFi
     driver_opts: options,
     template_driver: template,
   } = source
-  const data = file === undefined ? content : readFile(file)
+  const data = file === undefined ? content : readSource(file, readFile)
   if (data === undefined && driver === undefined) {
     throw new Error(file === undefined ? `variable ${environment} is not set` : `cannot find ${file}`)
   }
@@ -97,4 +97,14 @@ function toSourceSpec(source: SourceModel, model: ComposeModel, readFile: ReadFi
     Driver: driver === undefined ? undefined : present({ Name: driver, Options: options }),
     Templating: template === undefined ? undefined : { Name: template },
   })
+}
+
+function readSource(file: string, readFile: ReadFile): Buffer | undefined {
+  try {
+    return readFile(file)
+  } catch (error) {
+    if (!(error instanceof FolderError)) throw error
+    const cure = 'list the folder under the `volumes` of its services with :ro, and Skep ships it as a secret'
+    throw new Error(`${error.message}; ${cure}`, { cause: error })
+  }
 }
