@@ -193,6 +193,9 @@ export const eventShape = new Shape(
   }),
 )
 
+/** `GET /images/NAME/json`. */
+export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
+
 /** One line of `POST /images/create`. */
 export const pullProgressShape = new Shape(Type.Object({ error: text }))
 

@@ -3,6 +3,7 @@ import { promisify } from 'node:util'
 import { brotliCompressSync, brotliDecompress, constants } from 'node:zlib'
 import { Type, type Static } from 'typebox'
 import { SwarmError } from './errors.js'
+import { isWithin } from './local-volumes.js'
 import { Shape } from './shape.js'
 
 /**
@@ -33,6 +34,15 @@ const innerPath = /^\.(\/(?!\.\.?(\/|$))[^/]+)+$/
 export interface ShippedEntry extends Readonly<Omit<Static<typeof HeaderSchema>, 'size'>> {
   /** The content of a file or of a symbolic link. */
   readonly data: Buffer
+}
+
+export const emptyFolder: ShippedEntry = {
+  path: '.',
+  kind: 'folder',
+  mode: 0o755,
+  uid: 0,
+  gid: 0,
+  data: Buffer.alloc(0),
 }
 
 /** A line of JSON with the headers, and then all data. It has no times, so the same files give the same bytes. */
@@ -74,6 +84,34 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
     at += size
     return { ...header, data: plain.subarray(at - size, at) }
   })
+}
+
+/**
+ * Adds the places of other mounts to a folder, because the engine cannot create them once it is read-only.
+ * It adds nothing behind a link or a file.
+ * @param target where the container has the folder.
+ * @param points paths in the container. Those outside `target` do not count.
+ * @param files those of `points` that need a file instead of a folder.
+ */
+export function withMountPoints(
+  entries: readonly ShippedEntry[],
+  target: string,
+  points: readonly string[],
+  files: readonly string[] = [],
+): readonly ShippedEntry[] {
+  const all = new Map(entries.map((entry) => [entry.path, entry]))
+  for (const point of points) {
+    const inner = posix.resolve('/', point)
+    if (!isWithin(inner, target) || isWithin(target, inner)) continue
+    const names = posix.relative(target, inner).split('/')
+    for (let depth = 1; depth <= names.length; depth++) {
+      const path = `./${names.slice(0, depth).join('/')}`
+      if (all.has(path) || all.get(posix.dirname(path))?.kind !== 'folder') continue
+      const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
+      all.set(path, { ...emptyFolder, path, kind })
+    }
+  }
+  return [...all.values()]
 }
 
 /** The targets in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument. */

@@ -7,6 +7,7 @@ import {
   containerShape,
   containersShape,
   createdShape,
+  imageShape,
   infoShape,
   networksShape,
   pullProgressShape,
@@ -110,6 +111,12 @@ export class EngineApi {
       if (hasCode(error, 'NotFound')) return false
       throw error
     }
+  }
+
+  /** The paths in the image's `VOLUME`, as the Dockerfile has them. */
+  async imageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]> {
+    const { Config } = await this.#json(imageShape, { method: 'GET', path: `/images/${image}/json` }, signal)
+    return Object.keys(Config?.Volumes ?? {})
   }
 
   /** @param registryAuth base64url JSON as clients send it in `X-Registry-Auth`. */

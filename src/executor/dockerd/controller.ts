@@ -89,7 +89,7 @@ export class DockerController implements Controller {
       await this.#host.images.ensure(image, task, signal)
       await this.#createVolumes(signal)
       const network = await this.#host.networks.plan(task, signal)
-      const mounts = await this.#writeFiles(files)
+      const mounts = await this.#writeFiles(files, signal)
       const config = withCreatedSources(
         containerConfig(task, this.#dependencies, mounts, network),
         this.#host.api.engine.apiVersion,
@@ -103,9 +103,11 @@ export class DockerController implements Controller {
     })
   }
 
-  #writeFiles(files: readonly PlannedFile[]): Promise<readonly FileMount[]> {
+  async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {
     const { api, files: store } = this.#host
-    return store.write(this.#task.id, files, api.engine.containerRoot)
+    const hasArchives = files.some(({ isArchive }) => isArchive)
+    const volumes = hasArchives ? await api.imageVolumes(engineImageOf(this.#task), signal) : []
+    return store.write(this.#task.id, files, api.engine.containerRoot, volumes)
   }
 
   /** Volumes with a driver or labels of their own. Others the engine makes along with the container. */
@@ -167,7 +169,7 @@ export class DockerController implements Controller {
     // A host that went down between the steps has lost its tmpfs.
     const { api, networks } = this.#host
     await this.#engineStep(signal, () => networks.join(this.#task, container, signal))
-    await this.#writeFiles(planFiles(this.#task, this.#dependencies))
+    await this.#engineStep(signal, () => this.#writeFiles(planFiles(this.#task, this.#dependencies), signal))
     try {
       await api.startContainer(container.Id, signal)
       this.#watch.noteStart()

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { HostIds } from '../../engine/docker/facts.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { unpackFiles } from '../../model/shipped-files.js'
+import { unpackFiles, withMountPoints } from '../../model/shipped-files.js'
 import type { FileMount } from '../container-config.js'
 import { TaskError } from '../interface.js'
 import type { PlannedFile } from '../secret-files.js'
@@ -39,14 +39,20 @@ export class FileStore {
   /**
    * Writes the files of a task; those of an earlier call are replaced.
    * @param root who root of the container is on this host.
+   * @param volumes the paths in the image's `VOLUME`. The engine cannot create them inside a read-only folder.
    * @throws {TaskError} where owner or mode cannot be set, as without root.
    */
-  async write(taskId: string, files: readonly PlannedFile[], root: HostIds): Promise<readonly FileMount[]> {
+  async write(
+    taskId: string,
+    files: readonly PlannedFile[],
+    root: HostIds,
+    volumes: readonly string[] = [],
+  ): Promise<readonly FileMount[]> {
     const mounts: FileMount[] = []
     for (const [index, file] of files.entries()) {
       try {
         const entries = file.isArchive
-          ? await unpackFiles(file.data)
+          ? withMountPoints(await unpackFiles(file.data), file.target, volumes)
           : [{ ...file, path: '.', kind: 'file' } as const]
         const hasPrograms =
           file.isArchive && entries.some(({ kind, mode }) => kind === 'file' && (mode & 0o111) !== 0)

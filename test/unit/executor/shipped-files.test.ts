@@ -18,9 +18,11 @@ import { FileStore } from '../../../src/executor/dockerd/file-store.js'
 import { withCreatedSources } from '../../../src/executor/dockerd/old-engines.js'
 import { featuresOfWrite } from '../../../src/manager/forwarding-control.js'
 import {
+  emptyFolder,
   packFiles,
   shippingLimits,
   unpackFiles,
+  withMountPoints,
   type ShippedEntry,
 } from '../../../src/model/shipped-files.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -72,6 +74,15 @@ test(
     assert.equal(existsSync(source), false)
   },
 )
+
+test("a folder gets the places of the image's volumes, but none behind a link", () => {
+  const link = { ...emptyFolder, path: './link', kind: 'link' } as const
+  const volumes = ['/app/a/b/', 'app/c', '/app/link/d', '/app/../e', '/app', '/application']
+  assert.deepEqual(
+    withMountPoints([emptyFolder, link], '/app/', volumes).map(({ path, kind }) => `${path} ${kind}`),
+    ['. folder', './link link', './a folder', './a/b folder', './c folder'],
+  )
+})
 
 test('the time of a file and the umask of its owner change no archive', (t) => {
   const file = join(temporaryFolder(t), 'a')
