@@ -74,6 +74,45 @@ describe(
       await laptop.ok('docker stack rm ship')
     })
 
+    test("the image's volumes work inside a shipped folder, whether they are kept or not", async () => {
+      laptop.write('site/index', 'index\n')
+      laptop.write(
+        'cached/Dockerfile',
+        'FROM busybox\nRUN mkdir -p /site/var/cache && echo image >/site/var/cache/a\nVOLUME /site/var/cache',
+      )
+      const service = (labels: string) =>
+        `{ build: { context: cached, network: none }, ${idle}, volumes: ['./site:/site:ro'], deploy: { mode: global, labels: [${labels}], ${quick} } }`
+      laptop.write('compose.yaml', `services: { kept: ${service('')}, lost: ${service('skep.sticky=off')} }`)
+      await laptop.ok('skep deploy below')
+      for (const name of ['below_kept', 'below_lost']) {
+        assert.deepEqual(
+          await inside(name, 'cd /site; echo new >var/cache/b; echo $(cat index var/cache/*)'),
+          numbers.map(() => 'index image new'),
+        )
+      }
+      await laptop.ok('docker stack rm below')
+    })
+
+    test('a file without :ro that the command writes is refused from a laptop, and written on a manager', async () => {
+      const server = new Laptop(hosts.host(1))
+      for (const machine of [laptop, server]) {
+        machine.write('site.in', 'new')
+        machine.write('site.conf', 'old')
+        const command = "command: sh -c 'cat /site.in >/site.conf && sleep 9999', stop_signal: SIGKILL"
+        machine.write(
+          'compose.yaml',
+          `services:\n  a: { image: busybox, ${command}, volumes: [./site.in:/site.in, ./site.conf:/site.conf], deploy: { ${quick} } }`,
+        )
+      }
+      assert.match(
+        (await laptop.run('skep deploy fill')).stderr,
+        /compose\.yaml:2: .* \.\/site\.conf is writable/,
+      )
+      assert.match(await server.ok('skep deploy fill'), /site\.in is shipped.*\n.*site\.conf is on node-1/)
+      assert.equal(await server.ok('cat site.conf'), 'new')
+      await server.ok('docker stack rm fill')
+    })
+
     test('a missing folder is created, and it and the volumes keep their data across an update', async () => {
       laptop.write('image/Dockerfile', 'FROM busybox\nVOLUME /declared')
       const deploy = `deploy: { replicas: 3, placement: { max_replicas_per_node: 1 }, ${quick} }`

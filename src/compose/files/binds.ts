@@ -75,36 +75,3 @@ export function isBlank(content: PathContent): boolean {
     path === '.' ? kind === 'folder' : placeholder.test(path),
   )
 }
-
-/** Folders that well-known images only read. */
-const settingsFolders = [
-  '/docker-entrypoint-initdb.d',
-  '/docker-entrypoint.d',
-  '/etc/alertmanager',
-  '/etc/caddy',
-  '/etc/grafana/provisioning',
-  '/etc/mysql/conf.d',
-  '/etc/nginx',
-  '/etc/prometheus',
-  '/usr/local/apache2/conf',
-  '/usr/local/apache2/htdocs',
-  '/usr/local/etc',
-  '/usr/share/logstash/pipeline',
-  '/usr/share/nginx/html',
-]
-
-/** Text files that programs are known to write. */
-const dataFile = /(^|\/)(acme[^/]*|db|data|database)\.json$|\.log$/
-
-/**
- * Whether the container may be meant to write to the mount. Many files omit `:ro` for settings. A wrong "no" is not
- * silent: the plan calls the mount read-only, and writes fail.
- */
-export function isWritten({ mount, content, source, target }: ProjectBind): boolean {
-  if (mount.ReadOnly !== undefined) return !mount.ReadOnly
-  const [root] = content.kind === 'entries' ? content.entries : []
-  if (root === undefined || isBlank(content)) return true
-  if (root.kind === 'folder') return !settingsFolders.some((folder) => isWithin(target, folder))
-  if (settingsFolders.some((folder) => isWithin(target, folder)) && !dataFile.test(source)) return false
-  return root.data.length === 0 || root.data.includes(0) || dataFile.test(source)
-}

@@ -4,15 +4,7 @@ import { shippedFilesLabel } from '../../model/shipped-files.js'
 import type { Mount, SecretSpec, ServiceSpec } from '../../model/spec/index.js'
 import type { Project } from '../project.js'
 import { archiveLimits, toArchive } from './archives.js'
-import {
-  bindsOf,
-  isWritten,
-  mountsOf,
-  overlap,
-  type Bind,
-  type PathContent,
-  type ProjectBind,
-} from './binds.js'
+import { bindsOf, mountsOf, overlap, type Bind, type PathContent, type ProjectBind } from './binds.js'
 import { locateDeviceVolumes } from './device-volumes.js'
 import {
   constraintsOf,
@@ -24,6 +16,7 @@ import {
   type DeployedService,
   type NodeBind,
 } from './on-node.js'
+import { isWritten } from './writes.js'
 
 /** Compose's label. On a service with mounts of the project, it names the project's folder on the node. */
 export const directoryLabel = 'com.docker.compose.project.working_dir'

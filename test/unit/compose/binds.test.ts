@@ -28,12 +28,14 @@ const folder = (name: string): PathContent => ({
 const disk: Readonly<Record<string, PathContent>> = {
   'nginx.conf': file('events {}'),
   'acme.json': file('{}'),
+  'sentinel.conf': file('port 26379'),
   'app.db': file('SQLite\0'),
   touched: file(''),
   big: file(randomBytes(510_000)),
   half: file(randomBytes(400_000)),
   other: file(randomBytes(400_000)),
   src: folder('main.js'),
+  nginx: folder('templates'),
   blank: folder('.gitkeep'),
   huge: { kind: 'unshippable', reason: 'is huge' },
 }
@@ -43,12 +45,16 @@ interface Situation {
   readonly before?: PlacedBinds
   readonly directory?: string
   readonly disk?: typeof disk
+  /** The other keys of each service. */
+  readonly keys?: string
 }
 
 /** @param mounts the `volumes` of the services s0, s1, …, one in each line of the file. */
 function place(mounts: readonly string[], situation: Situation = {}): Promise<PlacedBinds> {
   const { onManager = false, before, directory = '/project' } = situation
-  const lines = mounts.map((volumes, at) => `  s${at}: { image: a, volumes: [${volumes}] }`)
+  const lines = mounts.map(
+    (volumes, at) => `  s${at}: { ${situation.keys ?? 'image: a'}, volumes: [${volumes}] }`,
+  )
   const device = 'volumes: { bound: { driver_opts: { type: none, o: bind, device: ./src } } }'
   const project = projectOfText(['services:', ...lines, device].join('\n'), { HOME: '/home' }, directory)
   return placeBinds(project, toStack(project, () => undefined).services, {
@@ -83,6 +89,7 @@ const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLa
     /compose.yaml:2: services.s0.volumes.0: .\/src is writable, .* node-1 does not have it. Add :ro/,
   ],
   ['./acme.json:/a', pinned, /is writable/],
+  ['./sentinel.conf:/usr/local/etc/redis/sentinel.conf', pinned, /is writable/],
   ['./app.db:/a', pinned, /is writable/],
   ['./touched:/a', pinned, /is writable/],
   ['./big:/a:ro', pinned, /is larger than 500 kB/],
@@ -116,6 +123,42 @@ for (const [mount, ...expected] of cases) {
     }
   })
 }
+
+test('a mount without :ro is not shipped if the service is seen to write to it', async () => {
+  const shell = (script: string) => `image: a, command: [sh, -c, ${JSON.stringify(script)}]`
+  const [conf, folder, templates] = [
+    './nginx.conf:/c/a',
+    './src:/etc/nginx/conf.d',
+    './half:/etc/nginx/templates/a:ro',
+  ]
+  const services: readonly (readonly [keys: string, mounts: string, outcome: string])[] = [
+    [shell("envsubst '$$HOST' < /c/a.in > /c/a && nginx"), conf, pinned],
+    [shell('envsubst < /c/a > /c/a.out && nginx'), conf, 'shipped'],
+    [shell('echo x >>"/c/a"'), conf, pinned],
+    [shell('echo x >/c/a'), `${conf}:ro`, 'shipped'],
+    [`${shell('echo x | tee a')}, working_dir: /c`, conf, pinned],
+    [shell('tee /b </c/a'), conf, 'shipped'],
+    [shell('chown -R app /c; app'), conf, pinned],
+    [shell('chown app /c; app /c/a'), conf, 'shipped'],
+    ['image: a, entrypoint: chmod 600 /c/a', conf, pinned],
+    [shell('cp /b /c/a'), conf, pinned],
+    [shell('cp -R /c/a /c'), conf, 'shipped'],
+    [shell('sed -i s/a/b/ /etc/nginx/conf.d/a'), folder, pinned],
+    [shell('sed s/a/b/ /etc/nginx/conf.d/a'), folder, 'shipped'],
+    ['image: nginx', folder, 'shipped'],
+    ['image: nginx', `${folder}, ${templates}`, pinned],
+    ['image: nginx, environment: [NGINX_ENVSUBST_OUTPUT_DIR=/tmp]', `${folder}, ${templates}`, 'shipped'],
+    ['image: "nginxproxy/nginx-proxy:1.6"', folder, pinned],
+    ['image: nginxproxy/nginx-proxy', './src:/etc/nginx/certs', 'shipped'],
+    ['image: nginx', './nginx:/etc/nginx', pinned],
+    ['image: influxdb', './nginx.conf:/etc/influxdb2/config.yml', pinned],
+    ['image: certbot/certbot', './src:/usr/share/nginx/html', pinned],
+  ]
+  for (const [keys, mounts, wanted] of services) {
+    const placed = await place([mounts], { keys, onManager: true })
+    assert.deepEqual(placed.services.map(outcome), [wanted], `${keys} with ${mounts}`)
+  }
+})
 
 test('services share one archive, and all archives of a stack have a limit', async () => {
   assert.equal((await place(['./half:/a:ro', './half:/b:ro'])).secrets.length, 1)
