@@ -47,7 +47,11 @@ export type Patch<T> = {
 
 /** Entries are JSON: as fast as any binary format here, and readable in a debugger. */
 export function encodeActions(actions: readonly Action[]): Uint8Array {
-  return Buffer.from(JSON.stringify(actions))
+  const text = JSON.stringify(actions)
+  // The log keeps an entry for long. A piece of the pool of `Buffer.from` would keep all 8 kB of it.
+  const data = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
+  data.write(text)
+  return data
 }
 
 /**

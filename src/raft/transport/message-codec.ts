@@ -103,7 +103,6 @@ function writeEntry(out: ByteWriter, { term, kind, data }: Entry): void {
 }
 
 /**
- * The data of entries are views of what is read.
  * @throws {MalformedError} for what is no message.
  */
 export function readMessage(from: ByteReader, envelope: { from: MemberId; to: MemberId }): Message {
@@ -152,11 +151,18 @@ function readEntries(from: ByteReader, prevIndex: number): Entry[] {
   for (let index = prevIndex + 1; index <= prevIndex + count; index++) {
     const kind = entryKinds[from.byte()]
     if (kind === undefined) throw new MalformedError('an entry of an unknown kind')
-    const entry = { index, kind, term: from.number(), data: from.bytes() }
+    const entry = { index, kind, term: from.number(), data: copyOf(from.bytes()) }
     if (kind === 'membership') checkMembershipEntry(entry)
     entries.push(entry)
   }
   return entries
+}
+
+/** The log keeps an entry for long. A view would keep the whole buffer that the socket read into. */
+function copyOf(bytes: Buffer): Buffer {
+  const copy = Buffer.allocUnsafeSlow(bytes.length)
+  bytes.copy(copy)
+  return copy
 }
 
 /** Once it is in the log it is too late: no member can go on with it. */

@@ -88,6 +88,12 @@ describe('raft messages on the wire', () => {
     }
   })
 
+  test('give each entry its own memory, so that the log does not keep the buffers of the socket', () => {
+    const frame = readFrame(messagesFrame([append(4, [entry(5, 100)])]), ends)
+    assert.ok(frame.kind === 'messages' && frame.messages[0]?.type === 'append')
+    assert.equal(frame.messages[0].entries[0]?.data.buffer.byteLength, 100)
+  })
+
   test('add little to the size of the entries', () => {
     const frame = messagesFrame([append(1000, [entry(1001, 1000), entry(1002, 1000)])])
     assert.ok(frame.length < 2030, `${frame.length} bytes`)

@@ -397,6 +397,13 @@ test('an empty entry moves the index and disturbs nothing in flight', async () =
   assert.equal((await write).version, 2)
 })
 
+test('an entry has its own memory, so that the log keeps nothing else', () => {
+  const actions = [{ op: 'remove', table: 'services', id: 'größe' }] as const
+  const data = encodeActions(actions)
+  assert.equal(data.buffer.byteLength, data.byteLength)
+  assert.deepEqual(decodeActions(data), actions)
+})
+
 test('an entry that does not fit the state stops the process', () => {
   const { store } = open()
   assert.throws(() => store.apply(1, encodeActions([{ op: 'remove', table: 'services', id: 's' }])))
