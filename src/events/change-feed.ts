@@ -14,6 +14,8 @@ export interface Changed {
 
 /** Removals that are remembered. A client that missed more must list the objects again. */
 const keptRemovals = 10_000
+/** Forgetting moves all the others, so it happens in steps. */
+const forgetStep = 200
 
 /**
  * Which objects changed since some version of the store, for clients that lost their connection. Versions are the same on
@@ -37,7 +39,7 @@ export class ChangeFeed {
         if (after === undefined) this.#removals.push(changed)
         for (const listener of this.#listeners) listener(changed)
       }
-      if (this.#removals.length > 2 * keptRemovals) this.#forget()
+      if (this.#removals.length > keptRemovals + forgetStep) this.#forget()
     })
   }
 

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ChangeFeed } from '../../src/events/change-feed.js'
+import { aTask, newObject } from '../lib/builders.js'
+import { memoryStore } from '../lib/memory-log.js'
+import { SimulatedEnv } from '../lib/simulated-env.js'
+
+test('the change feed remembers the last 10,000 removals, and hardly more', async () => {
+  const { store } = memoryStore(new SimulatedEnv())
+  const feed = new ChangeFeed(store)
+  const ids = Array.from({ length: 500 }, (_, at) => `task${at}`)
+  const versions: number[] = []
+  for (let step = 0; step < 22; step++) {
+    versions.push(feed.version)
+    await store.update((tx) => ids.forEach((id) => tx.create('tasks', newObject(aTask({ id })))))
+    await store.update((tx) => ids.forEach((id) => tx.remove('tasks', id)))
+  }
+  assert.deepEqual(
+    versions.slice(1, 3).map((version) => feed.since(version)?.length),
+    [undefined, 10_000],
+  )
+})
