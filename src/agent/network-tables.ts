@@ -1,3 +1,4 @@
+import { withAnySignal } from '../env/any-signal.js'
 import { sleep, type Env } from '../env/env.js'
 import type { DataPathDescription, NetworkTable, NetworkTables } from '../model/data-path.js'
 import { errorText } from '../model/errors.js'
@@ -140,8 +141,9 @@ export class NetworkTablesKeeper {
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
     this.#retryNow = () => pause.abort()
-    const ended = AbortSignal.any([this.#closing.signal, pause.signal])
-    await sleep(this.#env, delayMs, ended).catch(() => undefined)
+    await withAnySignal([this.#closing.signal, pause.signal], (ended) =>
+      sleep(this.#env, delayMs, ended).catch(() => undefined),
+    )
   }
 
   /** Begins at once: a host may crash right after a change, while no manager can repeat it. */

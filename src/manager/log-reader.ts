@@ -1,4 +1,5 @@
 import { LogCursors, selectedTasks } from '../dispatcher/index.js'
+import { anySignal } from '../env/any-signal.js'
 import { sleep, type Env } from '../env/env.js'
 import { clusterError, hasCode } from '../model/errors.js'
 import {
@@ -51,9 +52,10 @@ export async function* readLogs(
   while (!signal.aborted) {
     if (stopped.aborted) throw clusterError('Unavailable', 'this node is no longer a manager')
     const leaderChanged = host.leaderChanged()
+    const until = anySignal([signal, stopped, leaderChanged])
     try {
       const request = { selector, options, starts: cursors.starts() }
-      for await (const batch of host.read(request, AbortSignal.any([signal, stopped, leaderChanged]))) {
+      for await (const batch of host.read(request, until.signal)) {
         cursors.took(batch)
         const absent = absences.news(batch)
         if (batch.messages.length + absent.length > 0) yield { messages: batch.messages, absent }
@@ -65,6 +67,8 @@ export async function* readLogs(
       if (!hasCode(error, 'Unavailable')) throw error
       if (!options.follow && env.monotonicMs() - heardMs > patienceMs)
         throw incompleteLogs(['the swarm has no leader'])
+    } finally {
+      until.release()
     }
     await sleep(env, retryMs, signal).catch(() => undefined)
     retryMs = Math.min(2 * retryMs, maxRetryMs)

@@ -11,6 +11,7 @@ import {
 } from '../ca/index.js'
 import type { Finding } from '../doctor/index.js'
 import type { HostEngine } from '../engine/interface.js'
+import { anySignal } from '../env/any-signal.js'
 import { inTime } from '../env/deadline.js'
 import { sleep, type Env } from '../env/env.js'
 import { newId } from '../env/id.js'
@@ -475,7 +476,7 @@ export class SwarmRun {
   /** The others learn of this manager, or of its new address; in the background, since it may take long. */
   async #becomeMember(run: ManagerRun): Promise<void> {
     const { raftMemberId, advertiseAddr } = this.#state
-    const ended = AbortSignal.any([this.#stopping.signal, run.stopped])
+    const ended = anySignal([this.#stopping.signal, run.stopped]).signal
     const answer = await joinRaft(
       this.#env,
       {

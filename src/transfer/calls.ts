@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { request } from 'node:http'
 import { addAbortSignal, finished, type Duplex, type Readable } from 'node:stream'
 import { Type, type Static, type TSchema } from 'typebox'
+import { anySignal } from '../env/any-signal.js'
 import { asError } from '../env/as-error.js'
 import { SwarmError, errorText, isPassing } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
@@ -151,7 +152,7 @@ export function upload<Args extends TSchema, Result extends TSchema>(
 ): Promise<Static<Result>> {
   const ended = new AbortController()
   return withTunnel(target, signal, async (output) =>
-    feed(await open(AbortSignal.any([signal, ended.signal])), output, target, onBytes, asError),
+    feed(await open(anySignal([signal, ended.signal]).signal), output, target, onBytes, asError),
   ).finally(() => ended.abort())
 }
 

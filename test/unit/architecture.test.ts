@@ -140,3 +140,8 @@ test('promise chains are made only by SerialQueue', () => {
   })
   assert.deepEqual(chains, ['env/serial-queue.ts #last'])
 })
+
+test('signals are combined only by anySignal, because AbortSignal.any leaks', () => {
+  const users = files.filter((file) => readFileSync(file, 'utf8').includes('AbortSignal.any('))
+  assert.deepEqual(users, [])
+})

@@ -1,4 +1,5 @@
 import { createCsr, generateKey } from '../../ca/index.js'
+import { anySignal } from '../../env/any-signal.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText, isPassing } from '../../model/errors.js'
 import type { HostPort } from '../../node/addresses.js'
@@ -49,7 +50,7 @@ export class Crowd {
     const { names, manager, token } = this.#options
     const swarm = await this.#insist(signal, () => findSwarm(this.#env, manager, token))
     const failed = new AbortController()
-    const ended = AbortSignal.any([signal, failed.signal])
+    const ended = anySignal([signal, failed.signal]).signal
     const waiting = [...names]
     const joinNext = async () => {
       for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {

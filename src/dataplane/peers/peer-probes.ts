@@ -1,3 +1,4 @@
+import { withAnySignal } from '../../env/any-signal.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { NetworkTables } from '../../model/data-path.js'
@@ -79,7 +80,7 @@ export class PeerProbes {
     const closed = this.#closing.signal
     try {
       await withDeadline(this.#env, timeoutMs, (late) =>
-        this.#probe(peer.index, AbortSignal.any([closed, late])),
+        withAnySignal([closed, late], (signal) => this.#probe(peer.index, signal)),
       )
       peer.missed = 0
     } catch {

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { anySignal } from '../../env/any-signal.js'
 import { inTime } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../model/errors.js'
@@ -146,7 +147,19 @@ export class DockerEngine implements HostEngine {
    * @throws {SwarmError} Unavailable when the engine cannot be reached.
    */
   async stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
-    const until = signal === undefined ? this.#closed.signal : AbortSignal.any([signal, this.#closed.signal])
+    if (signal === undefined) return this.#stream(request, this.#closed.signal)
+    const until = anySignal([signal, this.#closed.signal])
+    try {
+      const answer = await this.#stream(request, until.signal)
+      answer.body.once('close', until.release)
+      return answer
+    } catch (error) {
+      until.release()
+      throw error
+    }
+  }
+
+  async #stream(request: EngineRequest, until: AbortSignal): Promise<EngineStream> {
     await this.#refresh()
     const send = () =>
       this.#connection.send(

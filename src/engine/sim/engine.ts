@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { anySignal } from '../../env/any-signal.js'
 import type { Env } from '../../env/env.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type {
@@ -51,9 +52,18 @@ export class SimulatedEngine implements HostEngine {
   }
 
   async stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse> {
-    const answered = await (answerArchiveCall(this.world, request.path, request.archive) ??
-      this.#ask(request, AbortSignal.any([signal, this.#closed.signal])))
-    return { status: answered.status, body: answered.stream ?? wholeBody(answered) }
+    const until = anySignal([signal, this.#closed.signal])
+    try {
+      const answered = await (answerArchiveCall(this.world, request.path, request.archive) ??
+        this.#ask(request, until.signal))
+      return {
+        status: answered.status,
+        body: thenCall(answered.stream ?? wholeBody(answered), until.release),
+      }
+    } catch (error) {
+      until.release()
+      throw error
+    }
   }
 
   #ask(request: EngineRequest, signal: AbortSignal): Promise<SimAnswer> {
@@ -77,7 +87,7 @@ export class SimulatedEngine implements HostEngine {
     const gone = new AbortController()
     const onClose = () => gone.abort(new Error('the client has gone'))
     response.once('close', onClose)
-    const signal = AbortSignal.any([gone.signal, this.#closed.signal])
+    const { signal } = anySignal([gone.signal, this.#closed.signal])
     const answered = await this.#answer(request, url, signal)
     response.writeHead(answered.status, headersOf(answered))
     if (request.method === 'HEAD' || answered.stream === undefined) {
@@ -184,5 +194,13 @@ async function readJson(request: IncomingMessage): Promise<unknown> {
     return JSON.parse(Buffer.concat(chunks).toString('utf8')) as unknown
   } catch (error) {
     throw new SwarmError('InvalidArgument', `invalid JSON: ${errorText(error)}`, { cause: error })
+  }
+}
+
+async function* thenCall<T>(chunks: AsyncIterable<T>, onEnd: () => void): AsyncGenerator<T> {
+  try {
+    yield* chunks
+  } finally {
+    onEnd()
   }
 }

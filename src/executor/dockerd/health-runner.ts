@@ -1,4 +1,5 @@
 import type { ContainerInspect } from '../../engine/answers.js'
+import { withAnySignal } from '../../env/any-signal.js'
 import { sleep, type Env } from '../../env/env.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import { parseTime } from '../../model/time.js'
@@ -126,7 +127,7 @@ export class HealthRunner {
     const late = new AbortController()
     const cancel = this.#env.after(timeoutMs, () => late.abort(new Error('the check hangs')))
     try {
-      await this.#api.runHealthCheck(id, AbortSignal.any([signal, late.signal]))
+      await withAnySignal([signal, late.signal], (ended) => this.#api.runHealthCheck(id, ended))
       return true
     } catch (error) {
       if (signal.aborted) throw error

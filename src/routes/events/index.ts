@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { anySignal } from '../../env/any-signal.js'
 import { inTime } from '../../env/deadline.js'
 import { isWithin, type TimeRange } from '../../events/event-log.js'
 import { encodeEvent, type SwarmEvent } from '../../events/event.js'
@@ -67,7 +68,7 @@ async function streamEvents(
 
   const stream = new ResponseStream(request, reply, format.contentType, closing)
   const ended = new AbortController()
-  const signal = AbortSignal.any([stream.signal, ended.signal])
+  const { signal } = anySignal([stream.signal, ended.signal])
   // The cluster's own events go on without.
   const onEngineEnd = (error: unknown) => {
     if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")

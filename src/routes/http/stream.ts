@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { anySignal } from '../../env/any-signal.js'
 
 /**
  * A response that is written bit by bit. Its head goes out at once; writing waits for slow clients.
@@ -12,7 +13,7 @@ export class ResponseStream {
   constructor(request: FastifyRequest, reply: FastifyReply, contentType: string, closing: AbortSignal) {
     const gone = new AbortController()
     const hangUp = () => gone.abort()
-    this.signal = AbortSignal.any([gone.signal, closing])
+    this.signal = anySignal([gone.signal, closing]).signal
     this.#response = reply.raw
     reply.hijack()
     reply.raw.once('close', hangUp)

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { anySignal } from '../../env/any-signal.js'
 import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import type { SwarmBackend } from '../backend.js'
@@ -19,7 +20,7 @@ export function watchRoute(app: FastifyInstance, { env, backend, closing }: Rout
     const timeout = new AbortController()
     const cancel =
       timeoutSeconds === undefined ? undefined : env.after(timeoutSeconds * 1000, () => timeout.abort())
-    const end = AbortSignal.any([stream.signal, timeout.signal])
+    const end = anySignal([stream.signal, timeout.signal]).signal
     for await (const line of linesUntil(end)) await stream.write(line)
     cancel?.()
     stream.end()

@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream'
+import { anySignal, withAnySignal } from '../../env/any-signal.js'
 import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
@@ -96,7 +97,7 @@ export class ImageCopy {
       args: { digest: this.#digest },
     }
     const holds = await withDeadline(this.#context.env, callTimeoutMs, (late) =>
-      invoke(call, AbortSignal.any([late, this.#abort.signal])),
+      withAnySignal([late, this.#abort.signal], (signal) => invoke(call, signal)),
     )
     const isRecorded = this.#context.store.view.localImages.get(this.#digest)?.holders.includes(node.id)
     if (holds !== isRecorded) await this.#record(node, holds)
@@ -119,7 +120,7 @@ export class ImageCopy {
     watch(0)
     const target = { peer: calleeOf(this.#context, this.#target, purpose), call: imageCalls.receive, args }
     const onBytes = (count: number) => (bytes += count)
-    const signal = AbortSignal.any([stalled.signal, this.#abort.signal])
+    const { signal, release } = anySignal([stalled.signal, this.#abort.signal])
     try {
       if (source.id === own.nodeId)
         await upload(
@@ -143,6 +144,7 @@ export class ImageCopy {
       throw error
     } finally {
       cancelWatch()
+      release()
     }
     const [from, to] = [source, this.#target].map(hostnameOf)
     env.log.info(

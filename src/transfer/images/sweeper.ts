@@ -1,3 +1,4 @@
+import { withAnySignal } from '../../env/any-signal.js'
 import { withDeadline } from '../../env/deadline.js'
 import { errorText } from '../../model/errors.js'
 import type { Node } from '../../model/objects.js'
@@ -62,7 +63,7 @@ export class Sweeper {
     const call = { peer: calleeOf(this.#context, node), call: imageCalls.sweep, args: { used } }
     const held = new Set(
       await withDeadline(env, callTimeoutMs, (late) =>
-        invoke(call, AbortSignal.any([late, this.#stopped.signal])),
+        withAnySignal([late, this.#stopped.signal], (signal) => invoke(call, signal)),
       ),
     )
     const wrong = before.filter(({ id, holders }) => held.has(id) !== holders.includes(node.id))
