@@ -16,7 +16,10 @@ export function processTree(root: number): readonly ProcessFacts[] {
       const stat = unlessGone(() => readFileSync(`/proc/${name}/stat`, 'utf8'))
       if (stat === undefined) return []
       // proc(5): the fields from `state` on.
-      const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ').map(Number)
+      const fields = stat
+        .slice(stat.lastIndexOf(')') + 2)
+        .split(' ')
+        .map(Number)
       const ticks = fields.slice(11, 15).reduce((sum, field) => sum + field, 0)
       return [{ pid: Number(name), parent: fields[1], cpuMs: ticks * msPerTick }]
     })

@@ -33,23 +33,46 @@ export async function playRound(cluster: TestCluster, round: number): Promise<vo
   const deploy = round % 4 < 2 ? deployAsDocker : deployAsSkep
   const streams = [await open(manager, '/events'), await open(manager, '/skep/v1/watch')]
   for (const version of [1, 2]) {
-    await deploy(manager, name, stackOf(name, round, version))
+    await done(`${name} to be deployed`, () => deploy(manager, name, stackOf(name, round, version)))
     await eventually(`version ${version} of ${name} to run`, async () => {
       const states = (await list(manager, 'tasks', name))
         .filter(({ Spec }) => JSON.stringify(Spec).includes(`VERSION=${version}`))
         .map(({ Status }) => Status?.State)
       const count = (state: string) => states.filter((other) => other === state).length
-      return count('running') === 2 && (version === 2 || count('failed') > 0)
+      return count('running') === 1 && (version === 2 || count('failed') > 0)
     })
     streams.push(await open(manager, `/services/${name}_web/logs?stdout=1&stderr=1&follow=1`))
   }
-  await call(manager, 'GET', `/services/${name}_db/logs?stdout=1`)
-  await call(manager, 'GET', '/services?status=1')
-  await call(manager, 'GET', '/skep/v1/status')
+  for (const path of [`/services/${name}_db/logs?stdout=1`, '/services?status=1', '/skep/v1/status'])
+    await done(path, () => call(manager, 'GET', path))
   // One client leaves before its service does, the others after it.
   streams.pop()?.destroy()
   await remove(cluster, manager, name)
   for (const stream of streams) stream.destroy()
+}
+
+/** Removes 11,000 tasks. That fills the lists of the last 10,000 removals and events, as 700 rounds would. */
+export async function fillHistories(manager: ClusterNode): Promise<void> {
+  const Replicas = 500
+  const filler = {
+    Name: 'filler',
+    Labels: { [namespaceLabel]: 'filler' },
+    Mode: { Replicated: { Replicas } },
+    TaskTemplate: { ContainerSpec: { Image: 'busybox' }, Placement: { Constraints: ['node.id==none'] } },
+  }
+  for (let step = 0; step < 22; step++) {
+    await done('the filler', () => call(manager, 'POST', '/skep/v1/stacks/filler', { services: [filler] }))
+    await taskCountIs(manager, Replicas)
+    await removeAll(manager, 'services', 'filler')
+    await taskCountIs(manager, 0)
+  }
+}
+
+async function taskCountIs(manager: ClusterNode, count: number): Promise<void> {
+  await eventually(
+    `${count} tasks`,
+    async () => (JSON.parse(await call(manager, 'GET', '/tasks')) as readonly Listed[]).length === count,
+  )
 }
 
 /** Version 2 changes `web` and the config. */
@@ -67,8 +90,8 @@ function stackOf(name: string, round: number, version: number): Stack {
   const Networks = [{ Target: `${name}_net` }]
   const web: ServiceSpec = {
     ...named('web'),
-    Mode: { Replicated: { Replicas: 2 } },
-    UpdateConfig: { Parallelism: 2, Monitor: 1e8 },
+    Mode: { Replicated: { Replicas: 1 } },
+    UpdateConfig: { Parallelism: 1, Monitor: 1e8 },
     EndpointSpec: { Ports: [{ TargetPort: 80, PublishedPort: 20_000 + (round % 10_000) }] },
     TaskTemplate: {
       Networks,
@@ -100,7 +123,10 @@ function stackOf(name: string, round: number, version: number): Stack {
   }
   const unplaced: ServiceSpec = {
     ...named('unplaced'),
-    TaskTemplate: { ContainerSpec: container('true'), Placement: { Constraints: [`node.labels.${name}==1`] } },
+    TaskTemplate: {
+      ContainerSpec: container('true'),
+      Placement: { Constraints: [`node.labels.${name}==1`] },
+    },
   }
   return {
     networks: [{ ...named('net'), Driver: 'overlay' }],
@@ -143,15 +169,26 @@ async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack):
 
 /** As `docker stack rm`. Then removes the volume, which the swarm otherwise remembers on purpose. */
 async function remove(cluster: TestCluster, manager: ClusterNode, name: string): Promise<void> {
-  for (const kind of ['services', 'secrets', 'configs', 'networks']) {
+  for (const kind of ['services', 'secrets', 'configs', 'networks']) await removeAll(manager, kind, name)
+  await taskCountIs(manager, 0)
+  const volume = `${name}_data`
+  await done(`${volume} to go`, async () => {
+    for (const node of cluster.nodes) await call(node, 'DELETE', `/volumes/${volume}?force=1`)
+    if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(volume))
+      await call(manager, 'POST', `/skep/v1/volumes/forget?name=${volume}`)
+  })
+}
+
+async function removeAll(manager: ClusterNode, kind: string, name: string): Promise<void> {
+  await done(`${kind} of ${name} to go`, async () => {
     for (const { Id, ID = Id } of await list(manager, kind, name))
-      await eventually(`${kind} of ${name} to go`, () => call(manager, 'DELETE', `/${kind}/${ID}`))
-  }
-  await eventually(`tasks of ${name} to go`, async () => (await call(manager, 'GET', '/tasks')).trim() === '[]')
-  for (const node of cluster.nodes)
-    await eventually(`the volume of ${name} to go`, () => call(node, 'DELETE', `/volumes/${name}_data?force=1`))
-  if ((await call(manager, 'GET', '/skep/v1/volumes')).includes(`${name}_data`))
-    await call(manager, 'POST', `/skep/v1/volumes/forget?name=${name}_data`)
+      await call(manager, 'DELETE', `/${kind}/${ID}`)
+  })
+}
+
+/** Repeats a step that is refused: an object is still in use, or the managers of a busy machine hold an election. */
+async function done(what: string, step: () => Promise<unknown>): Promise<void> {
+  await eventually(what, () => step().then(() => true))
 }
 
 async function list(manager: ClusterNode, kind: string, name: string): Promise<readonly Listed[]> {
@@ -167,9 +204,12 @@ async function call({ skepd }: ClusterNode, method: string, path: string, body?:
 }
 
 /** A stream that is read until the caller destroys it. */
-async function open({ skepd }: ClusterNode, path: string): Promise<IncomingMessage> {
-  const asked = get({ socketPath: skepd.socketPath, path, agent: false })
-  const [response] = (await once(asked, 'response')) as [IncomingMessage]
-  assert.equal(response.statusCode, 200, path)
-  return response.resume()
+function open({ skepd }: ClusterNode, path: string): Promise<IncomingMessage> {
+  return eventually(path, async () => {
+    const asked = get({ socketPath: skepd.socketPath, path, agent: false })
+    const [response] = (await once(asked, 'response')) as [IncomingMessage]
+    response.resume().on('error', () => response.destroy())
+    assert.equal(response.statusCode, 200, path)
+    return response
+  })
 }

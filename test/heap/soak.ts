@@ -3,9 +3,10 @@ import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TestCluster, type Site } from '../lib/cluster.js'
+import { censusOf, type Census } from './census.js'
 import { Probes } from './probes.js'
 import { processTree, unlessGone } from './processes.js'
-import { playRound } from './round.js'
+import { fillHistories, playRound } from './round.js'
 import { growthOf, type Point } from './trend.js'
 
 const minutes = Number(process.env['SKEP_HEAP_MINUTES'] ?? 60)
@@ -17,7 +18,10 @@ const snapshotFolder = process.env['SKEP_HEAP_SNAPSHOTS']
 const samples = Math.max(12, Math.round(minutes))
 
 /** By how much each measure may grow in the second half. The others are only printed. */
-const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 300, fds: 3, files: 3, processes: 1 }
+const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 500, fds: 3, files: 3, processes: 1 }
+
+/** Fewer new objects of one kind can be calls on their way, or a change of leader. */
+const leastLeakedObjects = 25
 
 /** Values by measure, such as `fds`, then by what was measured, such as `node-1`. */
 type Sample = Map<string, Map<string, number>>
@@ -38,24 +42,34 @@ export async function soak(sites: readonly Required<Site>[], engine: string): Pr
         wrap: (_node, ...args) => site.wrap?.(probes.node, ...args) ?? [probes.node, args],
       })),
     })
-    await cluster.init()
+    // A heap snapshot stops a node for seconds.
+    await cluster.init(1, ['--dispatcher-heartbeat 1m'])
     for (let number = 2; number <= nodes.length; number++)
       await cluster.join(number, number === 2 ? 'manager' : 'worker')
-    assertLevel(await play(cluster, nodes.map(({ probes }) => probes)))
+    await fillHistories(cluster.node(1))
+    assert.deepEqual(
+      await play(
+        cluster,
+        nodes.map(({ probes }) => probes),
+      ),
+      [],
+    )
   } finally {
     await cluster?.stop()
     for (const { probes } of nodes) probes.close()
   }
 }
 
-/** @returns the samples of the second half. */
-async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<readonly Sample[]> {
+/** @returns what has grown in the second half. */
+async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<readonly string[]> {
   const cpuMs = () => processTree(process.pid).reduce((sum, one) => sum + one.cpuMs, 0)
   const [startMs, startCpuMs] = [performance.now(), cpuMs()]
   const elapsedMs = () => performance.now() - startMs
   const periodMs = (minutes * 60_000) / samples
   const taken: Sample[] = []
+  const half = Math.floor(samples / 2)
   let round = 0
+  let middle = { round, censuses: new Map<string, Census>() }
   while (taken.length < samples) {
     // However busy the machine is, each sample follows at least one round.
     do {
@@ -70,10 +84,22 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
       const names = taken.length === 1 ? `  (${[...values.keys()].join(', ')})` : ''
       console.log(`  ${what.padEnd(10)}${[...values.values()].join(' ')}${names}`)
     }
-    if (snapshotFolder !== undefined && [Math.floor(samples / 2), samples].includes(taken.length))
-      await writeSnapshots(probes, join(snapshotFolder, `round-${round}`))
+    if (taken.length === half) middle = { round, censuses: await takeCensus(probes, 'middle') }
   }
-  return taken.slice(Math.floor(samples / 2))
+  const least = Math.max(leastLeakedObjects, (round - middle.round) / 2)
+  const end = await takeCensus(probes, 'end')
+  const multiplied = [...middle.censuses]
+    .flatMap(([heap, before]) =>
+      [...(end.get(heap) ?? [])].map(([kind, count]) => ({
+        kind: `${kind} in ${heap}`,
+        more: count - (before.get(kind) ?? 0),
+      })),
+    )
+    .sort((a, b) => b.more - a.more)
+  const described = ({ kind, more }: (typeof multiplied)[number]) => `${kind}: +${more}`
+  const growing = risingTrends(taken.slice(half))
+  console.log(`  ${'objects'.padEnd(10)}${multiplied.slice(0, 8).map(described).join(', ')}`)
+  return [...growing, ...multiplied.filter(({ more }) => more >= least).map(described)]
 }
 
 async function measure(cluster: TestCluster, probes: readonly Probes[]): Promise<Sample> {
@@ -87,7 +113,11 @@ async function measure(cluster: TestCluster, probes: readonly Probes[]): Promise
     }
     const tree = processTree(skepd.pid)
     note('processes', name, tree.length)
-    note('fds', name, tree.flatMap(({ pid }) => unlessGone(() => readdirSync(`/proc/${pid}/fd`)) ?? []).length)
+    note(
+      'fds',
+      name,
+      tree.flatMap(({ pid }) => unlessGone(() => readdirSync(`/proc/${pid}/fd`)) ?? []).length,
+    )
     const sizes = sizesBelow(skepd.dataRoot)
     note('files', name, sizes.length)
     note('disk kB', name, sizes.reduce((sum, size) => sum + size, 0) / 1000)
@@ -104,15 +134,22 @@ function sizesBelow(folder: string): readonly number[] {
   })
 }
 
-async function writeSnapshots(probes: readonly Probes[], folder: string): Promise<void> {
-  mkdirSync(folder, { recursive: true })
+/** The objects of all heaps. It finds a leak of one timer or listener in every second round, which is too small to weigh. */
+async function takeCensus(probes: readonly Probes[], moment: string): Promise<Map<string, Census>> {
+  const all = new Map<string, Census>()
   for (const [index, ofNode] of probes.entries()) {
-    for (const [program, snapshot] of await ofNode.snapshots())
-      writeFileSync(join(folder, `node-${index + 1}-${program}.heapsnapshot`), snapshot)
+    for (const [program, snapshot] of await ofNode.snapshots()) {
+      const name = `node-${index + 1} ${program}`
+      all.set(name, censusOf(snapshot))
+      if (snapshotFolder === undefined) continue
+      mkdirSync(join(snapshotFolder, moment), { recursive: true })
+      writeFileSync(join(snapshotFolder, moment, `${name}.heapsnapshot`), snapshot)
+    }
   }
+  return all
 }
 
-function assertLevel(half: readonly Sample[]): void {
+function risingTrends(half: readonly Sample[]): readonly string[] {
   const growing: string[] = []
   console.log('growth in the second half')
   for (const [what, values] of half.at(-1) ?? []) {
@@ -127,5 +164,5 @@ function assertLevel(half: readonly Sample[]): void {
     })
     console.log(`  ${what.padEnd(10)}${growths.join(', ')}`)
   }
-  assert.deepEqual(growing, [])
+  return growing
 }
