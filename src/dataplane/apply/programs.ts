@@ -1,5 +1,7 @@
 import { execFile } from 'node:child_process'
 import { errorText } from '../../model/errors.js'
+import { loadLibc } from '../netlink/libc.js'
+import { Spawner, type ProgramEnd, type SpawnRequest } from './spawn.js'
 
 /** Runs programs of the host. Tests replace it. */
 export interface Programs {
@@ -54,25 +56,37 @@ export class HostPrograms implements Programs {
   }
 }
 
-function execute(program: string, args: readonly string[], input: string): Promise<string> {
+let spawner: Promise<Pick<Spawner, 'run'>> | undefined
+
+async function execute(program: string, args: readonly string[], input: string): Promise<string> {
+  spawner ??= loadLibc().then(
+    (libc) => new Spawner(libc),
+    () => ({ run: fork }),
+  )
+  const PATH = [process.env['PATH'], folders].filter((part) => part !== undefined).join(':')
+  const env = { ...process.env, PATH, LC_ALL: 'C' }
+  const { status, stdout, stderr } = await (
+    await spawner
+  )
+    .run({ program, args, input, env, timeoutMs })
+    .catch((error: NodeJS.ErrnoException) => {
+      throw new ProgramError(program, error.code === 'ENOENT' ? notFound : error.message, undefined, '')
+    })
+  if (status === 0) return stdout
+  const command = [program, ...args].join(' ')
+  const reason = namingLines(stderr, input)
+  throw typeof status === 'string'
+    ? new ProgramError(command, `killed by ${status}`, undefined, reason)
+    : new ProgramError(command, `exit code ${status}`, status, reason)
+}
+
+/** For hosts where koffi does not load. */
+function fork({ program, args, input, env, timeoutMs }: SpawnRequest): Promise<ProgramEnd> {
   return new Promise((resolve, reject) => {
-    const path = [process.env['PATH'], folders].filter((part) => part !== undefined).join(':')
-    const options = {
-      env: { ...process.env, PATH: path, LC_ALL: 'C' },
-      timeout: timeoutMs,
-      killSignal: 'SIGKILL',
-      maxBuffer: Infinity,
-    } as const
+    const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
     const child = execFile(program, args, options, (error, stdout, stderr) => {
-      if (error === null) return resolve(stdout)
-      const { code, signal } = error
-      if (typeof code === 'string') {
-        const how = code === 'ENOENT' ? notFound : error.message
-        return reject(new ProgramError(program, how, undefined, ''))
-      }
-      const how = signal ? `killed by ${signal}` : `exit code ${code}`
-      const command = [program, ...args].join(' ')
-      reject(new ProgramError(command, how, code ?? undefined, namingLines(stderr, input)))
+      if (typeof error?.code === 'string') reject(error)
+      else resolve({ status: error?.signal ?? error?.code ?? 0, stdout, stderr })
     })
     child.on('exit', (_, signal) => {
       if (signal === null) return

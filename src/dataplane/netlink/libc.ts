@@ -1,5 +1,5 @@
 import { closeSync, openSync } from 'node:fs'
-import { getSystemErrorName } from 'node:util'
+import { getSystemErrorMap, getSystemErrorName } from 'node:util'
 import type Koffi from 'koffi'
 
 const CLONE_NEWNET = 0x4000_0000
@@ -9,12 +9,16 @@ export class SystemCallError extends Error {
   override readonly name = 'SystemCallError'
   /** `ENOBUFS` */
   readonly code: string
+  /** `file already exists`, with the kernel's explanation if it gave one. */
+  readonly reason: string
 
   /** @param errno positive. */
   constructor(call: string, errno: number, detail = '') {
     const code = getSystemErrorName(-errno)
     super(`${call}: ${code}${detail === '' ? '' : `: ${detail}`}`)
     this.code = code
+    const text = getSystemErrorMap().get(-errno)?.[1] ?? code
+    this.reason = detail === '' ? text : `${text}: ${detail}`
   }
 }
 
@@ -37,6 +41,16 @@ function bindAll(koffi: typeof Koffi) {
   const home = openSync('/proc/thread-self/ns/net', 'r')
   return {
     bind,
+    /** Binds a function that runs in a thread of libuv's pool. It resolves with the result, whatever that means. */
+    bindAsync(result: string, name: string, parameters: string) {
+      const call = libc.func(`${result} ${name}(${parameters})`)
+      return (...args: readonly unknown[]) =>
+        new Promise<number>((resolve, reject) => {
+          call.async(...args, (error: Error | null, value: number) =>
+            error ? reject(error) : resolve(value),
+          )
+        })
+    },
     poll: koffi.node.poll,
     /**
      * Runs `work` with this thread in another network namespace. Sockets and files below `/proc/sys/net` that `work`

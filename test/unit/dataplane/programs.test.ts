@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
+import { createHook } from 'node:async_hooks'
 import { execFileSync } from 'node:child_process'
 import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { HostPrograms, ProgramError } from '../../../src/dataplane/apply/programs.js'
+import { Spawner } from '../../../src/dataplane/apply/spawn.js'
+import { loadLibc } from '../../../src/dataplane/netlink/libc.js'
 
 test('a killed program delays nobody, even if its children live on', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
@@ -15,6 +18,37 @@ test('a killed program delays nobody, even if its children live on', async () =>
   })
   assert.ok(!existsSync(ended))
   rmSync(folder, { recursive: true })
+})
+
+test('programs run side by side without a fork of this process', async () => {
+  const created = new Set<string>()
+  const hook = createHook({ init: (_, type) => void created.add(type) }).enable()
+  const programs = new HostPrograms()
+  const inputs = Array.from({ length: 12 }, (_, index) => `ä${index}`.repeat(index * 50_000))
+  const outputs = await Promise.all(inputs.map((input) => programs.run('cat', [], input)))
+  hook.disable()
+  assert.ok(outputs.every((output, index) => output === inputs[index]))
+  assert.ok(!created.has('PROCESSWRAP'))
+})
+
+test('an error gives the exit code and stderr, or says that the program is missing', async () => {
+  const programs = new HostPrograms()
+  const unread = 'x'.repeat(1_000_000)
+  await assert.rejects(programs.run('sh', ['-c', 'echo no >&2; exit 3'], unread), {
+    exitCode: 3,
+    stderr: 'no\n',
+  })
+  for (const name of ['skep-missing', '/skep/missing'])
+    await assert.rejects(programs.run(name, []), { isMissing: true })
+})
+
+test('a program does not inherit that Node.js ignores SIGPIPE', async () => {
+  await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
+})
+
+test('a program that hangs is killed', async () => {
+  const request = { program: 'sleep', args: ['60'], input: '', env: process.env, timeoutMs: 1 }
+  assert.equal((await new Spawner(await loadLibc()).run(request)).status, 'SIGKILL')
 })
 
 test('a program that cannot start for lack of file descriptors is an error of that call only', async () => {
