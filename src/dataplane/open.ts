@@ -1,7 +1,7 @@
 import { join } from 'node:path'
+import { DirectPrograms } from './apply/direct-programs.js'
 import { lockHostNetwork } from './apply/lock.js'
 import { probeHost } from './apply/probe.js'
-import { HostPrograms } from './apply/programs.js'
 import { BootFile } from './boot-file.js'
 import { Dataplane, type DataplaneOptions } from './dataplane.js'
 import { Tunnel } from './encryption/tunnel.js'
@@ -11,7 +11,7 @@ import { NoDataPath } from './no-data-path.js'
 /** Carries the networks of this host, or says in its description why it cannot. */
 export async function openDataPath(options: DataplaneOptions): Promise<DataPath> {
   const { env, addr, stateDir } = options
-  const programs = new HostPrograms()
+  const programs = new DirectPrograms()
   const probed = await probeHost(programs, new BootFile(join(stateDir, 'trials.json')))
   if ('problem' in probed) return new NoDataPath(addr, probed.problem)
   const release = await lockHostNetwork()

@@ -5,7 +5,8 @@ import { connect } from 'node:net'
 import { dirname } from 'node:path'
 import { limitRequests } from '../../env/http-limits.js'
 import { errorText, SwarmError } from '../../model/errors.js'
-import { HostPrograms, type Programs } from '../apply/programs.js'
+import { DirectPrograms } from '../apply/direct-programs.js'
+import type { Programs } from '../apply/programs.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
 import { NetworkRecords } from './network-records.js'
 
@@ -42,7 +43,7 @@ export class NetworkPlugin {
       dataPath,
       recordsPath,
       socketPath = pluginSocketPath,
-      programs = new HostPrograms(),
+      programs = new DirectPrograms(),
     } = options
     const records = await NetworkRecords.open(env, recordsPath)
     const driver = new NetworkDriver({ env, dataPath, records, programs })

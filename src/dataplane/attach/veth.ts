@@ -53,7 +53,7 @@ export async function makeVeth(programs: Programs, place: VethPlace): Promise<vo
   try {
     await add()
   } catch (error) {
-    if (!(error instanceof ProgramError && error.stderr.includes('File exists'))) throw error
+    if (!(error instanceof ProgramError && error.stderr.includes('exists'))) throw error
     await removeVeth(programs, pair.outer, outerNamespace)
     await add()
   }
@@ -75,4 +75,4 @@ export async function removeVeth(
 
 /** `Cannot find device "x"`; `Cannot open network namespace "x": No such file or directory`. */
 const isGone = (error: unknown): boolean =>
-  error instanceof ProgramError && /Cannot find device|No such file or directory/.test(error.stderr)
+  error instanceof ProgramError && /Cannot find device|No such file or directory/i.test(error.stderr)

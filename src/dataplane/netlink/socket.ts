@@ -1,5 +1,6 @@
-import { closeSync } from 'node:fs'
+import { closeSync, write } from 'node:fs'
 import { constants } from 'node:os'
+import { promisify } from 'node:util'
 import { SystemCallError, type Libc } from './libc.js'
 import {
   attributeText,
@@ -20,6 +21,7 @@ const SOL_NETLINK = 270
 const NETLINK_ADD_MEMBERSHIP = 1
 const NETLINK_CAP_ACK = 10
 const NETLINK_EXT_ACK = 11
+const NLM_F_REQUEST = 1
 const NLM_F_REQUEST_ACK = 1 | 4
 const NLMSG_ERROR = 2
 const NLMSG_DONE = 3
@@ -126,6 +128,23 @@ export class NetlinkSocket {
       if (error !== undefined) throw error
     }
     return responses.filter((response) => !isEnd(response))
+  }
+
+  /**
+   * Sends requests from a thread of libuv's pool, so that the event loop does not wait for the kernel's locks. None may be
+   * a dump. Do not use or close the socket meanwhile.
+   * @returns for each request the refusal, the response, or undefined if it succeeded without one.
+   */
+  async requestInPool(
+    requests: readonly NetlinkRequest[],
+  ): Promise<readonly (SystemCallError | NetlinkMessage | undefined)[]> {
+    const encoded = requests.map((one, at) => encodeMessage({ ...one, flags: one.flags | NLM_F_REQUEST }, at))
+    if (encoded.length === 0) return []
+    await promisify(write)(this.#fd, Buffer.concat(encoded))
+    const { messages, isOverrun } = this.receive()
+    if (isOverrun) throw new SystemCallError('recv', ENOBUFS)
+    const results = new Map(messages.map((message) => [message.sequence, refusalOf(message) ?? message]))
+    return requests.map((_, at) => results.get(at))
   }
 
   /**

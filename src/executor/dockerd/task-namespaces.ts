@@ -1,5 +1,5 @@
 import { resolverAddress } from '../../dataplane/addresses.js'
-import { HostPrograms } from '../../dataplane/apply/programs.js'
+import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
 import { NamedNamespaces, namespacePath, type WantedHostPort } from '../../dataplane/attach/index.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
@@ -37,7 +37,7 @@ export class TaskNamespaces implements Attacher {
     this.#env = env
     this.#api = api
     this.#dataPath = dataPath
-    this.#namespaces = new NamedNamespaces(env, dataPath, new HostPrograms())
+    this.#namespaces = new NamedNamespaces(env, dataPath, new DirectPrograms())
     this.#onNode = new EngineNetworks(env, api)
   }
 
