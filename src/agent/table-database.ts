@@ -36,7 +36,7 @@ const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyM
 /** Network tables in the agent's SQLite file. */
 export class TableDatabase implements TableStorage {
   readonly #db: DatabaseThread
-  /** The tables on disk. An unchanged network is the same object, and is not written again. */
+  /** The tables on disk. Unchanged networks and nodes are the same objects, and are not written again. */
   #stored: NetworkTables | undefined
 
   constructor(db: DatabaseThread) {
@@ -70,8 +70,9 @@ export class TableDatabase implements TableStorage {
   async putTables(tables: NetworkTables): Promise<void> {
     const known = this.#stored?.networks ?? new Map()
     const { nodeId, port, nodes, networks } = tables
-    const head: HeadRow = { nodeId, port, nodes: [...nodes.values()] }
-    const ops: SqlOp[] = [put('', head)]
+    const isHeadSame =
+      this.#stored?.nodes === nodes && this.#stored.nodeId === nodeId && this.#stored.port === port
+    const ops = isHeadSame ? [] : [put('', { nodeId, port, nodes: [...nodes.values()] })]
     for (const id of known.keys())
       if (!networks.has(id)) ops.push({ sql: 'DELETE FROM networks WHERE id = ?', params: [id] })
     for (const [id, table] of networks) {
