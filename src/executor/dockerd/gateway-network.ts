@@ -27,14 +27,22 @@ export class GatewayNetwork {
     this.#isLocal = isLocal
   }
 
+  /** Whether `ensure` has nothing to do. */
+  isAmong(networks: readonly NetworkSummary[]): boolean {
+    return (
+      this.#isOurs &&
+      networks.some(({ Name, Driver }) => Name === gatewayNetworkName && Driver === driverName)
+    )
+  }
+
   /**
    * Makes the network where it is missing.
    * @returns why the engine's containers cannot be on the data path, if they cannot.
    * @throws {SwarmError} Unavailable when the engine is away.
    */
   async ensure(networks: readonly NetworkSummary[]): Promise<string | undefined> {
+    if (this.isAmong(networks)) return undefined
     const made = networks.find(({ Name }) => Name === gatewayNetworkName)
-    if (made?.Driver === driverName && this.#isOurs) return undefined
     if (this.#refusal !== undefined && this.#env.monotonicMs() < this.#refusal.untilMs) {
       return this.#refusal.problem
     }
@@ -90,7 +98,9 @@ const listening = 0x10000
 export async function listensHere(socketPath: string): Promise<boolean> {
   const wanted = await realpath(socketPath)
   // Num RefCount Protocol Flags Type St Inode Path
-  const lines = (await readFile('/proc/thread-self/net/unix', 'utf8')).split('\n').map((line) => line.split(/\s+/))
+  const lines = (await readFile('/proc/thread-self/net/unix', 'utf8'))
+    .split('\n')
+    .map((line) => line.split(/\s+/))
   for (const [, , , flags = '', , , , path = ''] of lines) {
     if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
     if (path === wanted || (await realpath(path).catch(() => path)) === wanted) return true

@@ -8,6 +8,7 @@ import type { AssignedTask } from '../interface.js'
 import { registryAuthHeader, type RegistryCredentials } from '../registry/credentials.js'
 import { noSuchImage } from '../task-errors.js'
 import type { EngineApi } from './api.js'
+import { SharedCall } from './shared-call.js'
 
 export interface ImagesOptions {
   /** Takes local images without asking their registry: dockerd's `DOCKER_SERVICE_PREFER_OFFLINE_IMAGE`. */
@@ -26,6 +27,8 @@ export class Images {
   readonly #env: Env
   readonly #api: ImageApi
   readonly #options: ImagesOptions
+  /** By image and login. The replicas of a service share their pulls, which registries count and limit. */
+  readonly #fetches = new Map<string, SharedCall<void>>()
 
   constructor(env: Env, api: ImageApi, options: ImagesOptions) {
     this.#env = env
@@ -41,15 +44,27 @@ export class Images {
   async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
       return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
+    const { registryAuth } = task
+    const key = `${image} ${registryAuth ?? ''}`
+    const fetch = this.#fetches.get(key) ?? new SharedCall((all) => this.#fetch(image, registryAuth, all))
+    this.#fetches.set(key, fetch)
+    try {
+      await fetch.run(signal)
+    } finally {
+      if (!fetch.hasCallers) this.#fetches.delete(key)
+    }
+  }
+
+  async #fetch(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
     const isFixed = image.includes('@') || /^(?:sha256:)?[0-9a-f]{64}$/.test(image)
     const mayBeLocal = isFixed || this.#options.preferOfflineImage === true
     if (mayBeLocal && (await this.#api.hasImage(image, signal))) return
     try {
-      await this.#pull(image, task.registryAuth, signal)
+      await this.#pull(image, registryAuth, signal)
     } catch (error) {
       if (signal.aborted) throw error
       const reason = errorText(error)
-      this.#env.log.warn({ taskId: task.id, image, err: reason }, 'pulling image failed')
+      this.#env.log.warn({ image, err: reason }, 'pulling image failed')
       if (!(await this.#api.hasImage(image, signal))) throw noSuchImage(image, reason, error)
     }
   }

@@ -26,6 +26,8 @@ import type { Attacher } from './attacher.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
+import { NetworkUsers } from './network-users.js'
+import { SharedCall } from './shared-call.js'
 
 /** From this version on a container can be created into several networks. */
 const severalEndpointsApi = '1.44'
@@ -34,6 +36,15 @@ const severalEndpointsApi = '1.44'
 interface Carrier {
   readonly name: string
   readonly driver: OverlayDriver
+}
+
+/** How the engine carries the networks of a task. */
+interface Carriage {
+  /** In the order of the task's networks. */
+  readonly carriers: readonly Carrier[]
+  readonly driver: OverlayDriver
+  /** Names of bridge networks from before the data path. */
+  readonly earlier: readonly string[]
 }
 
 export interface EngineNetworksOptions {
@@ -45,8 +56,7 @@ export interface EngineNetworksOptions {
 
 /**
  * Creates a network in the engine for each network of the swarm that a task here needs, for as long as containers use
- * it. The engine knows which networks exist, so nothing is lost with this process. Only tasks without a container yet
- * are remembered here.
+ * it. The engine knows which networks exist, so nothing is lost with this process.
  */
 export class EngineNetworks implements Attacher {
   readonly #env: Env
@@ -56,10 +66,19 @@ export class EngineNetworks implements Attacher {
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
   /** By task, the IDs of the swarm's networks that it asked for. */
-  readonly #planned = new Map<string, readonly string[]>()
+  readonly #planned = new NetworkUsers()
+  /** By task, the names of its container's networks at the last `tidy`. This includes tasks of an earlier process. */
+  readonly #seen = new NetworkUsers()
+  /** The engine may have a network that no task uses, so the end of any task is a reason to look. */
+  #hasStrays = true
+  readonly #listing = new SharedCall(async () => (this.#lastListed = await this.#api.listNetworks()))
+  #lastListed: readonly NetworkSummary[] = []
+  #removal: Promise<void> | undefined
   /** Networks are made and removed one after the other. */
   readonly #changes = new SerialQueue()
+  /** The `tidy` that has not begun yet. */
   #tidying: Promise<void> | undefined
+  #isTidying = false
 
   constructor(env: Env, api: EngineApi, options: EngineNetworksOptions = {}) {
     this.#env = env
@@ -115,19 +134,23 @@ export class EngineNetworks implements Attacher {
 
   /** The task's networks may have gone from it before. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
-    this.#planned.delete(task.id)
+    const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
-    await abortable(signal, this.tidy())
+    // A `tidy` in progress may have seen the container before it ended.
+    if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
   }
 
   tidy(): Promise<void> {
     this.#tidying ??= this.#changes.run(async () => {
       this.#tidying = undefined
+      this.#isTidying = true
       try {
         await this.#removeUnused()
       } catch (error) {
+        this.#hasStrays = true
         this.#env.log.warn({ err: errorText(error) }, 'could not remove unused networks; retrying later')
       }
+      this.#isTidying = false
     })
     return this.#tidying
   }
@@ -172,10 +195,7 @@ export class EngineNetworks implements Attacher {
       task.id,
       networks.map(({ network }) => network.id),
     )
-    const { carriers, driver, earlier } = await abortable(
-      signal,
-      this.#changes.run(() => this.#ensure(networks, signal)),
-    )
+    const { carriers, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
     if (isGatewayOnly) {
       const { gatewayNetwork } = driver
       const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]
@@ -190,24 +210,39 @@ export class EngineNetworks implements Attacher {
     return { endpoints, earlier }
   }
 
-  async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal) {
+  /** Tasks whose networks exist do not wait while the engine creates those of others. */
+  async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
+    // It began before this task was planned. Later ones spare the task's networks.
+    await this.#removal
+    const found = this.#find(networks, await this.#listing.run(signal))
+    return found ?? this.#changes.run(() => this.#create(networks, signal))
+  }
+
+  /** Undefined if the engine lacks something. */
+  #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): Carriage | undefined {
+    if (this.#dataPath !== undefined && !this.#gateway.isAmong(all)) return undefined
+    const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
+    const found = networks.map((place) => carrierOf(place, driver, all))
+    const carriers = found.flatMap(({ current }) => current ?? [])
+    if (carriers.length < networks.length) return undefined
+    return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
+  }
+
+  async #create(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
     signal.throwIfAborted()
-    const all = await this.#api.listNetworks()
+    // A task ahead in the queue may have created them.
+    const found = this.#find(networks, this.#lastListed)
+    if (found !== undefined) return found
+    const all = await this.#listing.run(signal)
     const driver = await this.#chooseDriver(all)
     const carriers: Carrier[] = []
     const earlier: string[] = []
     for (const place of networks) {
-      const own = isNodeLocal(place) ? bridgeDriver : driver
-      const made = all.filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === place.network.id)
-      const isCurrent = ({ Driver }: NetworkSummary) => own === bridgeDriver || Driver === own.name
-      const current = made.find(isCurrent)
-      const next = made.length === 0 ? own : successorDriver
-      earlier.push(...made.filter((network) => !isCurrent(network)).map(({ Name }) => Name))
-      carriers.push(
-        current === undefined
-          ? { name: await this.#make(place, next, all, signal), driver: next }
-          : { name: current.Name, driver: driverOf(current) },
-      )
+      const { current, earlier: names } = carrierOf(place, driver, all)
+      const next = names.length > 0 ? successorDriver : isNodeLocal(place) ? bridgeDriver : driver
+      this.#hasStrays ||= names.length > 0
+      earlier.push(...names)
+      carriers.push(current ?? { name: await this.#make(place, next, all, signal), driver: next })
     }
     return { carriers, driver, earlier }
   }
@@ -290,22 +325,24 @@ export class EngineNetworks implements Attacher {
 
   async #removeUnused(): Promise<void> {
     const networks = await this.#api.listNetworks(swarmNetworkIdLabel)
-    if (networks.length === 0) return
-    const planned = new Set([...this.#planned.values()].flat())
-    const used = new Set(
-      (await this.#api.listContainers())
-        .filter(({ State = '', Labels }) =>
-          Labels?.[taskIdLabel] === undefined ? activeStates.has(State) : !finishedStates.has(State),
-        )
-        .flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings?.Networks ?? {})),
-    )
+    const containers = networks.length === 0 ? [] : await this.#api.listContainers()
+    const standalone = new Set<string>()
+    this.#seen.clear()
+    for (const { State = '', Labels, NetworkSettings } of containers) {
+      const names = Object.keys(NetworkSettings?.Networks ?? {})
+      const taskId = Labels?.[taskIdLabel]
+      if (taskId !== undefined && !finishedStates.has(State)) this.#seen.set(taskId, names)
+      if (taskId === undefined && activeStates.has(State)) for (const name of names) standalone.add(name)
+    }
+    this.#hasStrays = false
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
     for (const network of networks) {
       // New tasks use the successor of a bridge network.
       const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
-      if ((planned.has(idOf(network)) && !isSucceeded) || used.has(network.Name)) continue
-      await this.#remove(network)
+      if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
+      if (standalone.has(network.Name)) this.#hasStrays = true
+      else await (this.#removal = this.#remove(network))
     }
   }
 
@@ -313,12 +350,32 @@ export class EngineNetworks implements Attacher {
     try {
       await this.#api.removeNetwork(Id)
     } catch (error) {
+      this.#hasStrays = true
       // Somebody may have put a container of their own into it.
       this.#env.log.debug(
         { network: Name, err: errorText(error) },
         'could not remove a network; retrying later',
       )
     }
+  }
+}
+
+/**
+ * The engine's networks for one of the swarm.
+ * @param driver of overlay networks.
+ */
+function carrierOf(
+  place: AssignedNetwork,
+  driver: OverlayDriver,
+  all: readonly NetworkSummary[],
+): { readonly current: Carrier | undefined; readonly earlier: readonly string[] } {
+  const made = all.filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === place.network.id)
+  const isCurrent = ({ Driver }: NetworkSummary) =>
+    isNodeLocal(place) || driver === bridgeDriver || Driver === driver.name
+  const current = made.find(isCurrent)
+  return {
+    current: current && { name: current.Name, driver: driverOf(current) },
+    earlier: made.filter((network) => !isCurrent(network)).map(({ Name }) => Name),
   }
 }
 

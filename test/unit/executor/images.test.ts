@@ -51,6 +51,17 @@ describe('images of tasks', () => {
     assert.deepEqual(api.logins, ['of the service'])
   })
 
+  it('are pulled once for all tasks that ask at the same time with the same login', async () => {
+    const api = new FakeApi(() => undefined)
+    const images = new Images(systemEnv(silentLog), api, {})
+    const ask = (registryAuth: string) =>
+      images.ensure(image, { ...aTask({ Image: image }), registryAuth }, never)
+    await Promise.all(['a', 'a', 'b', 'a'].map(ask))
+    assert.deepEqual(api.logins, ['a', 'b'])
+    await ask('a')
+    assert.deepEqual(api.logins, ['a', 'b', 'a'], 'the tag may have moved')
+  })
+
   it('are pulled with the login of the node if the registry refuses that of the service', async () => {
     const api = new FakeApi((used) => (used === header ? undefined : refused))
     const asked: string[] = []

@@ -4,6 +4,7 @@ import { DockerEngine, SimulatedEngine, SimWorld } from '../../../src/engine/ind
 import type { NetworkCreateBody } from '../../../src/engine/types.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
+import { taskIdLabel } from '../../../src/executor/container-config.js'
 import { EngineApi } from '../../../src/executor/dockerd/api.js'
 import { GatewayNetwork } from '../../../src/executor/dockerd/gateway-network.js'
 import { EngineNetworks } from '../../../src/executor/dockerd/networks.js'
@@ -11,6 +12,7 @@ import { TaskError } from '../../../src/executor/index.js'
 import { nodeLocalNetwork } from '../../../src/executor/task-networks.js'
 import { aTask, attached } from '../../contract/executor-suite.js'
 import { EngineServer } from '../../lib/engine-server.js'
+import { eventually } from '../../lib/eventually.js'
 import { MemoryDataPath } from '../../lib/memory-data-path.js'
 
 const never = new AbortController().signal
@@ -78,6 +80,51 @@ describe('networks of the swarm on an engine', () => {
     assert.deepEqual(world.networks.find('web')?.ipam.Config, [
       { Subnet: '10.60.0.0/24', Gateway: '10.60.0.1', IPRange: '10.60.0.1/32' },
     ])
+  })
+
+  it('are listed a few times for many tasks, and containers only after the last task', async (t) => {
+    await networks.tidy()
+    const [lists, containerLists] = [t.mock.method(api, 'listNetworks'), t.mock.method(api, 'listContainers')]
+    const last = taskIn(['web', 60, 2])
+    const others = Array.from({ length: 8 }, (_, index) => taskIn(['web', 60, 3 + index]))
+    await Promise.all([last, ...others].map((task) => networks.plan(task, never)))
+    for (const task of others) await networks.release(task, never)
+    assert.deepEqual([lists.mock.callCount(), containerLists.mock.callCount()], [3, 0])
+    await networks.release(last, never)
+    assert.deepEqual(custom(), [])
+  })
+
+  it('that exist are ready while the engine creates another one', async (t) => {
+    await networks.plan(taskIn(['web', 60, 2]), never)
+    const creation = t.mock.method(api, 'createNetwork', () => new Promise<void>(() => undefined))
+    void networks.plan(taskIn(['slow', 61, 2]), never)
+    await eventually('the creation to begin', () => creation.mock.callCount() > 0)
+    assert.equal((await networks.plan(taskIn(['web', 60, 3]), never)).NetworkMode, 'web')
+  })
+
+  it('are removed after the last task of an earlier daemon, and after a standalone container', async () => {
+    const [adopted, attachment] = [taskIn(['web', 60, 2]), taskIn(['back', 61, 2])]
+    const run = async (task: typeof adopted, Labels: Record<string, string>) => {
+      const { NetworkMode = '' } = await networks.plan(task, never)
+      const id = await api.createContainer(
+        task.id,
+        { Image: 'busybox', Labels, HostConfig: { NetworkMode } },
+        never,
+      )
+      await api.startContainer(id, never)
+      return id
+    }
+    const containers = [
+      [attachment, await run(attachment, {}), ['web']],
+      [adopted, await run(adopted, { [taskIdLabel]: adopted.id }), []],
+    ] as const
+    const later = new EngineNetworks(env, api)
+    await later.tidy()
+    for (const [task, id, left] of containers) {
+      await api.stopContainer(id, 0, never)
+      await later.release(task, never)
+      assert.deepEqual(custom(), left)
+    }
   })
 
   it('get another name if the engine already has a network of that name', async () => {

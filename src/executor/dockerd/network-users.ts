@@ -1,0 +1,33 @@
+/** Which tasks use which networks, so that the end of a task shows whether a network may be unused now. */
+export class NetworkUsers {
+  readonly #networksOf = new Map<string, readonly string[]>()
+  readonly #counts = new Map<string, number>()
+
+  isUsed(network: string): boolean {
+    return this.#counts.has(network)
+  }
+
+  /** Replaces the task's networks. */
+  set(taskId: string, networks: readonly string[]): void {
+    this.delete(taskId)
+    this.#networksOf.set(taskId, networks)
+    for (const network of networks) this.#counts.set(network, (this.#counts.get(network) ?? 0) + 1)
+  }
+
+  /** @returns whether the task was the last user of a network. */
+  delete(taskId: string): boolean {
+    const networks = this.#networksOf.get(taskId) ?? []
+    this.#networksOf.delete(taskId)
+    for (const network of networks) {
+      const others = (this.#counts.get(network) ?? 0) - 1
+      if (others > 0) this.#counts.set(network, others)
+      else this.#counts.delete(network)
+    }
+    return networks.some((network) => !this.isUsed(network))
+  }
+
+  clear(): void {
+    this.#networksOf.clear()
+    this.#counts.clear()
+  }
+}
