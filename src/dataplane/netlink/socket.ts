@@ -31,7 +31,7 @@ const errorBytes = 20
 /** `sockaddr_nl` */
 const addressBytes = 12
 
-const protocols = { route: 0, netfilter: 12 } as const
+const protocols = { route: 0, sockets: 4, netfilter: 12 } as const
 
 export interface NetlinkOptions {
   readonly protocol: keyof typeof protocols

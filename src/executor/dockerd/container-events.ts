@@ -91,6 +91,8 @@ export class ContainerEvents {
   #onEvent(text: string): void {
     if (text.trim() === '') return
     const { id, Action, Actor } = readAnswer(eventShape, 'GET /events', text)
+    // Each health check causes three of these, and none changes the container's state.
+    if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
     if (Action === 'start') this.#tellOfRunning(Actor?.Attributes)
     const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined

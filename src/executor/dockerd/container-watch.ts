@@ -46,16 +46,24 @@ export class ContainerWatch {
 
   /**
    * Looks at the container until `done` holds, sitting out an engine that cannot be reached.
+   * @param id of the container. If it is known, the first look can count, too.
    * @throws {TaskError} when it is gone.
    */
   async until(
     signal: AbortSignal,
     done: (container: ContainerInspect) => boolean,
+    id?: string,
   ): Promise<ContainerInspect> {
     let changed = true
     let wake = (): void => undefined
-    let off: (() => void) | undefined
     let diedWith: number | undefined
+    const onChange: ContainerListener = (exitCode) => {
+      diedWith = exitCode ?? diedWith
+      changed = true
+      wake()
+    }
+    // Listen first, then look: what happens in between is seen.
+    let off = id === undefined ? undefined : this.#listen(id, onChange)
     try {
       for (;;) {
         signal.throwIfAborted()
@@ -65,15 +73,9 @@ export class ContainerWatch {
           const container = await this.#inspect(signal)
           if (!hasEnded(container)) this.#isInSight = true
           if (isInBetween(container.State.Status)) waitMs = inBetweenMs
-          // Listen first, then look: what happens in between is seen.
-          if (off !== undefined && done(container)) return container
+          if (done(container)) return container
           if (off === undefined) {
-            if (done(container)) return container
-            off = this.#listen(container, (exitCode) => {
-              diedWith = exitCode ?? diedWith
-              changed = true
-              wake()
-            })
+            off = this.#listen(container.Id, onChange)
             continue
           }
         } catch (error) {
@@ -95,10 +97,10 @@ export class ContainerWatch {
   }
 
   /** Tells `listener` that the container may have changed; sees to its health check where the engine does not. */
-  #listen({ Id }: ContainerInspect, listener: ContainerListener): () => void {
+  #listen(id: string, listener: ContainerListener): () => void {
     const { api, events, health } = this.#host
-    const offs = [events.listen(Id, listener)]
-    if (api.engine.kind === 'podman') offs.push(health.watch(Id, () => listener()))
+    const offs = [events.listen(id, listener)]
+    if (api.engine.kind === 'podman') offs.push(health.watch(id, () => listener()))
     return () => {
       for (const off of offs) off()
     }

@@ -62,6 +62,8 @@ export class DockerController implements Controller {
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
   #task: AssignedTask
+  /** The container as the last step left it, for the status after that step. Undefined: ask the engine. */
+  #outcome: ContainerInspect | undefined
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
     this.#host = host
@@ -152,6 +154,7 @@ export class DockerController implements Controller {
 
   async start(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
+    this.#outcome = undefined
     const container = await this.#engineStep(signal, () => this.#mustInspect(signal))
     if (isCreated(container)) await this.#startCreated(container, signal)
     const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
@@ -159,6 +162,7 @@ export class DockerController implements Controller {
       signal,
       (state) => hasEnded(state) || (state.State.Running && !isHealthStarting(state)),
     )
+    this.#outcome = started
     if (started.State.Running && !isUnhealthy(started)) return
     // One that ended at once, without a check: it has started all the same, and `wait` tells how it ended.
     if (!started.State.Running && !hasCheck(started)) return
@@ -181,11 +185,12 @@ export class DockerController implements Controller {
   }
 
   async listening(signal: AbortSignal): Promise<void> {
-    const container = await this.#engineStep(signal, () => this.#mustInspect(signal))
+    const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
     // Podman names none for a container that began in a namespace of ours.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
-    if (sandbox !== '') await untilListening(sandbox, this.#task.endpoint?.ports ?? [], signal)
+    if (sandbox !== '')
+      await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
     await this.#host.networks.noteListening(this.#task.id)
   }
 
@@ -195,8 +200,10 @@ export class DockerController implements Controller {
 
   async wait(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted()
+    const id = this.#outcome?.Id
+    this.#outcome = undefined
     await this.#reportEnd(
-      await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state)),
+      await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state), id),
       signal,
     )
   }
@@ -209,6 +216,7 @@ export class DockerController implements Controller {
       await this.shutdown(signal)
       ended = await this.#watch.until(signal, hasEnded)
     }
+    this.#outcome = ended
     const { ExitCode, Error: text } = ended.State
     const error = exitError(ExitCode, unhealthy ? unhealthyText : text)
     if (error !== undefined) throw error
@@ -232,14 +240,16 @@ export class DockerController implements Controller {
     await this.#host.networks.release(this.#task, signal)
   }
 
-  /** Sees to it that the container does not run. */
-  async #ended(signal: AbortSignal): Promise<void> {
+  /** Sees to it that the container does not run. @returns its ID, if it exists. */
+  async #ended(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
-    await this.#engineStep(signal, async () => {
+    this.#outcome = undefined
+    return this.#engineStep(signal, async () => {
       const container = await this.#inspect(signal)
-      if (container === undefined) return
+      if (container === undefined) return undefined
       const { Running, Status } = container.State
       if (Running || Status === 'restarting') await this.#stop(container.Id, signal)
+      return container.Id
     })
   }
 
@@ -252,18 +262,18 @@ export class DockerController implements Controller {
   }
 
   async remove(signal: AbortSignal): Promise<void> {
-    await this.#ended(signal)
+    let id = await this.#ended(signal)
     await this.#engineStep(signal, async () => {
-      for (;;) {
-        const container = await this.#inspect(signal)
-        if (container === undefined) break
+      while (id !== undefined) {
         try {
-          await this.#host.api.removeContainer(container.Id, signal)
+          await this.#host.api.removeContainer(id, signal)
+          break
         } catch (error) {
           // A removal that another call began is waited for by looking again.
           const inProgress = hasCode(error, 'AlreadyExists')
           if (!isNotFound(error) && !inProgress) throw error
           await sleep(this.#host.env, removalRetryMs, signal)
+          id = (await this.#inspect(signal))?.Id
         }
       }
       await this.#host.files.remove(this.#task.id)
@@ -272,7 +282,7 @@ export class DockerController implements Controller {
   }
 
   async containerStatus(): Promise<ContainerStatus | undefined> {
-    const container = await this.#inspect()
+    const container = this.#outcome ?? (await this.#inspect())
     if (container === undefined) return undefined
     const { Pid, ExitCode } = container.State
     return { containerId: container.Id, pid: Pid, exitCode: ExitCode }
@@ -291,7 +301,7 @@ export class DockerController implements Controller {
   }
 
   async portStatus(): Promise<readonly PortConfig[]> {
-    const container = await this.#inspect()
+    const container = this.#outcome ?? (await this.#inspect())
     const ports = new Map<string, PortConfig>()
     for (const [key, bindings] of Object.entries(container?.NetworkSettings.Ports ?? {})) {
       const [target, protocol = 'tcp'] = key.split('/')

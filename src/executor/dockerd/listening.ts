@@ -1,10 +1,16 @@
 import { execFile } from 'node:child_process'
+import { loadLibc, type Libc } from '../../dataplane/netlink/libc.js'
+import { openPorts, type OpenPort } from '../../dataplane/ports/open-ports.js'
+import { sleep, type Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
 import type { PortConfig } from '../../model/spec/index.js'
 
 /** How long a service may take that publishes ports, and one that may never listen. */
-const publishedSeconds = 60
-const otherSeconds = 10
-const looksPerSecond = 10
+const publishedMs = 60_000
+const otherMs = 10_000
+/** The pause between two looks grows with the container's age, within these limits. */
+const minPauseMs = 20
+const maxPauseMs = 250
 
 /**
  * Waits until all ports of its arguments (`tcp/1F90`), or any TCP port without arguments, are listened on. Sockets on
@@ -30,7 +36,7 @@ while [ "$looks" -gt 0 ]; do
   done
   [ -n "$missing" ] || exit 0
   looks=$((looks - 1))
-  sleep ${1 / looksPerSecond}
+  sleep ${maxPauseMs / 1000}
 done
 `
 
@@ -39,16 +45,51 @@ done
  * also after a while, because a container need not listen, and when nobody can look.
  * @param sandbox path of the container's network namespace. The engine's PIDs may be others than ours.
  */
-export function untilListening(
+export async function untilListening(
+  env: Env,
   sandbox: string,
   ports: readonly PortConfig[],
   signal: AbortSignal,
 ): Promise<void> {
-  const wanted = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
-    Protocol === 'sctp' ? [] : [`${Protocol}/${TargetPort.toString(16).toUpperCase().padStart(4, '0')}`],
+  const wanted = ports.flatMap(({ Protocol = 'tcp', TargetPort: port = 0 }): OpenPort[] =>
+    Protocol === 'sctp' ? [] : [{ protocol: Protocol === 'udp' ? 'udp' : 'tcp', port }],
   )
-  const looks = (wanted.length > 0 ? publishedSeconds : otherSeconds) * looksPerSecond
-  const args = [`--net=${sandbox}`, 'sh', '-c', script, 'sh', String(looks), ...wanted]
+  const patienceMs = wanted.length > 0 ? publishedMs : otherMs
+  const startMs = env.monotonicMs()
+  try {
+    const libc = await loadLibc()
+    while (!isListening(libc, sandbox, wanted)) {
+      const ageMs = env.monotonicMs() - startMs
+      if (ageMs >= patienceMs) return
+      await sleep(env, Math.min(minPauseMs + ageMs / 10, maxPauseMs), signal)
+    }
+  } catch (error) {
+    signal.throwIfAborted()
+    env.log.debug({ err: errorText(error) }, "cannot ask the kernel for a container's sockets; reading /proc")
+    await runScript(sandbox, wanted, patienceMs, signal)
+  }
+}
+
+function isListening(libc: Libc, sandbox: string, wanted: readonly OpenPort[]): boolean {
+  if (wanted.length === 0) return openPorts(libc, sandbox, new Set(['tcp'])).length > 0
+  const open = openPorts(libc, sandbox, new Set(wanted.map(({ protocol }) => protocol)))
+  const names = new Set(open.map(nameOf))
+  return wanted.every((port) => names.has(nameOf(port)))
+}
+
+/** `tcp/1F90` */
+const nameOf = ({ protocol, port }: OpenPort): string =>
+  `${protocol}/${port.toString(16).toUpperCase().padStart(4, '0')}`
+
+/** For hosts where koffi does not load, or the kernel cannot list sockets. Each look costs some 10 ms of CPU time. */
+function runScript(
+  sandbox: string,
+  wanted: readonly OpenPort[],
+  patienceMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const looks = String(patienceMs / maxPauseMs)
+  const args = [`--net=${sandbox}`, 'sh', '-c', script, 'sh', looks, ...wanted.map(nameOf)]
   return new Promise((resolve, reject) => {
     execFile('nsenter', args, { signal }, () => {
       if (signal.aborted) reject(signal.reason as Error)

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { loadLibc } from '../../src/dataplane/netlink/libc.js'
+import { openPorts } from '../../src/dataplane/ports/open-ports.js'
+import { eventually } from '../lib/eventually.js'
+import { Machine } from '../lib/machine.js'
+import { needs } from '../lib/needs.js'
+
+const server = `
+const listen = (port, host) => new Promise((done) => require('net').createServer().listen(port, host, done))
+const bind = (port, host) => new Promise((done) => require('dgram').createSocket('udp4').bind(port, host, done))
+Promise.all([
+  listen(80, '0.0.0.0'), listen(443, '::'), bind(53, '0.0.0.0'),
+  listen(1, '127.0.0.11'), listen(2, '::1'), listen(3, '::ffff:127.0.0.1'), bind(4, '127.0.0.11'),
+]).then(() => console.log('ready'))
+`
+
+suite('the open ports of a namespace', { skip: needs('netns') }, () => {
+  let machine: Machine
+  before(async () => {
+    machine = await Machine.boot('ports')
+  })
+  after(() => machine.stop())
+
+  test('are those of both families, without the ones on the loopback device', async () => {
+    const started = machine.spawn('server', process.execPath, ['-e', server])
+    await eventually('the server to listen', () => started.log().includes('ready'))
+    assert.deepEqual(
+      openPorts(await loadLibc(), `/proc/${machine.initPid}/ns/net`, new Set(['tcp', 'udp'])),
+      [
+        { protocol: 'tcp', port: 80 },
+        { protocol: 'tcp', port: 443 },
+        { protocol: 'udp', port: 53 },
+      ],
+    )
+  })
+})
