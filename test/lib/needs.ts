@@ -10,7 +10,8 @@ import { networkTools } from './network-tools.js'
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;
  * `debian`: a Debian of its own, with systemd; `apt`, `conda`: packages of Debian 12 and of conda-forge; `dnsmasq`: a DNS server;
- * `schedstat`: the processor time of a thread; `musl`, `python`, `go`, `java`, `rust`: their tools.
+ * `schedstat`: the processor time of a thread; `accounting`: the kernel's records of ended processes;
+ * `musl`, `python`, `go`, `java`, `rust`: their tools.
  */
 export type Need =
   | 'engine'
@@ -25,6 +26,7 @@ export type Need =
   | 'wireguard'
   | 'sctp'
   | 'schedstat'
+  | 'accounting'
   | 'prometheus'
   | 'chromium'
   | 'packages'
@@ -84,6 +86,8 @@ function lacking(need: Need): string | undefined {
       return existsSync('/proc/net/sctp') ? undefined : 'the kernel module sctp'
     case 'schedstat':
       return existsSync('/proc/thread-self/schedstat') ? undefined : '/proc/thread-self/schedstat not found'
+    case 'accounting':
+      return existsSync('/proc/sys/kernel/acct') ? without('perl') : 'process accounting'
     case 'prometheus':
       return without('promtool')
     case 'chromium':

@@ -1,0 +1,143 @@
+import assert from 'node:assert/strict'
+import { after, before, suite, test, type TestContext } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
+import { groupBy } from '../../src/env/group-by.js'
+import { eventually } from '../lib/eventually.js'
+import type { Host } from '../lib/host.js'
+import { Hosts } from '../lib/hosts.js'
+import { needs } from '../lib/needs.js'
+import { ProcessAccounting } from '../lib/process-accounting.js'
+import { Skepd } from '../lib/skepd.js'
+import { isSoak } from '../sim/seeds.js'
+
+/** What Skep's processes did, by name. */
+interface Work {
+  readonly programs: readonly string[]
+  readonly engineCalls: readonly string[]
+}
+
+type Budget = Readonly<Record<keyof Work, number>>
+
+/** For a task in an overlay network that has another task on the node. Lower these numbers when you can. */
+const budgets = {
+  start: { programs: 99, engineCalls: 12 },
+  stop: { programs: 99, engineCalls: 5 },
+  idleMinute: { programs: 99, engineCalls: 99 },
+} satisfies Record<string, Budget>
+
+/** Periodic work falls into some rounds, so the cheapest round counts. */
+const rounds = 3
+/** On a slow machine, these fall into every round. */
+const periodicCall = /^GET \/(_ping|info|version)$/
+
+suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') }, () => {
+  let hosts: Hosts
+  let host: Host
+  let accounting: ProcessAccounting
+  let skepd: Skepd
+  const starts: Work[] = []
+  const stops: Work[] = []
+
+  before(async () => {
+    hosts = await Hosts.create([{ engine: 'docker', args: ['--debug'] }])
+    host = hosts.host(1)
+    await host.startEngine()
+    accounting = await ProcessAccounting.start(host)
+    skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap: accounting.wrap })
+    await call('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address })
+    await call('POST', '/networks/create', { Name: 'app', Driver: 'overlay' })
+    await start('first')
+    assert.ok(accounting.ended().includes('nft'), 'the kernel counts the programs of skepd')
+    for (let round = 0; round < rounds; round++) {
+      starts.push(await workOf(() => start('next')))
+      stops.push(await workOf(() => stop('next')))
+    }
+  })
+
+  after(async () => {
+    await skepd.kill()
+    await skepd.stop()
+    await hosts.stop()
+  })
+
+  test('for the start of a task stays within its budget', (t) => {
+    assertWithin(t, budgets.start, cheapest(starts))
+  })
+
+  test('for the stop of a task stays within its budget', (t) => {
+    assertWithin(t, budgets.stop, cheapest(stops))
+  })
+
+  if (isSoak) {
+    test('in an idle minute stays within its budget', async (t) => {
+      assertWithin(t, budgets.idleMinute, await workOf(() => setTimeout(60_000)))
+    })
+  }
+
+  async function call(method: string, path: string, body?: object): Promise<string> {
+    const { status, text } = await skepd.request(method, path, { body })
+    assert.ok(status < 300, text)
+    return text
+  }
+
+  /** Until the managers know that the task accepts connections. */
+  async function start(Name: string): Promise<void> {
+    const ContainerSpec = { Image: 'whoami:latest', StopSignal: 'SIGKILL' }
+    await call('POST', '/services/create', {
+      Name,
+      TaskTemplate: { ContainerSpec, Networks: [{ Target: 'app' }] },
+    })
+    const filters = encodeURIComponent(JSON.stringify({ service: [Name] }))
+    await eventually(`${Name} to run`, async () =>
+      (await call('GET', `/tasks?filters=${filters}`)).includes('"State":"running"'),
+    )
+  }
+
+  /** Until the container is gone. */
+  async function stop(name: string): Promise<void> {
+    const removals = () => engineCalls().filter((made) => made === 'DELETE /containers/ID').length
+    const earlier = removals()
+    await call('DELETE', `/services/${name}`)
+    await eventually(`the removal of ${name}`, () => removals() > earlier)
+  }
+
+  /** From the log of dockerd, whose format changed in version 28. */
+  function engineCalls(): readonly string[] {
+    const lines = host
+      .log()
+      .matchAll(/(?:Calling|handling) ([A-Z]+) (?:request.*request-url="?)?(\/[^\s?"]*)/g)
+    return Array.from(lines, ([, method, path = '']) => {
+      const general = path.replace(/^\/v[\d.]+/, '').replace(/^(\/containers)\/(?!create|json)[^/]+/, '$1/ID')
+      return `${method} ${general}`
+    })
+  }
+
+  async function workOf(action: () => Promise<void>): Promise<Work> {
+    const [programs, calls] = [accounting.ended().length, engineCalls().length]
+    await action()
+    return { programs: accounting.ended().slice(programs), engineCalls: engineCalls().slice(calls) }
+  }
+})
+
+function cheapest(works: readonly Work[]): Work {
+  const shortest = (lists: readonly (readonly string[])[]) =>
+    lists.reduce((a, b) => (b.length < a.length ? b : a))
+  return {
+    programs: shortest(works.map(({ programs }) => programs)),
+    engineCalls: shortest(
+      works.map(({ engineCalls }) => engineCalls.filter((call) => !periodicCall.test(call))),
+    ),
+  }
+}
+
+function assertWithin(t: TestContext, budget: Budget, work: Work): void {
+  for (const kind of ['programs', 'engineCalls'] as const) {
+    const counts = Array.from(
+      groupBy(work[kind], (name) => name),
+      ([name, all]) => `${all.length} × ${name}`,
+    )
+    const text = `${work[kind].length} ${kind}, and the budget is ${budget[kind]}: ${counts.join(', ')}`
+    assert.ok(work[kind].length <= budget[kind], text)
+    t.diagnostic(text)
+  }
+}
