@@ -10,6 +10,7 @@ import { currentDockerUsr } from '../test/lib/current-docker.js'
 import { needs } from '../test/lib/needs.js'
 import { skepPath } from '../test/lib/programs.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
+import { hostFlags, measureHost } from './host/suite.js'
 import { measureLimits } from './limits.js'
 import { measureNetworkControl } from './network-control.js'
 import { measureThroughput } from './throughput.js'
@@ -59,13 +60,15 @@ const { values } = parseArgs({
     suite: { type: 'string', default: 'limits,api,nodes,start,cluster' },
     'current-docker': { type: 'boolean', default: false },
     output: { type: 'string' },
+    ...hostFlags,
   },
 })
-const suites = values.suite.split(',')
+const hasHost = values.suite.split(',').includes('host')
+const suites = values.suite.split(',').filter((name) => name !== 'host')
 const ofSkep = suites.filter((name) => !Object.hasOwn(ownSuites, name))
 const options = values['current-docker'] ? ['--dockerd-usr', currentDockerUsr()] : []
 const { results } = ofSkep.length === 0 ? { results: [] } : runSkepBench(ofSkep, options)
-if (ofSkep.length === 0) console.error(header())
+if (ofSkep.length === 0 && suites.length > 0) console.error(header())
 const rows: Row[] = []
 for (const name of suites) {
   await ownSuites[name]?.((row) => {
@@ -73,6 +76,7 @@ for (const name of suites) {
     console.error(formatRow(row))
   })
 }
+if (hasHost) rows.push(...(await measureHost(values)))
 const report = reportOf(env, rows)
 if (values.output !== undefined) {
   const all = { ...report, results: [...results, ...report.results] }

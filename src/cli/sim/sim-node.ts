@@ -36,6 +36,8 @@ export interface SimNodeShape {
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
+  /** Makes real nodes put the node into their kernel, under this address. For benchmarks. */
+  readonly dataPathAddrOf?: (name: string) => string
 }
 
 const renewalRetryMs = 60_000
@@ -140,13 +142,14 @@ export class SimNode {
   }
 
   #newAgent(): Agent {
+    const addr = this.#shape.dataPathAddrOf?.(this.name)
     return new Agent(this.#env, {
       nodeId: this.#member.nodeId,
       hostname: this.name,
       executor: new SimExecutor(this.#world),
       dbPath: '',
       storage: this.#tasks,
-      network: simulatedNetwork,
+      network: { ...simulatedNetwork, ...(addr !== undefined && { description: { addr } }) },
       dial: (timeoutMs) => this.#gate.pass(() => this.#dial(timeoutMs)),
       describe: (description) => {
         const { certificatePem, rootPem } = this.#member.credentials

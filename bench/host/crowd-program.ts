@@ -1,0 +1,21 @@
+// `node crowd-program.js COUNT MANAGER TOKEN`: joins simulated workers that real nodes take for real ones.
+import { Crowd } from '../../src/cli/sim/crowd.js'
+import { silentLog } from '../../src/env/log.js'
+import { systemEnv } from '../../src/env/system.js'
+
+const [count, host = '', token = ''] = process.argv.slice(2)
+const env = systemEnv(silentLog)
+const crowd = new Crowd(env, {
+  names: Array.from({ length: Number(count) }, (_, index) => String(index)),
+  shape: {
+    cpus: 1,
+    memoryBytes: 1e9,
+    labels: [],
+    dataPathAddrOf: (name) => `10.202.${Math.floor(Number(name) / 250)}.${(Number(name) % 250) + 1}`,
+  },
+  manager: { host, port: 2377 },
+  token,
+  randomInt: (bound) => env.randomInt(bound),
+})
+await crowd.join(new AbortController().signal, () => undefined)
+console.log('joined')

@@ -1,0 +1,41 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Host } from '../../test/lib/host.js'
+import type { Container } from './lab.js'
+
+const resolver = '127.0.0.11'
+const seconds = 2
+
+const inNetworkOf = ({ pid }: Container) => ['--target', String(pid), '--net']
+
+/** @throws {Error} unless the container's resolver knows its service. */
+export async function resolveOwnService(host: Host, container: Container): Promise<void> {
+  const lookup = ['busybox', 'nslookup', '-type=a', '-timeout=1', `${container.service}.`, resolver]
+  const output = await host.exec('nsenter', ...inNetworkOf(container), ...lookup)
+  if (!/^Address: 10\./m.test(output)) throw new Error(`${container.service} does not resolve: ${output}`)
+}
+
+/**
+ * Asks a container's resolver for a name with `dnsperf`: first one query at a time, then 20.
+ * @throws {Error} if a response is not NOERROR.
+ */
+export async function measureDns(
+  host: Host,
+  container: Container,
+  name: string,
+): Promise<{ readonly latencyMicroseconds: number; readonly queriesPerSecond: number }> {
+  const file = join(host.dir, 'queries')
+  writeFileSync(file, `${name} A\n`)
+  const dnsperf = async (outstanding: number, figure: RegExp) => {
+    const flags = `-s ${resolver} -d ${file} -l ${seconds} -q ${outstanding}`.split(' ')
+    const output = await host.exec('nsenter', ...inNetworkOf(container), 'dnsperf', ...flags)
+    if (!/Response codes: +NOERROR \d+ \(100/.test(output)) throw new Error(`${name} failed: ${output}`)
+    return Number(figure.exec(output)?.[1])
+  }
+  // V8 compiles only code that runs often.
+  await dnsperf(20, /$/)
+  return {
+    latencyMicroseconds: 1e6 * (await dnsperf(1, /Average Latency \(s\): +([\d.]+)/)),
+    queriesPerSecond: await dnsperf(20, /Queries per second: +([\d.]+)/),
+  }
+}

@@ -1,0 +1,72 @@
+import type { Row } from '../../src/cli/bench/table.js'
+import type { Contender } from './lab.js'
+
+interface Definition {
+  readonly name: string
+  readonly unit: string
+  readonly moreIsBetter?: true
+  /** Skep's goal, from the figures of Docker's swarm and of `docker run`. They are NaN if they were not measured. */
+  readonly goal?: (swarm: number, run: number) => number
+}
+
+const definitions = {
+  first: { name: 'first task in a new network', unit: 'ms', goal: (swarm) => 0.5 * swarm },
+  scale: { name: 'scale from 1 to 31 replicas', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  networks: { name: '30 networks with one service each', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  remove: { name: 'remove 31 replicas', unit: 'ms', goal: (swarm) => 0.6 * swarm },
+  update: { name: 'rolling update of 30 replicas', unit: 'ms', goal: (swarm) => swarm },
+  reboot: { name: 'reboot until 30 tasks serve', unit: 'ms', goal: (swarm) => swarm },
+  idleCpu: { name: 'idle CPU, all processes', unit: '%', goal: (swarm) => swarm + 1 },
+  idleStarts: { name: 'idle: new processes and threads', unit: '/min', goal: (_, run) => run + 30 },
+  allMemory: { name: 'memory of all daemons', unit: 'MB' },
+  managerMemory: { name: "Skep's memory on a manager", unit: 'MB', goal: () => 120 },
+  workerMemory: { name: "Skep's memory on a worker", unit: 'MB', goal: () => 80 },
+  dnsLatency: { name: 'DNS, a service: latency', unit: 'µs', goal: (swarm) => swarm },
+  dnsRate: { name: 'DNS, a service: queries', unit: '/s', moreIsBetter: true, goal: (swarm) => swarm },
+  forwardedLatency: { name: 'DNS, another name: latency', unit: 'µs', goal: (swarm) => swarm },
+  forwardedRate: {
+    name: 'DNS, another name: queries',
+    unit: '/s',
+    moreIsBetter: true,
+    goal: (swarm) => swarm,
+  },
+  emptyTask: { name: 'one more task, empty host', unit: 'ms' },
+  largeTask: { name: 'one more task, large host', unit: 'ms' },
+  taskGrowth: { name: 'large by empty host: time', unit: '×', goal: () => 1.5 },
+  taskCpuGrowth: { name: 'large by empty host: CPU', unit: '×', goal: () => 1.5 },
+  largeIdleCpu: { name: 'idle CPU of the large host', unit: '%', goal: () => 3 },
+} satisfies Record<string, Definition>
+
+export type Figures = Partial<Record<keyof typeof definitions, number>>
+
+/** One row for each figure that a contender has. @param engine the version of Docker. */
+export function rowsOf(engine: string, measured: Readonly<Record<Contender, Figures>>): readonly Row[] {
+  return (Object.keys(definitions) as (keyof Figures)[]).flatMap((key) => {
+    const { name, unit, moreIsBetter, goal }: Definition = definitions[key]
+    const [skepd = NaN, swarm = NaN, run = NaN] = [measured.skep[key], measured.swarm[key], measured.run[key]]
+    if ([skepd, swarm, run].every(Number.isNaN)) return []
+    return {
+      name: `${engine}: ${name}`,
+      unit,
+      ...(moreIsBetter !== true && { lessIsBetter: true }),
+      goal: { figure: goal?.(swarm, run) ?? NaN },
+      skepd,
+      dockerd: { swarm, run },
+    }
+  })
+}
+
+const line = (name: string, cells: readonly string[]) =>
+  `${name.padEnd(44)}${cells.map((cell) => cell.padStart(11)).join('')}`.trimEnd()
+const digits = (figure: number) => (Number.isNaN(figure) ? '' : figure.toFixed(figure < 10 ? 2 : 0))
+
+export const hostHeader = line('', ['unit', 'Skep', 'swarm', 'Skep/swarm', 'run', 'run/swarm', 'goal', 'met'])
+
+export function formatHostRow({ name, unit, lessIsBetter, goal, skepd, dockerd = {} }: Row): string {
+  const { swarm = NaN, run = NaN } = dockerd
+  const limit = goal !== undefined && 'figure' in goal ? goal.figure : NaN
+  const isMet = lessIsBetter === true ? skepd <= limit : skepd >= limit
+  const ratio = (figure: number) => (swarm === 0 ? NaN : figure / swarm)
+  const figures = [skepd, swarm, ratio(skepd), run, ratio(run), limit].map(digits)
+  return line(name, [unit, ...figures, Number.isNaN(skepd + limit) ? '' : isMet ? 'yes' : 'NO'])
+}

@@ -1,0 +1,163 @@
+import { copyFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout } from 'node:timers/promises'
+import type { EngineKind } from '../../test/lib/engine-command.js'
+import { eventually, patienceMs } from '../../test/lib/eventually.js'
+import type { Host } from '../../test/lib/host.js'
+import { Hosts } from '../../test/lib/hosts.js'
+import type { Machine } from '../../test/lib/machine.js'
+import { Skepd } from '../../test/lib/skepd.js'
+import { apiAt, filters, type Api } from './api.js'
+import { PlainContainers, Services, type Workloads } from './workloads.js'
+
+/** What runs the containers: Skep, Docker's swarm mode, or `docker run`. */
+export const contenders = ['skep', 'swarm', 'run'] as const
+export type Contender = (typeof contenders)[number]
+
+export interface Container {
+  readonly service: string
+  /** As the host numbers it. */
+  readonly pid: number
+}
+
+export const outsideAddress = '10.201.0.254'
+const pollMs = 5
+
+/** One host with a real engine, and one contender on it. */
+export class Lab {
+  readonly #hosts: Hosts
+  readonly #engine: Api
+  #skepd: Skepd | undefined
+  /** Only for a worker. It runs on another machine. */
+  #manager: Skepd | undefined
+  #workloads: Workloads
+
+  private constructor(hosts: Hosts) {
+    this.#hosts = hosts
+    this.#engine = apiAt(this.host.socketPath)
+    this.#workloads = new PlainContainers(this.#engine)
+  }
+
+  /** Runs `work` in a new lab, and removes the lab. With `skep-worker`, the host is a worker. */
+  static async use<T>(
+    engine: EngineKind,
+    contender: Contender | 'skep-worker',
+    work: (lab: Lab) => Promise<T>,
+  ): Promise<T> {
+    const lab = new Lab(await Hosts.create([{ engine }]))
+    try {
+      await lab.#start(contender)
+      return await work(lab)
+    } finally {
+      await lab.#stop()
+    }
+  }
+
+  get host(): Host {
+    return this.#hosts.host(1)
+  }
+
+  /** Another machine in the host's network. */
+  get outside(): Machine {
+    return this.#hosts.outside
+  }
+
+  get workloads(): Workloads {
+    return this.#workloads
+  }
+
+  /** The API of the swarm's manager. */
+  get manager(): Api {
+    const skepd = this.#manager ?? this.#skepd
+    return skepd === undefined ? this.#engine : apiAt(skepd.socketPath)
+  }
+
+  async workerToken(): Promise<string> {
+    return ((await this.manager('GET', '/swarm')) as { JoinTokens: { Worker: string } }).JoinTokens.Worker
+  }
+
+  /**
+   * The time in ms from the start of `work` until the engine has reported `count` such events, and `isDone` agrees.
+   * Polling begins only after the events, so that it takes no time from the daemons.
+   */
+  async time(
+    work: () => Promise<unknown>,
+    [event, count]: readonly ['start' | 'destroy', number],
+    isDone: () => Promise<boolean> = () => Promise.resolve(true),
+  ): Promise<number> {
+    const signal = AbortSignal.timeout(3 * patienceMs)
+    const path = `/events?${filters({ type: ['container'], event: [event] })}`
+    const subscription = get({ socketPath: this.host.socketPath, path, signal })
+    try {
+      const events = await new Promise<AsyncIterator<string>>((resolve, reject) => {
+        subscription.on('error', reject)
+        subscription.on('response', (input) => resolve(createInterface({ input })[Symbol.asyncIterator]()))
+      })
+      const startMs = performance.now()
+      await work()
+      for (let seen = 0; seen < count; seen++)
+        if ((await events.next()).done === true)
+          throw new Error(`the engine reported only ${seen} × ${event}`)
+      while (!(await isDone())) await setTimeout(pollMs, undefined, { signal })
+      return performance.now() - startMs
+    } finally {
+      subscription.destroy()
+    }
+  }
+
+  /** Those that run. */
+  async containers(): Promise<readonly Container[]> {
+    const listed = (await this.#engine('GET', `/containers/json?${filters({ label: ['service'] })}`)) as {
+      Id: string
+      Labels: { service: string }
+    }[]
+    return Promise.all(
+      listed.map(async ({ Id, Labels }) => {
+        const { State } = (await this.#engine('GET', `/containers/${Id}/json`)) as { State: { Pid: number } }
+        return { service: Labels.service, pid: State.Pid }
+      }),
+    )
+  }
+
+  /** Cuts the power and boots. @returns what starts the daemons. */
+  async reboot(): Promise<() => Promise<unknown>> {
+    await this.host.reboot()
+    return () => Promise.all([this.host.startEngine(), this.#skepd?.restart('SIGKILL')])
+  }
+
+  async #start(contender: Contender | 'skep-worker'): Promise<void> {
+    const { host } = this
+    await host.startEngine()
+    if (contender === 'run') return
+    if (contender !== 'swarm') {
+      // The benchmark's own process would share the pages of Node.js, and so lower Skep's PSS.
+      const node = join(host.dir, 'node')
+      copyFileSync(process.execPath, node)
+      const wrap = (_node: string, ...args: string[]) => host.wrap(node, ...args)
+      this.#skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap })
+    }
+    if (contender === 'skep-worker') this.#manager = await Skepd.start({ wrap: this.outside.wrap })
+    const AdvertiseAddr = this.#manager === undefined ? host.address : outsideAddress
+    await this.manager('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr })
+    if (this.#manager !== undefined && this.#skepd !== undefined) {
+      const body = {
+        ListenAddr: '0.0.0.0:2377',
+        RemoteAddrs: [outsideAddress],
+        JoinToken: await this.workerToken(),
+      }
+      await apiAt(this.#skepd.socketPath)('POST', '/swarm/join', body)
+    }
+    await eventually('the nodes to be ready', async () => {
+      const nodes = (await this.manager('GET', '/nodes')) as { Status: { State: string } }[]
+      return nodes.every(({ Status }) => Status.State === 'ready')
+    })
+    this.#workloads = new Services(this.manager, host.name)
+  }
+
+  async #stop(): Promise<void> {
+    await this.#hosts.stop()
+    await Promise.all([this.#skepd?.stop(), this.#manager?.stop()])
+  }
+}

@@ -1,0 +1,136 @@
+import { setTimeout } from 'node:timers/promises'
+import { quantile } from '../../src/cli/bench/table.js'
+import { dnsPeer } from '../../test/lib/dns.js'
+import { eventually } from '../../test/lib/eventually.js'
+import { measureDns, resolveOwnService } from './dns.js'
+import type { Figures } from './figures.js'
+import type { Lab } from './lab.js'
+import { measureIdle, memoryMb } from './processes.js'
+
+export const stepNames = ['first', 'scale', 'update', 'remove', 'networks', 'idle', 'dns', 'reboot'] as const
+
+export interface StepOptions {
+  readonly steps: ReadonlySet<string>
+  readonly idleMs: number
+}
+
+const replicas = 31
+const networks = 30
+/** Daemons finish their work, and the kernel frees the namespaces of removed containers. */
+export const restMs = 1000
+
+export const median = (figures: readonly number[]): number =>
+  quantile(
+    [...figures].sort((a, b) => a - b),
+    0.5,
+  )
+
+/** Starts `count` more containers. @returns the time in ms until the API reports `total` as running. */
+export function timeStarts(
+  lab: Lab,
+  work: () => Promise<unknown>,
+  count: number,
+  total: number,
+  name?: string,
+) {
+  return lab.time(work, ['start', count], async () => (await lab.workloads.countRunning(name)) === total)
+}
+
+/** Runs the chosen steps for the lab's contender. */
+export async function measureSteps(lab: Lab, { steps, idleMs }: StepOptions): Promise<Figures> {
+  const { workloads, host } = lab
+  const hasAny = (...names: (typeof stepNames)[number][]) => names.some((name) => steps.has(name))
+  const figures: Figures = {}
+
+  const firstMs = []
+  for (let round = 0; round < (hasAny('first') ? 7 : 1); round++) {
+    const name = `first-${round}`
+    firstMs.push(await timeStarts(lab, () => workloads.create(name), 1, 1, name))
+    await lab.time(() => workloads.remove(name), ['destroy', 1])
+    await setTimeout(restMs)
+  }
+  if (hasAny('first')) figures.first = median(firstMs)
+
+  if (hasAny('scale', 'update', 'remove')) {
+    await timeStarts(lab, () => workloads.create('many'), 1, 1, 'many')
+    figures.scale = await timeStarts(
+      lab,
+      () => workloads.scale('many', replicas),
+      replicas - 1,
+      replicas,
+      'many',
+    )
+    await setTimeout(restMs)
+    figures.remove = await lab.time(() => workloads.remove('many'), ['destroy', replicas])
+    await setTimeout(restMs)
+  }
+  if (hasAny('update')) figures.update = await measureUpdate(lab)
+
+  if (!hasAny('networks', 'idle', 'dns', 'reboot')) return figures
+  const names = Array.from({ length: networks }, (_, index) => `service-${index}`)
+  const createAll = () => Promise.all(names.map((name) => workloads.create(name)))
+  figures.networks = await timeStarts(lab, createAll, networks, networks)
+  if (hasAny('idle')) {
+    await setTimeout(idleMs / 4)
+    const { percentOfCore, startedPerMinute } = await measureIdle(host, idleMs)
+    const { engine, skep } = memoryMb(host)
+    Object.assign(figures, { idleCpu: percentOfCore, idleStarts: startedPerMinute, allMemory: engine + skep })
+    if (skep > 0) figures.managerMemory = skep
+  }
+  if (hasAny('dns')) Object.assign(figures, await measureResolver(lab))
+  if (hasAny('reboot')) figures.reboot = await measureReboot(lab)
+  return figures
+}
+
+async function measureUpdate(lab: Lab): Promise<number> {
+  const { workloads } = lab
+  const [name, count] = ['updated', 30]
+  await timeStarts(
+    lab,
+    () => workloads.create(name).then(() => workloads.scale(name, count)),
+    count,
+    count,
+    name,
+  )
+  await setTimeout(restMs)
+  const tookMs = await timeStarts(lab, () => workloads.update(name), count, count, name)
+  await workloads.remove(name)
+  await eventually(
+    'the containers to be gone',
+    async () => (await lab.host.docker.ok('ps --all --quiet')) === '',
+  )
+  await setTimeout(restMs)
+  return tookMs
+}
+
+async function measureResolver(lab: Lab): Promise<Figures> {
+  const [container] = await lab.containers()
+  if (container === undefined) throw new Error('no container runs')
+  const own = await measureDns(lab.host, container, container.service)
+  // The host's name server.
+  await dnsPeer(lab.host).call('serve', '127.0.0.1', '192.0.2.1')
+  const other = await measureDns(lab.host, container, 'www.example')
+  return {
+    dnsLatency: own.latencyMicroseconds,
+    dnsRate: own.queriesPerSecond,
+    forwardedLatency: other.latencyMicroseconds,
+    forwardedRate: other.queriesPerSecond,
+  }
+}
+
+/** From the start of the daemons until every container runs and resolves its service. */
+async function measureReboot(lab: Lab): Promise<number> {
+  const startDaemons = await lab.reboot()
+  const startMs = performance.now()
+  await startDaemons()
+  await eventually('all containers to run', async () => {
+    const { text } = await lab.host.request('GET', '/containers/json')
+    return (JSON.parse(text) as unknown[]).length >= networks
+  })
+  await eventually('all containers to resolve their service', async () => {
+    const containers = await lab.containers()
+    await Promise.all(containers.map((container) => resolveOwnService(lab.host, container)))
+    return containers.length === networks && (await lab.workloads.countRunning()) === networks
+  })
+  return performance.now() - startMs
+}
