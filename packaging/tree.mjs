@@ -18,9 +18,10 @@ import { manPage } from './man.mjs'
 /**
  * Goes before the second line of a program, and starts the Node.js of the package with it. The shell ignores what
  * follows `#`, and Node.js what stands in the comment. Source maps need each line to stay where it is.
+ * Without `--`, Node.js would take the `--env-file` of `skep deploy` for its own flag.
  */
 const launcher = `#!/bin/sh
-':' /*; program=$(readlink -f "$0"); exec "\${program%/dist/*}/bin/node" "$0" "$@" #*/; `
+':' /*; program=$(readlink -f "$0"); exec "\${program%/dist/*}/bin/node" -- "$0" "$@" #*/; `
 
 /**
  * @param {string} root
