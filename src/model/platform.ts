@@ -8,7 +8,10 @@ export function hasPlatform(node: Node, platforms: readonly Platform[]): boolean
   const architecture = normalArchitecture(own.Architecture ?? '')
   return platforms.some(
     ({ Architecture = '', OS = '' }) =>
-      (Architecture === '' || normalArchitecture(Architecture) === architecture) &&
+      (Architecture === '' ||
+        normalArchitecture(Architecture) === architecture ||
+        // Nodes report the kernel's name for 32-bit ARM, such as `armv7l`.
+        (Architecture === 'arm' && architecture.startsWith('armv'))) &&
       (OS === '' || OS === own.OS),
   )
 }

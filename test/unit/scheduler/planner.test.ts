@@ -174,6 +174,14 @@ test('9.7 platforms: any of them, x86_64 is amd64', () => {
   assert.deepEqual(reasons(decideAll(windows)), ['no suitable node (unsupported platform on 2 nodes)'])
 })
 
+test('the platform arm fits 32-bit ARM nodes only', () => {
+  const nodes = ['armv7l', 'aarch64'].map((id) =>
+    aNode({ id, description: { Platform: { Architecture: id } } }),
+  )
+  const tasks = manyTasks(2, { spec: { Placement: { Platforms: [{ Architecture: 'arm' }] } } })
+  assert.deepEqual(tasksPerNode(decideAll(planner(nodes, tasks))), { armv7l: 2 })
+})
+
 test('9.5 plugins: log and volume drivers must be there, unless the node does not list log drivers', () => {
   const nodes = [aNode({ id: 'a' }), aNode({ id: 'b', description: { Engine: { Plugins: [] } } })]
   const log = manyTasks(2, { logDriver: { Name: 'gelf' } })
