@@ -106,9 +106,14 @@ export function withMountPoints(
     const names = posix.relative(target, inner).split('/')
     for (let depth = 1; depth <= names.length; depth++) {
       const path = `./${names.slice(0, depth).join('/')}`
-      if (all.has(path) || all.get(posix.dirname(path))?.kind !== 'folder') continue
+      if (all.get(posix.dirname(path))?.kind !== 'folder') continue
       const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
-      all.set(path, { ...emptyFolder, path, kind })
+      // `skep deploy` cannot know that a path of the node is a file, so it has added an empty folder.
+      const isGuess =
+        kind === 'file' &&
+        all.get(path)?.kind === 'folder' &&
+        !entries.some((entry) => entry.path.startsWith(`${path}/`))
+      if (!all.has(path) || isGuess) all.set(path, { ...emptyFolder, path, kind })
     }
   }
   return [...all.values()]

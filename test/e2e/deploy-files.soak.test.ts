@@ -74,19 +74,22 @@ describe(
       await laptop.ok('docker stack rm ship')
     })
 
-    test("the image's volumes work inside a shipped folder, whether they are kept or not", async () => {
+    test("the image's volumes and a file of the node work inside a shipped folder, whether they are kept or not", async () => {
       laptop.write('site/index', 'index\n')
       laptop.write(
         'cached/Dockerfile',
         'FROM busybox\nRUN mkdir -p /site/var/cache && echo image >/site/var/cache/a\nVOLUME /site/var/cache',
       )
       const service = (labels: string) =>
-        `{ build: { context: cached, network: none }, ${idle}, volumes: ['./site:/site:ro'], deploy: { mode: global, labels: [${labels}], ${quick} } }`
+        `{ build: { context: cached, network: none }, ${idle}, volumes: ['./site:/site:ro', '/etc/passwd:/site/users:ro'], deploy: { mode: global, labels: [${labels}], ${quick} } }`
       laptop.write('compose.yaml', `services: { kept: ${service('')}, lost: ${service('skep.sticky=off')} }`)
       await laptop.ok('skep deploy below')
       for (const name of ['below_kept', 'below_lost']) {
         assert.deepEqual(
-          await inside(name, 'cd /site; echo new >var/cache/b; echo $(cat index var/cache/*)'),
+          await inside(
+            name,
+            'cd /site; grep -q root users && echo new >var/cache/b; echo $(cat index var/cache/*)',
+          ),
           numbers.map(() => 'index image new'),
         )
       }

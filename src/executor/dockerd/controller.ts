@@ -38,6 +38,7 @@ import type { Images } from './images.js'
 import { untilListening } from './listening.js'
 import { findLocalMounts } from './local-mounts.js'
 import { logQuery, readLog } from './log-reader.js'
+import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 
 /** Shared by all controllers of one executor. */
@@ -107,9 +108,13 @@ export class DockerController implements Controller {
 
   async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {
     const { api, files: store } = this.#host
-    const hasArchives = files.some(({ isArchive }) => isArchive)
-    const volumes = hasArchives ? await api.imageVolumes(engineImageOf(this.#task), signal) : []
-    return store.write(this.#task.id, files, api.engine.containerRoot, volumes)
+    const mountPoints = files.some(({ isArchive }) => isArchive)
+      ? {
+          folders: await api.imageVolumes(engineImageOf(this.#task), signal),
+          files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
+        }
+      : undefined
+    return store.write(this.#task.id, files, api.engine.containerRoot, mountPoints)
   }
 
   /** Volumes with a driver or labels of their own. Others the engine makes along with the container. */

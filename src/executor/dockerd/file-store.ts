@@ -9,6 +9,7 @@ import { unpackFiles, withMountPoints } from '../../model/shipped-files.js'
 import type { FileMount } from '../container-config.js'
 import { TaskError } from '../interface.js'
 import type { PlannedFile } from '../secret-files.js'
+import type { MountPoints } from './mount-points.js'
 import { writeTree } from './write-tree.js'
 
 /** `f_type` of a tmpfs. */
@@ -39,20 +40,25 @@ export class FileStore {
   /**
    * Writes the files of a task; those of an earlier call are replaced.
    * @param root who root of the container is on this host.
-   * @param volumes the paths in the image's `VOLUME`. The engine cannot create them inside a read-only folder.
+   * @param mountPoints paths in the container. The engine cannot create them inside a read-only folder.
    * @throws {TaskError} where owner or mode cannot be set, as without root.
    */
   async write(
     taskId: string,
     files: readonly PlannedFile[],
     root: HostIds,
-    volumes: readonly string[] = [],
+    mountPoints: MountPoints = { folders: [], files: [] },
   ): Promise<readonly FileMount[]> {
     const mounts: FileMount[] = []
     for (const [index, file] of files.entries()) {
       try {
         const entries = file.isArchive
-          ? withMountPoints(await unpackFiles(file.data), file.target, volumes)
+          ? withMountPoints(
+              await unpackFiles(file.data),
+              file.target,
+              [...mountPoints.folders, ...mountPoints.files],
+              mountPoints.files,
+            )
           : [{ ...file, path: '.', kind: 'file' } as const]
         const hasPrograms =
           file.isArchive && entries.some(({ kind, mode }) => kind === 'file' && (mode & 0o111) !== 0)

@@ -84,6 +84,15 @@ test("a folder gets the places of the image's volumes, but none behind a link", 
   )
 })
 
+test("a file of the node replaces an empty folder as a mount point, but not the project's files", () => {
+  const entries = ['.', './empty', './full', './full/a'].map((path) => ({ ...emptyFolder, path }))
+  const files = ['/app/empty', '/app/full']
+  assert.deepEqual(
+    withMountPoints(entries, '/app', files, files).map(({ kind }) => kind),
+    ['folder', 'file', 'folder', 'folder'],
+  )
+})
+
 test('the time of a file and the umask of its owner change no archive', (t) => {
   const file = join(temporaryFolder(t), 'a')
   writeFileSync(file, 'text', { mode: 0o644 })
