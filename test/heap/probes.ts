@@ -28,12 +28,15 @@ export class Probes {
 
   /** By the name of the program, such as `skepd`, or `thread`. Further ones of the same name get a number. */
   heaps(): Promise<ReadonlyMap<string, Heap>> {
-    return this.#askAll('heap')
+    return this.#askAll('heap', [...this.#threads])
   }
 
-  /** The contents of a `.heapsnapshot` file for each heap. */
+  /** The contents of a `.heapsnapshot` file for the main thread of each program. Each takes seconds. */
   snapshots(): Promise<ReadonlyMap<string, string>> {
-    return this.#askAll('snapshot')
+    return this.#askAll(
+      'snapshot',
+      [...this.#threads].filter(([name]) => !name.startsWith('thread')),
+    )
   }
 
   close(): void {
@@ -41,9 +44,9 @@ export class Probes {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
-  async #askAll<T>(question: Question): Promise<ReadonlyMap<string, T>> {
+  async #askAll<T>(question: Question, threads: readonly [string, Ask][]): Promise<ReadonlyMap<string, T>> {
     const answers = new Map<string, T>()
-    for (const [name, ask] of this.#threads) {
+    for (const [name, ask] of threads) {
       const line = await ask(question)
       if (line !== undefined) answers.set(name, JSON.parse(line) as T)
     }

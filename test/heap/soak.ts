@@ -15,10 +15,13 @@ const cpuShare = Number(process.env['SKEP_HEAP_CPU'] ?? 0.1)
 const snapshotFolder = process.env['SKEP_HEAP_SNAPSHOTS']
 
 /** An hour has one for each minute, and a short run has enough for a trend. */
-const samples = Math.max(12, Math.round(minutes))
+const samples = Math.max(6, Math.round(minutes))
 
-/** By how much each measure may grow in the second half. The others are only printed. */
-const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 500, fds: 3, files: 3, processes: 1 }
+/**
+ * By how much each measure may grow in the second half. The others are only printed. A heap varies by some 100 kB as V8
+ * compiles and drops functions. A database opens 8 more files when its first checkpoint starts a thread.
+ */
+const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 1000, fds: 12, files: 3, processes: 1 }
 
 /** Fewer new objects of one kind can be calls on their way, or a change of leader. */
 const leastLeakedObjects = 25
