@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../model/data-path.js'
@@ -13,6 +14,7 @@ import type { DnsSupervisor } from './dns/supervisor.js'
 import type { Tunnel } from './encryption/tunnel.js'
 import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
+import type { Libc } from './netlink/libc.js'
 import { hostPart, Parts } from './parts.js'
 import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
@@ -22,7 +24,9 @@ import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
 import { ContainerListeners } from './ports/listeners.js'
+import { listeningSockets } from './ports/listening-sockets.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
+import { DriftWatch } from './watch/drift-watch.js'
 
 export interface DataplaneOptions {
   readonly env: Env
@@ -34,16 +38,18 @@ export interface DataplaneOptions {
   readonly dns?: DnsSupervisor
 }
 
+/** The addresses for `findHostAddresses`. */
+interface HostQuery {
+  readonly own: string
+  readonly peer: string | undefined
+}
+
 /** Networks and containers that exist in this node's kernel until the next boot. */
 interface LocalState {
   readonly networks: readonly DataPathNetwork[]
   readonly endpoints: readonly LocalEndpoint[]
 }
 
-/** Time between two comparisons with the kernel. */
-const reconcileMs = 5_000
-/** Networks in one comparison, beside the host's own namespace. On hosts with more, they take turns. */
-const networksAtOnce = 20
 /** How long a network that failed to open is reported. The next task usually tries again before that. */
 const failedOpenMs = 60_000
 
@@ -59,6 +65,8 @@ export class Dataplane implements DataPath {
   readonly #release: () => Promise<void>
   readonly #hostLooks = new SerialQueue()
   #addresses: HostAddresses
+  /** The query that `#addresses` answers. */
+  #lookedFor: HostQuery | undefined
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
   /** The result for the nodes that managers sent last. */
@@ -73,11 +81,11 @@ export class Dataplane implements DataPath {
   readonly #ports: PortHolder
   readonly #listeners: ContainerListeners
   readonly #proxy: Ipv6Proxy
-  #cancelTimer: () => void = () => undefined
+  readonly #watch: DriftWatch
   #closed = false
 
   constructor(
-    { env, addr, stateDir, dns }: DataplaneOptions,
+    { env, addr, stateDir, dns, libc }: DataplaneOptions & { readonly libc: Libc | undefined },
     programs: Programs,
     facts: HostFacts,
     tunnel: Tunnel,
@@ -91,11 +99,21 @@ export class Dataplane implements DataPath {
     this.#tunnel = tunnel
     this.#file = new BootFile(join(stateDir, 'endpoints.json'))
     this.#release = release
-    this.#parts = new Parts(env, programs, (id) => this.#plan(id))
-    this.#ports = new PortHolder({ env })
-    this.#listeners = new ContainerListeners(env, programs, () => {
-      this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
+    this.#watch = new DriftWatch(env, programs, libc, {
+      parts: () => this.#parts,
+      partIds: () => this.#partIds(),
+      refreshHost: () => this.#refreshHost(),
+      tend: () => this.#tend(),
     })
+    this.#parts = new Parts(env, programs, (id) => this.#plan(id), this.#watch)
+    this.#ports = new PortHolder({ env })
+    this.#listeners = new ContainerListeners(
+      env,
+      (sandbox) => listeningSockets(libc, programs, sandbox),
+      () => {
+        this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
+      },
+    )
     this.#proxy = new Ipv6Proxy(env, stateDir)
     this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [], isDockerGatewayFree: false }
   }
@@ -106,7 +124,7 @@ export class Dataplane implements DataPath {
     for (const network of networks) this.#networks.set(network.id, network)
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
     await this.#lookAtHost()
-    this.#schedule(0)
+    this.#watch.start()
     void this.#updateDns()
   }
 
@@ -301,12 +319,10 @@ export class Dataplane implements DataPath {
     ]
   }
 
-  async reconcile(networkIds: Iterable<string> = this.#networks.keys()): Promise<readonly Drift[]> {
-    for (const [id, { untilMs }] of this.#failedOpens)
-      if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
+  async reconcile(): Promise<readonly Drift[]> {
     if (this.#isUnused) return []
     await this.#lookAtHost()
-    return this.#parts.repair([...networkIds, hostPart])
+    return this.#parts.repair(this.#partIds())
   }
 
   async diff(networkId?: string): Promise<readonly Drift[]> {
@@ -322,7 +338,7 @@ export class Dataplane implements DataPath {
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
-    this.#cancelTimer()
+    this.#watch.close()
     await this.#parts.close()
     await this.#dns?.close()
     this.#listeners.close()
@@ -356,32 +372,53 @@ export class Dataplane implements DataPath {
    */
   #lookAtHost(next?: NetworkTables): Promise<void> {
     return this.#hostLooks.run(async () => {
-      const { nodes, nodeId } = next ?? this.#tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-      // The oldest one, so that a new node cannot choose this node's source address by reporting an odd one of its own.
-      const [peer] = [...nodes.values()]
-        .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
-        .sort((a, b) => a.index - b.index)
-      const own = nodes.get(nodeId)?.addr ?? this.#addr
+      const query = this.#hostQuery(next ?? this.#tables)
       const [addresses, firewalls] = await Promise.all([
-        findHostAddresses(this.#programs, own, peer?.addr),
+        findHostAddresses(this.#programs, query.own, query.peer),
         foreignFirewalls(this.#programs),
       ])
       this.#addresses = addresses
+      this.#lookedFor = query
       this.#tables = next ?? this.#tables
       this.#warnings = firewalls.map(firewallWarning)
     })
   }
 
-  /** @param from position of the first network whose turn it is. */
-  #schedule(delayMs: number, from = 0): void {
-    this.#cancelTimer = this.#env.after(delayMs, () => {
-      const next = from + networksAtOnce
-      this.reconcile([...this.#networks.keys()].slice(from, next))
-        .catch((error: unknown) => this.#logRetry(error))
-        .finally(() => {
-          if (!this.#closed) this.#schedule(reconcileMs, next < this.#networks.size ? next : 0)
-        })
-    })
+  #hostQuery(tables: NetworkTables | undefined): HostQuery {
+    const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
+    // The oldest one, so that a new node cannot choose this node's source address by reporting an odd one of its own.
+    const [peer] = [...nodes.values()]
+      .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
+      .sort((a, b) => a.index - b.index)
+    return { own: nodes.get(nodeId)?.addr ?? this.#addr, peer: peer?.addr }
+  }
+
+  async #refreshHost(): Promise<void> {
+    if (this.#isUnused) return
+    const { underlay } = this.#addresses
+    try {
+      await this.#lookAtHost()
+    } catch (error) {
+      this.#lookedFor = undefined
+      throw error
+    }
+    // The ports depend on all addresses of the host, but the networks only on the underlay.
+    const isSame = isDeepStrictEqual(underlay, this.#addresses.underlay)
+    await this.#parts.apply(isSame ? [hostPart] : this.#partIds())
+  }
+
+  /** Looks after the things that the kernel's notifications do not cover. */
+  async #tend(): Promise<void> {
+    for (const [id, { untilMs }] of this.#failedOpens)
+      if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
+    if (this.#isUnused) return
+    if (!isDeepStrictEqual(this.#lookedFor, this.#hostQuery(this.#tables))) this.#watch.doubtHost()
+    const isDue = this.#tunnel.isNeeded || this.#ports.warnings.length > 0 || !(await this.#proxy.isIntact())
+    if (isDue) await this.#parts.apply([hostPart])
+  }
+
+  #partIds(): readonly string[] {
+    return this.#isUnused ? [] : [...this.#networks.keys(), hostPart]
   }
 
   #logRetry(error: unknown): void {

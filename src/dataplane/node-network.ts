@@ -7,6 +7,7 @@ import { HostPrograms } from './apply/programs.js'
 import { NetworkPlugin } from './attach/index.js'
 import { DnsSupervisor } from './dns/supervisor.js'
 import type { DataPath } from './interface.js'
+import { loadLibc, type Libc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 import { openDataPath } from './open.js'
 import { ProbeResponder } from './peers/host-probe.js'
@@ -22,10 +23,10 @@ export class NodeNetwork {
   readonly #responder: ProbeResponder | undefined
   #tables: NetworkTables | undefined
 
-  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined) {
+  private constructor(env: Env, dataPath: DataPath, plugin: NetworkPlugin | undefined, libc?: Libc) {
     this.dataPath = dataPath
     this.#plugin = plugin
-    if (plugin !== undefined) this.#responder = new ProbeResponder(env, new HostPrograms())
+    if (plugin !== undefined) this.#responder = new ProbeResponder(env, new HostPrograms(), libc)
     this.#probes = new PeerProbes(env, probeNode, (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
@@ -48,7 +49,9 @@ export class NodeNetwork {
       const recordsPath = join(stateDir, 'engine-networks.json')
       const plugin =
         problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      return new NodeNetwork(env, dataPath, plugin)
+      // `openDataPath` has logged why koffi does not load.
+      const libc = plugin && (await loadLibc().catch(() => undefined))
+      return new NodeNetwork(env, dataPath, plugin, libc)
     } catch (error) {
       await dataPath.close()
       if (!(error instanceof SwarmError)) throw error

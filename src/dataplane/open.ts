@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { errorText } from '../model/errors.js'
 import { DirectPrograms } from './apply/direct-programs.js'
 import { lockHostNetwork } from './apply/lock.js'
 import { probeHost } from './apply/probe.js'
@@ -6,6 +7,7 @@ import { BootFile } from './boot-file.js'
 import { Dataplane, type DataplaneOptions } from './dataplane.js'
 import { Tunnel } from './encryption/tunnel.js'
 import type { DataPath } from './interface.js'
+import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
 /** Carries the networks of this host, or says in its description why it cannot. */
@@ -23,7 +25,11 @@ export async function openDataPath(options: DataplaneOptions): Promise<DataPath>
   }
   try {
     const tunnel = await Tunnel.open({ env, programs, kind: probed.facts.wireguard })
-    const dataplane = new Dataplane(options, programs, probed.facts, tunnel, release)
+    const libc = await loadLibc().catch((error: unknown) => {
+      env.log.warn({ error: errorText(error) }, 'dataplane: cannot load koffi; polling the kernel instead')
+      return undefined
+    })
+    const dataplane = new Dataplane({ ...options, libc }, programs, probed.facts, tunnel, release)
     await dataplane.start()
     return dataplane
   } catch (error) {

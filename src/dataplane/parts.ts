@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { Namespace } from './apply/namespace.js'
+import { Namespace, type Applied } from './apply/namespace.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
@@ -18,6 +18,14 @@ interface Part {
 /** Gives what a part should hold now; undefined: it should not exist. */
 export type PartPlan = (id: string) => Promise<WantedNamespace | undefined>
 
+/** Follows the work on parts. Its methods do not throw. */
+export interface PartObserver {
+  /** Is called before and after each change of a part. Before the first one, its namespace may not exist. */
+  observe(id: string, wanted: WantedNamespace, applied: Applied): void
+  /** The part is about to be removed. */
+  forget(id: string): void
+}
+
 /**
  * The network namespaces that Skep changes. They change side by side, each one in one piece of work at a time; changes
  * that come meanwhile become one.
@@ -26,6 +34,7 @@ export class Parts {
   readonly #env: Env
   readonly #programs: Programs
   readonly #plan: PartPlan
+  readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
   /** Parts whose next work begins by reading the kernel. */
   readonly #doubted = new Set<string>()
@@ -36,7 +45,8 @@ export class Parts {
   #repaired = 0
   #isClosed = false
 
-  constructor(env: Env, programs: Programs, plan: PartPlan) {
+  constructor(env: Env, programs: Programs, plan: PartPlan, observer: PartObserver) {
+    this.#observer = observer
     this.#env = env
     this.#programs = programs
     this.#plan = plan
@@ -95,6 +105,12 @@ export class Parts {
     return found.flat()
   }
 
+  /** Calls `look` between two changes of a part, unless the part is gone. */
+  async inspect(id: string, look: (namespace: Namespace) => void): Promise<void> {
+    const part = this.#parts.get(id)
+    await part?.work.alone(async () => look(part.namespace))
+  }
+
   /** A device was made since the kernel was read. */
   expect(id: string, device: string): void {
     this.#part(id).namespace.expect(device)
@@ -150,11 +166,21 @@ export class Parts {
     if (this.#isClosed) return []
     const wanted = await this.#plan(id)
     if (wanted === undefined) {
+      this.#observer.forget(id)
       await namespace.remove()
       this.#removed.add(id)
       return []
     }
     this.#removed.delete(id)
+    this.#observer.observe(id, wanted, namespace.applied)
+    try {
+      return await this.#bringTo(wanted, id, namespace)
+    } finally {
+      this.#observer.observe(id, wanted, namespace.applied)
+    }
+  }
+
+  async #bringTo(wanted: WantedNamespace, id: string, namespace: Namespace): Promise<readonly Drift[]> {
     if (!this.#doubted.delete(id)) {
       await namespace.apply(wanted)
       return []

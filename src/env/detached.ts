@@ -1,5 +1,9 @@
 import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
+import { lstat, open } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { basename, dirname } from 'node:path'
 import type { Env } from './env.js'
 import { newId } from './id.js'
 
@@ -49,3 +53,19 @@ export function ownScope(
 
 /** A short path of a file in an open folder. A socket's address holds 107 bytes, and a data root may need more. */
 export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`
+
+/** Whether a program listens on the socket at `path`. A busy or suspended one counts. */
+export async function isListening(path: string): Promise<boolean> {
+  if (!existsSync(path) || !(await lstat(path)).isSocket()) return false
+  const folder = await open(dirname(path))
+  const probe = connect(pathThrough(folder.fd, basename(path)))
+  try {
+    await once(probe, 'connect')
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED'
+  } finally {
+    probe.destroy()
+    await folder.close()
+  }
+}

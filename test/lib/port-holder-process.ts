@@ -2,6 +2,8 @@ import { readdirSync } from 'node:fs'
 import { HostPrograms } from '../../src/dataplane/apply/programs.js'
 import type { ProxyCandidate } from '../../src/dataplane/plan/mesh.js'
 import type { HostPortClaim } from '../../src/dataplane/plan/published.js'
+import { loadLibc } from '../../src/dataplane/netlink/libc.js'
+import { listeningSockets } from '../../src/dataplane/ports/listening-sockets.js'
 import { PortHolder } from '../../src/dataplane/ports/holder.js'
 import { Ipv6Proxy } from '../../src/dataplane/ports/ipv6-proxy.js'
 import { ContainerListeners } from '../../src/dataplane/ports/listeners.js'
@@ -11,9 +13,15 @@ import { serveCalls } from './call-process.js'
 
 /** Holds ports of the host that it runs on, for `CallProcess`. */
 
+const libc = await loadLibc()
+const programs = new HostPrograms()
 const env = systemEnv(silentLog)
 const holder = new PortHolder({ env })
-const listeners = new ContainerListeners(env, new HostPrograms(), () => undefined)
+const listeners = new ContainerListeners(
+  env,
+  (sandbox) => listeningSockets(libc, programs, sandbox),
+  () => undefined,
+)
 
 const calls = {
   hold: (claims: readonly HostPortClaim[]) => holder.hold(claims),

@@ -26,6 +26,14 @@ import { freeVxlanId } from './vxlan-owner.js'
 /** Runs the lines for `bridge` that add ways to other nodes. */
 type AddPeers = (lines: readonly string[]) => Promise<void>
 
+/** What skepd has done to a namespace. `watch/` tells skepd's own changes from foreign ones by it. */
+export interface Applied {
+  /** Undefined after a failure, and before the first complete plan. */
+  readonly entries: Entries | undefined
+  /** Number of nftables transactions on Skep's tables so far. */
+  readonly transactions: number
+}
+
 /**
  * Brings one network namespace to what is wanted. It remembers what it did last, so that a change costs only the
  * commands that differ; `repair` looks at the kernel. Calls must not overlap.
@@ -67,6 +75,17 @@ export class Namespace {
     this.#udpFlows = new UdpFlows(name, programs)
     this.#broadcast = new Ruleset(name, programs, log, 'ip skep')
     this.#iptables = new Iptables(programs)
+  }
+
+  get applied(): Applied {
+    return { entries: this.#known, transactions: this.#ruleset.transactions + this.#broadcast.transactions }
+  }
+
+  /** Makes the next change load the nftables tables whole. */
+  doubtRules(): void {
+    this.#ruleset.doubt()
+    this.#broadcast.doubt()
+    this.#udpFlows.doubt()
   }
 
   /** Whether a device that the plan names does not exist. */
@@ -114,11 +133,7 @@ export class Namespace {
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
-    if (ruleset.length > 0) {
-      this.#ruleset.doubt()
-      this.#broadcast.doubt()
-      this.#udpFlows.doubt()
-    }
+    if (ruleset.length > 0) this.doubtRules()
     if (wanted.iptables !== undefined && before === undefined) {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }

@@ -24,6 +24,7 @@ export class Ruleset {
   /** The same as `nft` lists it. */
   #listed: Objects | undefined
   #listing: Promise<void> = Promise.resolve()
+  #transactions = 0
 
   /** @param name of the namespace; undefined: the host's own. */
   constructor(name: string | undefined, programs: Programs, log: Logger, table = mainTable) {
@@ -31,6 +32,11 @@ export class Ruleset {
     this.#name = name
     this.#programs = programs
     this.#log = log
+  }
+
+  /** Number of successful transactions. The kernel reporting more than these means that another program was at work. */
+  get transactions(): number {
+    return this.#transactions
   }
 
   /** Loads what changed, in one transaction. Resolves when it is in force. */
@@ -112,5 +118,6 @@ export class Ruleset {
 
   async #nft(script: string): Promise<void> {
     await this.#programs.run(...enter(this.#name, 'nft', ['-f', '-']), script)
+    this.#transactions++
   }
 }

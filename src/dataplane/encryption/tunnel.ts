@@ -82,6 +82,11 @@ export class Tunnel {
     return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
   }
 
+  /** Whether this node had encrypted networks in the last `update`. */
+  get isNeeded(): boolean {
+    return this.#isNeeded
+  }
+
   /** Why this node cannot carry encrypted networks, or not at the moment. */
   get problem(): string | undefined {
     return this.#kind === undefined

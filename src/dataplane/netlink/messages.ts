@@ -1,3 +1,5 @@
+import { formatIp } from '../../model/ip.js'
+
 /** The framing of netlink (`man 7 netlink`). Headers are little-endian, like all processors that Skep runs on. */
 
 export interface NetlinkMessage {
@@ -79,3 +81,11 @@ export function decodeAttributes(payload: Buffer, offset = 0): ReadonlyMap<numbe
 
 /** The text of a string attribute; empty if it is absent. */
 export const attributeText = (value: Buffer | undefined): string => value?.toString().split('\0')[0] ?? ''
+
+/** The text of an IPv4 or IPv6 address; empty if it is absent. */
+export function attributeIp(value: Buffer | undefined): string {
+  if (value === undefined) return ''
+  return value.length === 4
+    ? value.join('.')
+    : formatIp({ family: 6, value: BigInt(`0x${value.toString('hex')}`) })
+}

@@ -23,6 +23,7 @@ const NETLINK_CAP_ACK = 10
 const NETLINK_EXT_ACK = 11
 const NLM_F_REQUEST = 1
 const NLM_F_REQUEST_ACK = 1 | 4
+export const NLM_F_DUMP = 0x300
 const NLMSG_ERROR = 2
 const NLMSG_DONE = 3
 const NLMSGERR_ATTR_MSG = 1

@@ -9,7 +9,10 @@ import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError, type Programs } from '../apply/programs.js'
+import type { Libc } from '../netlink/libc.js'
 import { nftChain } from '../plan/nft.js'
+import { Paced } from '../watch/paced.js'
+import { TableWatch } from '../watch/table-watch.js'
 
 export interface ProbedNode {
   readonly nodeId: string
@@ -20,7 +23,7 @@ export interface ProbedNode {
 /** A separate table, because a node without networks has no other. */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
-/** The reload of a firewall may delete the table. */
+/** The reload of a firewall may delete the table. Without the kernel's notifications, skepd loads it this often. */
 const reloadMs = 30_000
 
 /** 64 bits that are no valid VXLAN header. They name the node, because another host may get its address. */
@@ -48,11 +51,18 @@ export class ProbeResponder {
   readonly #programs: Programs
   readonly #changes = new SerialQueue()
   #script: string | undefined
+  readonly #check: Paced
+  readonly #watch: TableWatch | undefined
+  /** Since the last check. */
+  #transactions = 0
   #cancelReload: () => void = () => undefined
 
-  constructor(env: Env, programs: Programs) {
+  /** @param libc undefined: there are no notifications. */
+  constructor(env: Env, programs: Programs, libc: Libc | undefined) {
     this.#env = env
     this.#programs = programs
+    this.#check = new Paced(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
+    this.#watch = libc && new TableWatch(libc, table, () => this.#check.request())
   }
 
   /** Loads the rule, unless it is unchanged. After a failure, it logs the reason and retries later. */
@@ -71,7 +81,10 @@ export class ProbeResponder {
   /** Leaves the rule in the kernel. */
   async close(): Promise<void> {
     this.#cancelReload()
+    this.#script = undefined
+    this.#check.stop()
     await this.#changes.idle()
+    this.#watch?.close()
   }
 
   /** @throws {ProgramError} if `nft` fails. */
@@ -81,19 +94,35 @@ export class ProbeResponder {
     await this.#run(deleteTable)
   }
 
+  async #repair(): Promise<void> {
+    const isDoubted = await this.#changes.run(async () => {
+      const own = this.#transactions
+      this.#transactions = 0
+      return this.#watch?.mayHaveForeignChanges(own)
+    })
+    if (isDoubted === true && this.#script !== undefined) await this.#keepLoaded(this.#script)
+  }
+
   async #keepLoaded(script: string): Promise<void> {
     this.#script = script
     this.#cancelReload()
-    this.#cancelReload = this.#env.after(reloadMs, () => void this.#keepLoaded(script))
-    await this.#run(script).catch((error: unknown) => {
+    const cancelReload = this.#env.after(reloadMs, () => void this.#keepLoaded(script))
+    this.#cancelReload = cancelReload
+    try {
+      await this.#run(script)
+      if (this.#watch !== undefined) cancelReload()
+    } catch (error) {
       this.#env.log.warn(
         { err: firstError(error) },
         'dataplane: cannot load the rule that shows managers that this host is up; retrying',
       )
-    })
+    }
   }
 
-  #run(script: string): Promise<string> {
-    return this.#changes.run(() => this.#programs.run('nft', ['-f', '-'], script))
+  #run(script: string): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#programs.run('nft', ['-f', '-'], script)
+      this.#transactions++
+    })
   }
 }

@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { pathThrough, startDetached } from '../../env/detached.js'
+import { isListening, pathThrough, startDetached } from '../../env/detached.js'
 import type { Env } from '../../env/env.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError } from '../apply/programs.js'
@@ -60,6 +60,12 @@ export class Ipv6Proxy {
       this.#env.log.warn({ error: String(error) }, 'ports: cannot set up the IPv6 proxy; retrying')
     }
     return this.#proxied ?? []
+  }
+
+  /** False if an `update` is needed, because the last one failed or the proxy has died. It may overlap other calls. */
+  async isIntact(): Promise<boolean> {
+    if (this.#problem !== undefined) return false
+    return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))
   }
 
   async #setTargets(targets: readonly string[]): Promise<readonly string[]> {

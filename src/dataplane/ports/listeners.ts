@@ -1,13 +1,23 @@
+import { isDeepStrictEqual } from 'node:util'
+import { chunksOf } from '../../env/chunks.js'
 import type { Env } from '../../env/env.js'
-import { ProgramError, type Programs } from '../apply/programs.js'
+import { ownTurn } from '../../env/turns.js'
+import { errorText } from '../../model/errors.js'
+import { ProgramError } from '../apply/programs.js'
 import type { ProxyCandidate } from '../plan/mesh.js'
+import type { ListeningSocket } from './listening-sockets.js'
 
 /** The pause between two checks of a container grows with its age, within these limits. */
 const minPauseMs = 500
 const maxPauseMs = 30_000
+/** Containers that are checked in one turn of the event loop. */
+const batchSize = 8
+
+/** As `listeningSockets`. */
+type ListSockets = (sandbox: string) => Promise<readonly ListeningSocket[]>
 
 interface Watched {
-  readonly taskId: string | undefined
+  readonly leg: ProxyCandidate['leg']
   readonly sinceMs: number
   dueMs: number
   /** `tcp/80` */
@@ -17,22 +27,22 @@ interface Watched {
 /** Finds the published ports on which containers listen only for IPv4. A server may open its ports at any time. */
 export class ContainerListeners {
   readonly #env: Env
-  readonly #programs: Programs
-  readonly #onDue: () => void
+  readonly #list: ListSockets
+  readonly #onChange: () => void
   /** By the device of the gateway endpoint. */
   readonly #watched = new Map<string, Watched>()
   #cancelTimer: () => void = () => undefined
 
-  /** @param onDue asks for a call of `ipv4Only`. */
-  constructor(env: Env, programs: Programs, onDue: () => void) {
+  /** @param onChange is called when `ipv4Only` would return something else. */
+  constructor(env: Env, list: ListSockets, onChange: () => void) {
     this.#env = env
-    this.#programs = programs
-    this.#onDue = onDue
+    this.#list = list
+    this.#onChange = onChange
   }
 
   /** Makes the next call of `ipv4Only` check this task's container. @returns whether it has published ports. */
   doubt(taskId: string): boolean {
-    const found = [...this.#watched.values()].find((one) => one.taskId === taskId)
+    const found = [...this.#watched.values()].find((one) => one.leg.taskId === taskId)
     if (found !== undefined) found.dueMs = -Infinity
     return found !== undefined
   }
@@ -41,56 +51,72 @@ export class ContainerListeners {
   async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
     const devices = new Set(containers.map(({ leg }) => leg.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
-    const found = await Promise.all(containers.map((container) => this.#check(container)))
-    this.#cancelTimer()
-    const pauseMs =
-      Math.min(...[...this.#watched.values()].map(({ dueMs }) => dueMs)) - this.#env.monotonicMs()
-    if (found.length > 0) this.#cancelTimer = this.#env.after(Math.max(pauseMs, minPauseMs), this.#onDue)
-    return found
+    const nowMs = this.#env.monotonicMs()
+    for (const { leg } of containers) {
+      if (!this.#watched.has(leg.device))
+        this.#watched.set(leg.device, { leg, sinceMs: nowMs, dueMs: nowMs, ipv4Only: new Set() })
+    }
+    await this.#checkDue()
+    return containers.map(({ leg, ports }) => {
+      const found = this.#watched.get(leg.device)?.ipv4Only
+      return { leg, ports: ports.filter(({ protocol, port }) => found?.has(`${protocol}/${port}`)) }
+    })
   }
 
   close(): void {
     this.#cancelTimer()
+    this.#watched.clear()
   }
 
-  async #check({ leg, ports }: ProxyCandidate): Promise<ProxyCandidate> {
+  /** @returns whether a container's ports have changed. */
+  async #checkDue(): Promise<boolean> {
     const nowMs = this.#env.monotonicMs()
-    const watched = this.#watched.get(leg.device) ?? {
-      taskId: leg.taskId,
-      sinceMs: nowMs,
-      dueMs: nowMs,
-      ipv4Only: new Set(),
-    }
-    this.#watched.set(leg.device, watched)
-    if (watched.dueMs <= nowMs) {
+    const due = [...this.#watched.values()].filter(({ dueMs }) => dueMs <= nowMs)
+    for (const watched of due)
       watched.dueMs = nowMs + Math.min(minPauseMs + (nowMs - watched.sinceMs) / 2, maxPauseMs)
-      try {
-        const listed = await this.#programs.run('nsenter', [`--net=${leg.sandbox}`, 'ss', '-Hlntu'])
-        watched.ipv4Only = ipv4OnlyPorts(listed, leg.addresses, watched.ipv4Only)
-      } catch (error) {
-        // The engine has not made the namespace yet, or has just removed it.
-        if (!(error instanceof ProgramError)) throw error
-        this.#env.log.debug({ error: error.message }, "ports: cannot list a container's sockets; retrying")
-      }
+    this.#cancelTimer()
+    const pauseMs = Math.min(...[...this.#watched.values()].map(({ dueMs }) => dueMs)) - nowMs
+    if (this.#watched.size > 0)
+      this.#cancelTimer = this.#env.after(Math.max(pauseMs, minPauseMs), () => void this.#checkAlone())
+    let isChanged = false
+    for (const batch of chunksOf(due, batchSize)) {
+      if ((await Promise.all(batch.map((watched) => this.#check(watched)))).includes(true)) isChanged = true
+      if (batch.length === batchSize) await ownTurn()
     }
-    return { leg, ports: ports.filter(({ protocol, port }) => watched.ipv4Only.has(`${protocol}/${port}`)) }
+    return isChanged
+  }
+
+  async #checkAlone(): Promise<void> {
+    try {
+      if (await this.#checkDue()) this.#onChange()
+    } catch (error) {
+      this.#env.log.warn({ error: errorText(error) }, "ports: cannot list a container's sockets; retrying")
+    }
+  }
+
+  async #check(watched: Watched): Promise<boolean> {
+    try {
+      const sockets = await this.#list(watched.leg.sandbox)
+      const before = watched.ipv4Only
+      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.leg.addresses, before)
+      return !isDeepStrictEqual(before, watched.ipv4Only)
+    } catch (error) {
+      // The engine has not made the namespace yet, or has just removed it.
+      if (!(error instanceof ProgramError)) throw error
+      this.#env.log.debug({ error: error.message }, "ports: cannot list a container's sockets; retrying")
+      return false
+    }
   }
 }
 
-/**
- * @param listed the output of `ss -Hlntu`.
- * @param before a port stays in the set while its server restarts.
- */
+/** @param before a port stays in the set while its server restarts. */
 function ipv4OnlyPorts(
-  listed: string,
+  sockets: readonly ListeningSocket[],
   [own4, own6]: readonly string[],
   before: ReadonlySet<string>,
 ): ReadonlySet<string> {
-  const sockets = [...listed.matchAll(/^(tcp|udp) +\S+ +\d+ +\d+ +([^\s%]+)\S*:(\d+) /gm)]
   const at = (...addresses: readonly (string | undefined)[]) =>
-    sockets
-      .filter(([, , address]) => addresses.includes(address))
-      .map(([, protocol, , port]) => `${protocol}/${port}`)
+    sockets.filter(({ address }) => addresses.includes(address)).map(({ port }) => port)
   const ipv6 = new Set(at('*', '[::]', `[${own6}]`))
   const ipv4 = at('0.0.0.0', own4, '[::ffff:0.0.0.0]', `[::ffff:${own4}]`)
   return new Set([...before, ...ipv4].filter((port) => !ipv6.has(port)))

@@ -6,11 +6,12 @@ import { dockerSocket } from '../../engine/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
 import { pathThrough } from '../../env/detached.js'
+import { isListening } from '../../env/detached.js'
 import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { errorText, isPassing, SwarmError } from '../../model/errors.js'
 import { renewDeadMounts } from './dead-mounts.js'
-import { isListening, startRelay } from './relay.js'
+import { startRelay } from './relay.js'
 import {
   bindSources,
   mapBindSources,

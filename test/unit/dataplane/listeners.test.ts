@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { ContainerListeners } from '../../../src/dataplane/ports/listeners.js'
+import { listeningSockets } from '../../../src/dataplane/ports/listening-sockets.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 const leg = {
@@ -15,8 +17,9 @@ const leg = {
 
 function setUp() {
   const env = new SimulatedEnv()
-  const seen = { listing: '', dueCalls: 0 }
-  const listeners = new ContainerListeners(env, { run: async () => seen.listing }, () => seen.dueCalls++)
+  const seen = { listing: '', changes: 0 }
+  const list = (sandbox: string) => listeningSockets(undefined, { run: async () => seen.listing }, sandbox)
+  const listeners = new ContainerListeners(env, list, () => seen.changes++)
   const needsProxy = async (...sockets: readonly string[]) => {
     seen.listing = sockets.map((local) => `tcp LISTEN 0  511  ${local}  *:*\n`).join('')
     const [found] = await listeners.ipv4Only([{ leg, ports: [{ protocol: 'tcp', port: 80 }] }])
@@ -41,8 +44,12 @@ test('a container is checked again when it starts to listen, and after a pause',
   listeners.doubt('task')
   assert.equal(await needsProxy('0.0.0.0:80'), true)
   env.advance(30_000)
-  assert.equal(seen.dueCalls, 1)
+  await setImmediate()
+  assert.equal(seen.changes, 0, 'a check that finds nothing new plans nothing')
   assert.equal(await needsProxy(), true, 'the server restarts')
+  await needsProxy('*:80')
   env.advance(30_000)
+  await setImmediate()
+  assert.equal(seen.changes, 1)
   assert.equal(await needsProxy('*:80'), false)
 })

@@ -1,0 +1,84 @@
+import type { Entries } from '../apply/entries.js'
+import { isOurHostDevice } from '../apply/kernel.js'
+import type { EntryEvent, LinkEvent } from './route-events.js'
+
+type Kind = Exclude<keyof Entries, 'sysctls'>
+
+interface Change {
+  readonly kind: Kind
+  readonly key: string
+  /** Undefined: the kernel has no such entry of ours. */
+  readonly value: string | undefined
+  readonly device: string
+}
+
+/**
+ * The latest state of each entry that the kernel has reported as changed. If these states equal what skepd has applied,
+ * the changes were its own or harmless, whoever made them. So the cost depends on the changes, not on the namespace's size.
+ */
+export class EntryChanges {
+  readonly #isHost: boolean
+  readonly #changes = new Map<string, Change>()
+  /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
+  readonly #flushed = new Set<string>()
+
+  /** @param isHost the namespace is the host's, which also has entries of other programs. */
+  constructor(isHost: boolean) {
+    this.#isHost = isHost
+  }
+
+  get isEmpty(): boolean {
+    return this.#changes.size + this.#flushed.size === 0
+  }
+
+  /** @param before the previous event of the same link. */
+  addLink(link: LinkEvent, before: LinkEvent | undefined): void {
+    if (before !== undefined && before.name !== link.name)
+      this.addLink({ ...before, isDeleted: true, isUp: false }, before)
+    const { name, isDeleted, isUp, words, mtu } = link
+    if (!this.#isOurs(name)) return
+    if (before?.isUp === true && !isUp) this.#flush(name)
+    if (words === undefined) return
+    this.#set({ kind: 'links', key: name, value: isDeleted ? undefined : words, device: name })
+    this.#set({ kind: 'mtus', key: name, value: isDeleted ? undefined : mtu, device: name })
+  }
+
+  add(event: EntryEvent): void {
+    const { kind, origin, device, key, value } = event
+    if (origin === undefined) {
+      if (!this.#isOurs(device)) return
+      if (kind === 'addresses' && value === undefined && !key.includes(':')) this.#flush(device)
+      this.#set(event)
+      return
+    }
+    const isCompared = origin === 'own' || (kind === 'routes' && origin === 'foreign' && !this.#isHost)
+    if (isCompared) this.#set(event)
+    // A route of another program may have replaced ours.
+    else if (kind === 'routes' && origin === 'foreign') this.#set({ ...event, value: undefined })
+  }
+
+  /** Names an entry that differs from `applied`, if there is one. */
+  firstDifference(applied: Entries): string | undefined {
+    for (const [id, { kind, key, value }] of this.#changes) if (applied[kind].get(key) !== value) return id
+    if (this.#flushed.size === 0) return undefined
+    for (const [key, words] of applied.routes) {
+      const id = `routes ${key}`
+      if (this.#flushed.has(/dev (\S+)/.exec(words)?.[1] ?? '') && !this.#changes.has(id)) return id
+    }
+    return undefined
+  }
+
+  #isOurs(device: string): boolean {
+    return this.#isHost ? isOurHostDevice(device) : device !== 'lo'
+  }
+
+  #set(change: Change): void {
+    this.#changes.set(`${change.kind} ${change.key}`, change)
+  }
+
+  #flush(device: string): void {
+    this.#flushed.add(device)
+    for (const [id, change] of this.#changes)
+      if (change.kind === 'routes' && change.device === device) this.#changes.delete(id)
+  }
+}

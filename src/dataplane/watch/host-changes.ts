@@ -1,0 +1,44 @@
+import { isOurHostDevice } from '../apply/kernel.js'
+import type { NftEvent } from './nft-events.js'
+import type { EntryEvent, LinkEvent } from './route-events.js'
+
+/** Finds changes that other programs make to their own objects on the host, but that Skep's plans depend on. */
+
+/** Ends of containers' interfaces, which come and go with each container. */
+const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
+
+/** A new link matters only when it gets an address or a route. */
+export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
+  if (before === undefined || isOfContainer(link.name)) return false
+  return link.name !== before.name || link.mtu !== before.mtu || link.isUp !== before.isUp
+}
+
+/** Recognises changes of the host's addresses, routes and routing rules. */
+export class HostRouting {
+  readonly #addresses = new Set<string>()
+
+  isChangedBy({ kind, key, value, device, origin }: EntryEvent): boolean {
+    if (origin === 'own' || isOurHostDevice(device)) return false
+    if (kind !== 'addresses') return origin !== undefined
+    if (value === undefined) {
+      this.#addresses.delete(key)
+      return true
+    }
+    // Each router advertisement renews the addresses that it has announced before.
+    const isNew = !this.#addresses.has(key)
+    this.#addresses.add(key)
+    return isNew
+  }
+}
+
+/** Whether a change of iptables-nft concerns the chains that hold Skep's rules, or that these rules jump to. */
+export function changesIptables(event: NftEvent): boolean {
+  if (event.kind === 'commit' || !/^ip6? filter$/.test(event.table)) return false
+  return event.kind === 'table' || /^(INPUT$|FORWARD$|DOCKER-ISOLATION-)/.test(event.chain)
+}
+
+/** Whether a change may alter the result of `foreignFirewalls`. The chains of iptables have names in capitals. */
+export function changesFirewall(event: NftEvent): boolean {
+  if (event.kind === 'commit' || event.kind === 'other' || / skep(_probe)?$/.test(event.table)) return false
+  return !(/^ip6? (filter|nat|raw|mangle)$/.test(event.table) && /^[A-Z]/.test(event.chain))
+}

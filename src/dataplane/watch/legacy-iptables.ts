@@ -1,0 +1,81 @@
+import { createHash } from 'node:crypto'
+import { closeSync, existsSync, readFileSync } from 'node:fs'
+import { constants } from 'node:os'
+import type { Libc } from '../netlink/libc.js'
+
+const SOCK_RAW_CLOEXEC = 3 | 0x8_0000
+const IPPROTO_RAW = 255
+const SO_GET_INFO = 64
+const SO_GET_ENTRIES = 65
+/** `ipt_getinfo`, whose last field is the size of the rules. */
+const infoBytes = 84
+/** `ipt_get_entries`: the table's name, then the size, then the rules. */
+const entries = { sizeAt: 32, rulesAt: 40 }
+const counterBytes = 16
+/** To copy more for each check would cost too much. Then only a change of the table's layout is noticed. */
+const maxRuleBytes = 131_072
+
+/** The offsets are those of `next_offset` and `counters` in `ipt_entry` and `ip6t_entry`. */
+const families = [
+  { names: 'ip_tables_names', domain: 2, level: 0, nextAt: 90, countersAt: 96 },
+  { names: 'ip6_tables_names', domain: 10, level: 41, nextAt: 142, countersAt: 152 },
+] as const
+type Family = (typeof families)[number]
+
+/** Notices changes of the `filter` tables of iptables-legacy, which sends no notifications. */
+export class LegacyIptables {
+  readonly #socket: ReturnType<Libc['bind']>
+  readonly #getsockopt: ReturnType<Libc['bind']>
+  #used: readonly Family[] = []
+  #fingerprint = ''
+
+  constructor({ bind }: Libc) {
+    this.#socket = bind('int', 'socket', 'int, int, int')
+    this.#getsockopt = bind('int', 'getsockopt', 'int, int, int, void *, void *', constants.errno.EAGAIN)
+  }
+
+  /** Whether the last `findTables` found any. */
+  get isUsed(): boolean {
+    return this.#used.length > 0
+  }
+
+  /** Only tables that exist may be read: a read creates the table, and iptables-nft then prints warnings. */
+  findTables(): void {
+    this.#used = families.filter(({ names }) => {
+      const path = `/proc/thread-self/net/${names}`
+      return existsSync(path) && /^filter$/m.test(readFileSync(path, 'utf8'))
+    })
+  }
+
+  /** Whether the rules differ from those of the last call. */
+  hasChanged(): boolean {
+    const before = this.#fingerprint
+    const hash = createHash('sha256')
+    for (const family of this.#used) hash.update(this.#read(family))
+    this.#fingerprint = hash.digest('base64')
+    return this.#fingerprint !== before
+  }
+
+  #read({ domain, level, nextAt, countersAt }: Family): Buffer {
+    const fd = this.#socket(domain, SOCK_RAW_CLOEXEC, IPPROTO_RAW)
+    const get = (option: number, value: Buffer) => {
+      value.write('filter')
+      return this.#getsockopt(fd, level, option, value, Int32Array.of(value.length)) === 0
+    }
+    try {
+      const info = Buffer.alloc(infoBytes)
+      get(SO_GET_INFO, info)
+      const size = info.readUInt32LE(infoBytes - 4)
+      if (size > maxRuleBytes) return info
+      const table = Buffer.alloc(entries.rulesAt + size)
+      table.writeUInt32LE(size, entries.sizeAt)
+      // This fails if the size has changed since the first call.
+      if (!get(SO_GET_ENTRIES, table)) return info
+      for (let at = entries.rulesAt; at < table.length; at += table.readUInt16LE(at + nextAt))
+        table.fill(0, at + countersAt, at + countersAt + counterBytes)
+      return table
+    } finally {
+      closeSync(fd)
+    }
+  }
+}

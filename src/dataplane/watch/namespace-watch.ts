@@ -1,0 +1,176 @@
+import { statSync } from 'node:fs'
+import type { Applied } from '../apply/namespace.js'
+import type { Libc } from '../netlink/libc.js'
+import type { NetlinkMessage } from '../netlink/messages.js'
+import { NetlinkSocket, NLM_F_DUMP, type NetlinkOptions } from '../netlink/socket.js'
+import { EntryChanges } from './entry-changes.js'
+import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
+import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
+import { ifinfomsgBytes, routeEventOf, routeGroups, RTM_NEWLINK, type LinkEvent } from './route-events.js'
+import { changedSysctl, deviceOfSysctl, isNotified } from './sysctls.js'
+
+/** `own`: Skep's objects, which `findDrift` judges. The others occur only on the host, and belong to other programs. */
+export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
+
+export interface Suspicion {
+  /** For the log. */
+  readonly reason: string
+  /** Another program has changed Skep's nftables tables, or may have. */
+  readonly isOfRules?: true
+}
+
+const RTM_GETLINK = RTM_NEWLINK + 2
+
+/** Collects the kernel's notifications about one network namespace. Methods throw errors of system calls. */
+export class NamespaceWatch {
+  readonly #libc: Libc
+  readonly #path: string | undefined
+  readonly #inode: number | undefined
+  readonly #onChange: (topic: ChangeTopic) => void
+  readonly #sockets = new Map<NetlinkSocket, (message: NetlinkMessage) => void>()
+  /** By index. */
+  readonly #links = new Map<number, LinkEvent>()
+  readonly #routing = new HostRouting()
+  readonly #transactions = new TransactionCounter(['inet skep', 'ip skep'])
+  /** Devices whose sysctls have changed. */
+  #settings = new Set<string>()
+  #entries: EntryChanges
+  #ownTransactions: number
+  #isOverrun = false
+
+  /**
+   * @param path undefined: the host's namespace.
+   * @param ownTransactions as in `Applied`, at this moment.
+   */
+  constructor(
+    libc: Libc,
+    path: string | undefined,
+    ownTransactions: number,
+    onChange: (topic: ChangeTopic) => void,
+  ) {
+    this.#libc = libc
+    this.#path = path
+    this.#inode = inodeOf(path)
+    this.#onChange = onChange
+    this.#ownTransactions = ownTransactions
+    this.#entries = new EntryChanges(this.#isHost)
+    try {
+      this.#subscribe({ protocol: 'route', groups: routeGroups }, (message) => this.#addRouteEvent(message))
+      this.#subscribe({ protocol: 'netfilter', groups: nftGroups }, (message) => this.#addNftEvent(message))
+      this.#listLinks()
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  /** False if the name is gone, or leads to another namespace now. */
+  get isCurrent(): boolean {
+    return inodeOf(this.#path) === this.#inode
+  }
+
+  /** Judges the changes since the last call. Call it only while skepd does not change the namespace. */
+  findDrift({ entries: applied, transactions }: Applied): Suspicion | undefined {
+    for (const socket of this.#sockets.keys()) this.#read(socket)
+    const [entries, settings, isOverrun] = [this.#entries, this.#settings, this.#isOverrun]
+    const foreignTransactions = this.#transactions.take() - (transactions - this.#ownTransactions)
+    this.#entries = new EntryChanges(this.#isHost)
+    this.#settings = new Set()
+    this.#ownTransactions = transactions
+    this.#isOverrun = false
+    if (isOverrun) {
+      this.#listLinks()
+      return { reason: 'lost notifications' }
+    }
+    if (foreignTransactions > 0) return { reason: 'nftables', isOfRules: true }
+    if (applied === undefined)
+      return entries.isEmpty && settings.size === 0 ? undefined : { reason: 'a change' }
+    const reason = entries.firstDifference(applied)
+    if (reason !== undefined) return { reason }
+    return settings.size === 0 ? undefined : this.#check(applied, (key) => settings.has(deviceOfSysctl(key)))
+  }
+
+  /** Checks what the kernel sends no notifications for. Call it only while skepd does not change the namespace. */
+  findSilentDrift({ entries: applied }: Applied): Suspicion | undefined {
+    if (!this.isCurrent) return { reason: 'the name of the namespace' }
+    return applied && this.#check(applied, (key) => !isNotified(key))
+  }
+
+  close(): void {
+    for (const socket of this.#sockets.keys()) socket.close()
+  }
+
+  get #isHost(): boolean {
+    return this.#path === undefined
+  }
+
+  #check({ sysctls }: NonNullable<Applied['entries']>, isChecked: (key: string) => boolean) {
+    const reason = this.#libc.inNamespace(this.#path, () => changedSysctl(sysctls, isChecked))
+    return reason === undefined ? undefined : { reason }
+  }
+
+  #subscribe(options: NetlinkOptions, add: (message: NetlinkMessage) => void): void {
+    const socket = new NetlinkSocket(this.#libc, {
+      ...options,
+      namespace: this.#path,
+      bufferBytes: notificationBytes,
+    })
+    this.#sockets.set(socket, add)
+    socket.onReadable(() => this.#read(socket))
+  }
+
+  #listLinks(): void {
+    const socket = new NetlinkSocket(this.#libc, { protocol: 'route', namespace: this.#path })
+    try {
+      const links = socket.request({
+        type: RTM_GETLINK,
+        flags: NLM_F_DUMP,
+        payload: Buffer.alloc(ifinfomsgBytes),
+      })
+      this.#links.clear()
+      for (const message of links) {
+        const link = routeEventOf(message, () => '')
+        if (link?.kind === 'link') this.#links.set(link.index, link)
+      }
+    } finally {
+      socket.close()
+    }
+  }
+
+  #read(socket: NetlinkSocket): void {
+    const { messages, isOverrun } = socket.receive()
+    for (const message of messages) this.#sockets.get(socket)?.(message)
+    this.#isOverrun ||= isOverrun
+    if (isOverrun && this.#isHost) for (const topic of ['firewall', 'routing'] as const) this.#onChange(topic)
+    if (this.#isOverrun || !this.#entries.isEmpty || this.#settings.size + this.#transactions.count > 0)
+      this.#onChange('own')
+  }
+
+  #addRouteEvent(message: NetlinkMessage): void {
+    const event = routeEventOf(message, (index) => this.#links.get(index)?.name ?? '')
+    if (event === undefined) return
+    if (event.kind === 'setting') {
+      this.#settings.add(event.device)
+    } else if (event.kind === 'link') {
+      const before = this.#links.get(event.index)
+      if (event.isDeleted) this.#links.delete(event.index)
+      else this.#links.set(event.index, event)
+      this.#entries.addLink(event, before)
+      if (this.#isHost && changesUplink(event, before)) this.#onChange('routing')
+    } else {
+      this.#entries.add(event)
+      if (this.#isHost && this.#routing.isChangedBy(event)) this.#onChange('routing')
+    }
+  }
+
+  #addNftEvent(message: NetlinkMessage): void {
+    const event = nftEventOf(message)
+    this.#transactions.add(event)
+    if (!this.#isHost) return
+    if (changesIptables(event)) this.#onChange('iptables')
+    if (changesFirewall(event)) this.#onChange('firewall')
+  }
+}
+
+const inodeOf = (path: string | undefined) =>
+  path === undefined ? 0 : statSync(path, { throwIfNoEntry: false })?.ino

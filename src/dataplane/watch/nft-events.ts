@@ -1,0 +1,81 @@
+import { attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
+
+/** Translates notifications of nftables, which also cover iptables-nft. */
+
+/** `NFNLGRP_NFTABLES` */
+export const nftGroups = [7]
+/** A socket's buffer for several thousand changes. The kernel allocates only what is unread. */
+export const notificationBytes = 4 << 20
+
+export type NftEvent =
+  /** Follows the changes of each transaction. */
+  | { readonly kind: 'commit' }
+  | {
+      readonly kind: 'table' | 'chain' | 'rule' | 'other'
+      /** `inet skep` */
+      readonly table: string
+      /** Empty unless the change is one of a chain or a rule. */
+      readonly chain: string
+    }
+
+const NFT_MSG_NEWGEN = 15
+/** By `NFT_MSG_NEW…`, `NFT_MSG_DEL…` and `NFT_MSG_DESTROY…`. */
+const kinds: Readonly<Record<number, 'table' | 'chain' | 'rule'>> = {
+  0: 'table',
+  2: 'table',
+  26: 'table',
+  3: 'chain',
+  5: 'chain',
+  27: 'chain',
+  6: 'rule',
+  8: 'rule',
+  28: 'rule',
+}
+const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 10: 'ip6' }
+const nfgenmsgBytes = 4
+/** All kinds of objects name their table in this attribute. */
+const tableAttribute = 1
+const chainAttributes = { table: 0, chain: 3, rule: 2, other: 0 }
+
+export function nftEventOf({ type, payload }: NetlinkMessage): NftEvent {
+  if ((type & 0xff) === NFT_MSG_NEWGEN) return { kind: 'commit' }
+  const kind = kinds[type & 0xff] ?? 'other'
+  const attributes = decodeAttributes(payload, nfgenmsgBytes)
+  return {
+    kind,
+    table: `${families[payload.readUInt8(0)] ?? 'other'} ${attributeText(attributes.get(tableAttribute))}`,
+    chain: attributeText(attributes.get(chainAttributes[kind])),
+  }
+}
+
+/** Counts the transactions that change certain tables. */
+export class TransactionCounter {
+  readonly #tables: readonly string[]
+  #isTouched = false
+  #count = 0
+
+  /** @param tables such as `inet skep`. */
+  constructor(tables: readonly string[]) {
+    this.#tables = tables
+  }
+
+  get count(): number {
+    return this.#count
+  }
+
+  add(event: NftEvent): void {
+    if (event.kind !== 'commit') {
+      this.#isTouched ||= this.#tables.includes(event.table)
+      return
+    }
+    if (this.#isTouched) this.#count++
+    this.#isTouched = false
+  }
+
+  /** Returns the count, and starts again from 0. */
+  take(): number {
+    const count = this.#count
+    this.#count = 0
+    return count
+  }
+}

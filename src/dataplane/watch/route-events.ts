@@ -1,0 +1,203 @@
+import { linkWords, protocol, routeKey, routeWords, ruleWords } from '../apply/entries.js'
+import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
+
+/** Translates notifications of rtnetlink (`man 7 rtnetlink`) into the words of `Entries`. */
+
+/** `RTNLGRP_…`: links and neighbours, then addresses, routes, rules and settings of IPv4 and of IPv6. */
+export const routeGroups = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25]
+
+export interface LinkEvent {
+  readonly kind: 'link'
+  readonly index: number
+  readonly name: string
+  readonly isDeleted: boolean
+  readonly isUp: boolean
+  readonly mtu: string
+  /** As `linkWords`. Undefined for kinds of links that no plan has. */
+  readonly words: string | undefined
+}
+
+export interface EntryEvent {
+  readonly kind: 'addresses' | 'routes' | 'neighbours' | 'forwarding' | 'rules4' | 'rules6'
+  readonly key: string
+  /** Undefined: the entry is gone. */
+  readonly value: string | undefined
+  /** Empty for rules, and for routes without a device. */
+  readonly device: string
+  /** Only for routes and rules: `own` has Skep's protocol, and the kernel adds `automatic` ones by itself. */
+  readonly origin?: 'own' | 'automatic' | 'foreign'
+}
+
+/** A sysctl of a device, of `all` or of `default` has changed. */
+export interface SettingEvent {
+  readonly kind: 'setting'
+  readonly device: string
+}
+
+export type RouteEvent = LinkEvent | EntryEvent | SettingEvent
+
+type NameOf = (index: number) => string
+type Decoder = (payload: Buffer, isDeleted: boolean, nameOf: NameOf) => RouteEvent | undefined
+
+const AF_INET = 2
+const AF_BRIDGE = 7
+const AF_INET6 = 10
+export const RTM_NEWLINK = 16
+export const ifinfomsgBytes = 16
+
+/** By `RTM_NEW…`. The type of the matching `RTM_DEL…` is one higher. */
+const decoders: Readonly<Record<number, Decoder>> = {
+  [RTM_NEWLINK]: linkOf,
+  20: addressOf,
+  24: routeOf,
+  28: neighbourOf,
+  32: ruleOf,
+  80: settingOf,
+}
+
+/** @returns undefined if the notification cannot matter to a plan. */
+export function routeEventOf({ type, payload }: NetlinkMessage, nameOf: NameOf): RouteEvent | undefined {
+  return decoders[type & ~1]?.(payload, type % 2 === 1, nameOf)
+}
+
+const u32 = (value: Buffer | undefined) => value?.readUInt32LE(0) ?? 0
+const macOf = (value: Buffer | undefined) => value?.toString('hex').replace(/..(?!$)/g, '$&:') ?? ''
+const nested = (value: Buffer | undefined) => decodeAttributes(value ?? Buffer.alloc(0))
+
+function familyOf(payload: Buffer): 4 | 6 | undefined {
+  if (payload[0] === AF_INET) return 4
+  return payload[0] === AF_INET6 ? 6 : undefined
+}
+
+const IFLA = { address: 1, name: 3, mtu: 4, info: 18 }
+const IFLA_INFO = { kind: 1, data: 2 }
+const IFLA_VXLAN = { id: 1, local: 4, learning: 7, port: 15, local6: 17 }
+const IFF_UP = 1
+
+function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
+  // Bridges report their ports with the same types.
+  if (payload[0] === AF_BRIDGE) return undefined
+  const attributes = decodeAttributes(payload, ifinfomsgBytes)
+  const name = attributeText(attributes.get(IFLA.name))
+  return {
+    kind: 'link',
+    index: payload.readInt32LE(4),
+    name,
+    isDeleted,
+    isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
+    mtu: String(u32(attributes.get(IFLA.mtu))),
+    words: wordsOf(name, attributes),
+  }
+}
+
+function wordsOf(name: string, attributes: ReadonlyMap<number, Buffer>): string | undefined {
+  const info = nested(attributes.get(IFLA.info))
+  const kind = attributeText(info.get(IFLA_INFO.kind))
+  if (kind === 'bridge') return linkWords({ kind, name })
+  if (kind !== 'vxlan') return undefined
+  const data = nested(info.get(IFLA_INFO.data))
+  const words = linkWords({
+    kind,
+    name,
+    mtu: 0,
+    mac: macOf(attributes.get(IFLA.address)),
+    vxlanId: u32(data.get(IFLA_VXLAN.id)),
+    port: data.get(IFLA_VXLAN.port)?.readUInt16BE(0) ?? 0,
+    local: attributeIp(data.get(IFLA_VXLAN.local) ?? data.get(IFLA_VXLAN.local6)),
+  })
+  return data.get(IFLA_VXLAN.learning)?.[0] === 0 ? words : `${words} learning`
+}
+
+const IFA = { address: 1, local: 2 }
+const RT_SCOPE_LINK = 253
+
+/** `ifaddrmsg`: family, prefix length, flags, scope, index. */
+function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+  if (familyOf(payload) === undefined || payload[3] === RT_SCOPE_LINK) return undefined
+  const attributes = decodeAttributes(payload, 8)
+  const device = nameOf(payload.readUInt32LE(4))
+  const key = `${attributeIp(attributes.get(IFA.local) ?? attributes.get(IFA.address))}/${payload[1]} dev ${device}`
+  return { kind: 'addresses', key, value: isDeleted ? undefined : '', device }
+}
+
+const RTA = { destination: 1, device: 4, gateway: 5, table: 15 }
+const RT_TABLE_MAIN = 254
+const RT_TABLE_LOCAL = 255
+/** `RTPROT_KERNEL` and `RTPROT_RA`. */
+const automaticProtocols = [2, 9]
+
+/** `rtmsg`: family, prefix length, source length, TOS, table, protocol, scope, type, flags. */
+function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+  const family = familyOf(payload)
+  const attributes = decodeAttributes(payload, 12)
+  const table = u32(attributes.get(RTA.table))
+  const destination = attributeIp(attributes.get(RTA.destination))
+  const origin = originOf(payload.readUInt8(5))
+  // Each new device and each address brings such routes.
+  const isByProduct = origin === 'automatic' && (table === RT_TABLE_LOCAL || destination === 'fe80::')
+  if (family === undefined || isByProduct) return undefined
+  const device = nameOf(u32(attributes.get(RTA.device)))
+  const prefix = destination === '' ? 'default' : `${destination}/${payload[1]}`
+  return {
+    kind: 'routes',
+    key: routeKey(prefix, family, table === RT_TABLE_MAIN ? 'main' : String(table)),
+    value: isDeleted ? undefined : routeWords(device, attributeIp(attributes.get(RTA.gateway)) || undefined),
+    device,
+    origin,
+  }
+}
+
+function originOf(number: number): NonNullable<EntryEvent['origin']> {
+  if (String(number) === protocol) return 'own'
+  return automaticProtocols.includes(number) ? 'automatic' : 'foreign'
+}
+
+const NDA = { destination: 1, mac: 2 }
+const NUD_PERMANENT = 0x80
+
+/** `ndmsg`: family, padding, index, state, flags, type. */
+function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
+  const attributes = decodeAttributes(payload, 12)
+  const destination = attributeIp(attributes.get(NDA.destination))
+  if (destination === '') return undefined
+  const device = nameOf(payload.readUInt32LE(4))
+  const mac = macOf(attributes.get(NDA.mac))
+  if (payload[0] === AF_BRIDGE) {
+    const value = isDeleted ? undefined : `dst ${destination}`
+    return { kind: 'forwarding', key: `${mac} dev ${device}`, value, device }
+  }
+  const isPermanent = !isDeleted && (payload.readUInt16LE(8) & NUD_PERMANENT) !== 0
+  const value = isPermanent ? `lladdr ${mac}` : undefined
+  return { kind: 'neighbours', key: `${destination} dev ${device}`, value, device }
+}
+
+const FRA = { goto: 4, priority: 6, mark: 10, table: 15, mask: 16, protocol: 21 }
+const FR_ACT = { table: 1, goto: 2 }
+const FIB_RULE_INVERT = 2
+
+/** `fib_rule_hdr`: family, six bytes that plans do not use, action, flags. */
+function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
+  const family = familyOf(payload)
+  if (family === undefined) return undefined
+  const attributes = decodeAttributes(payload, 12)
+  const number = (type: number) => u32(attributes.get(type))
+  const actions = { [FR_ACT.table]: `table ${number(FRA.table)}`, [FR_ACT.goto]: `goto ${number(FRA.goto)}` }
+  const action = actions[payload.readUInt8(7)] ?? 'nop'
+  const not = (payload.readUInt32LE(8) & FIB_RULE_INVERT) !== 0
+  return {
+    kind: `rules${family}`,
+    key: ruleWords(number(FRA.priority), number(FRA.mark), number(FRA.mask), not, action),
+    value: isDeleted ? undefined : '',
+    device: '',
+    origin: originOf(attributes.get(FRA.protocol)?.[0] ?? 0),
+  }
+}
+
+const NETCONFA_IFINDEX = 1
+const pseudoDevices: Readonly<Record<number, string>> = { [-1]: 'all', [-2]: 'default' }
+
+function settingOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): SettingEvent | undefined {
+  const index = decodeAttributes(payload, 4).get(NETCONFA_IFINDEX)?.readInt32LE(0)
+  if (isDeleted || index === undefined) return undefined
+  return { kind: 'setting', device: pseudoDevices[index] ?? nameOf(index) }
+}

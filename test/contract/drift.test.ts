@@ -1,0 +1,210 @@
+import assert from 'node:assert/strict'
+import { execSync } from 'node:child_process'
+import { readFileSync, realpathSync } from 'node:fs'
+import { after, before, test } from 'node:test'
+import { HostPrograms } from '../../src/dataplane/apply/programs.js'
+import { namespaceOf, type DataPath } from '../../src/dataplane/interface.js'
+import { gatewayNetworkId } from '../../src/dataplane/local-endpoint.js'
+import { loadLibc } from '../../src/dataplane/netlink/libc.js'
+import { openDataPath } from '../../src/dataplane/open.js'
+import { ProbeResponder } from '../../src/dataplane/peers/host-probe.js'
+import type { NetworkTables } from '../../src/model/data-path.js'
+import { endpoint, network, service } from '../lib/dataplane-lab.js'
+import { eventually } from '../lib/eventually.js'
+import { HeldTimers } from '../lib/held-timers.js'
+import { findProgram, needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
+
+/** Only timers of less than half a second fire by themselves here, so a repair that needs a longer one never happens. */
+
+const skip = needs('nftables')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+const sweepMs = 5000
+const namespace = namespaceOf(network.id)
+const inside = `nsenter --net=/run/netns/${namespace}`
+const ingress = {
+  ...network,
+  id: 'ingress',
+  vxlanId: network.vxlanId + 1,
+  ingress: true,
+  subnets: [{ subnet: '10.0.0.0/24', gateway: '10.0.0.1' }],
+}
+const timers = new HeldTimers(500)
+let dataPath: DataPath
+
+const sh = (line: string) => execSync(line, { encoding: 'utf8' })
+/** Counts processes and threads, because this file has a PID namespace of its own. */
+const lastPid = () => Number(readFileSync('/proc/sys/kernel/ns_last_pid', 'utf8'))
+const comparisons = () => timers.logged.filter((line) => line.includes('comparing'))
+
+function tables(...local: readonly number[]): NetworkTables {
+  const endpoints = [endpoint(2, 13), ...local.map((last) => endpoint(1, last))]
+  const inIngress = endpoints.map((one, at) => ({ ...one, addresses: [`10.0.0.${at + 10}`] }))
+  const published = { ...service, ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 } as const] }
+  const byId = <T extends { id: string }>(all: readonly T[]) => new Map(all.map((one) => [one.id, one]))
+  return {
+    nodeId: 'node1',
+    port: 4789,
+    nodes: byId([1, 2].map((index) => ({ id: `node${index}`, index, addr: `10.200.0.${index + 1}` }))),
+    networks: new Map([
+      [network.id, { network, endpoints: byId(endpoints), services: byId([service]) }],
+      [ingress.id, { network: ingress, endpoints: byId(inIngress), services: byId([published]) }],
+    ]),
+  }
+}
+
+async function startContainer(last: number): Promise<void> {
+  sh(`ip netns add c${last}
+    ip link add sko${last} netns ${namespace} up type veth peer name eth0 netns c${last}
+    ip link add skg${last} up type veth peer name eth1 netns c${last}`)
+  const shared = { sandbox: `/run/netns/c${last}`, mac: `02:42:00:00:00:${last}`, taskId: `task${last}` }
+  const { addresses } = endpoint(1, last)
+  await dataPath.attach({ ...shared, id: `o${last}`, networkId: network.id, device: `sko${last}`, addresses })
+  const leg = { device: `skg${last}`, addresses: [`242.0.0.${last}`, `fd73:6b65:7000:2::${last}`] }
+  await dataPath.attach({ ...shared, ...leg, id: `g${last}`, networkId: gatewayNetworkId })
+}
+
+/** @param afterMs time that passes after the damage, for kinds of drift that the kernel does not report. */
+async function assertRepaired(damage: string, afterMs = 0): Promise<void> {
+  timers.skip(60_000)
+  const { repaired } = dataPath
+  sh(damage)
+  if (afterMs > 0) timers.fire(afterMs)
+  await eventually(`the repair of ${damage}`, () => dataPath.repaired > repaired)
+  await timers.quiet()
+}
+
+before(async () => {
+  if (skip !== false) return
+  dataPath = await openDataPath({ env: timers.env, stateDir: '/run', addr: '' })
+  await dataPath.setTables(tables(11))
+  await dataPath.openNetwork(network)
+  await startContainer(11)
+  await timers.quiet()
+})
+
+after(async () => {
+  if (skip === false) await dataPath.close()
+})
+
+test("skepd's own changes cause no comparison", { skip }, async () => {
+  const earlier = comparisons()
+  await startContainer(12)
+  await dataPath.setTables(tables(11, 12))
+  await dataPath.setSilentPeers(new Set(['node2']))
+  await dataPath.setSilentPeers(new Set())
+  await timers.quiet()
+  await dataPath.setTables(tables(11))
+  await Promise.all([dataPath.detach('o12'), dataPath.detach('g12')])
+  sh(`ip link del skg12; ${inside} ip link del sko12`)
+  await timers.quiet()
+  assert.deepEqual(comparisons(), earlier)
+})
+
+test("neither an idle minute nor the engine's containers start a program", { skip }, async () => {
+  sh('iptables -N DOCKER; ip link add docker0 up type bridge')
+  await timers.quiet()
+  sh('ip link add veth1 up master docker0 type veth peer name veth2; iptables -A DOCKER -j ACCEPT')
+  const pid = lastPid()
+  for (let ms = 0; ms < 60_000; ms += sweepMs) {
+    timers.fire(sweepMs)
+    await new Promise(setImmediate)
+  }
+  await timers.quiet()
+  assert.equal(lastPid(), pid)
+})
+
+const notified = {
+  'all rules of the host': 'nft flush ruleset',
+  'a flushed chain': 'nft flush chain inet skep sk_guard-out',
+  'an added rule': 'nft insert rule inet skep sk_guard-out accept',
+  'an added set element': 'nft add element inet skep sk_internal { skg11 }',
+  'the rules of a network': `${inside} nft delete table inet skep`,
+  'a flush of iptables-nft': 'iptables -F',
+  'a link': 'ip link del skmesh',
+  'a link that was down': 'ip link set skmesh down; ip link set skmesh up',
+  "a link's MTU": `${inside} ip link set vx0 mtu 1300`,
+  'an address': 'ip addr del 242.0.0.1/32 dev skhost',
+  'a route': `${inside} ip route del fd00:2::13`,
+  'a replaced route': 'ip route replace 242.0.0.11 dev eth0',
+  'an added route': `${inside} ip route add 10.9.0.0/16 dev vx0`,
+  'a routing rule': 'ip rule flush protocol 83',
+  'a neighbour': 'ip neigh del 242.0.0.11 dev skg11',
+  'an fdb entry': `${inside} bridge fdb del 02:53:00:00:00:02 dev vx0 self`,
+  forwarding: 'sysctl -w net.ipv4.ip_forward=0',
+  "a device's reverse path filter": 'sysctl -w net.ipv4.conf.skg11.rp_filter=1',
+}
+for (const [what, damage] of Object.entries(notified))
+  test(`a notification leads to the repair of ${what}`, { skip }, () => assertRepaired(damage))
+
+const silent = {
+  'a sysctl without notifications': 'sysctl -w net.ipv4.conf.skg11.route_localnet=1',
+  'a sysctl of a network': `${inside} sysctl -w net.ipv4.conf.all.send_redirects=1`,
+  "a namespace's name": `ip netns del ${namespace}`,
+}
+for (const [what, damage] of Object.entries(silent))
+  test(`the next sweep repairs ${what}`, { skip }, () => assertRepaired(damage, sweepMs))
+
+test('those repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
+
+test('a foreign change amid our own is repaired', { skip }, async () => {
+  const { repaired } = dataPath
+  sh('nft insert rule inet skep sk_guard-out accept')
+  await dataPath.setTables(tables())
+  await eventually('the repair', () => dataPath.repaired > repaired)
+  await dataPath.setTables(tables(11))
+})
+
+test('a change whose notification was lost is repaired', { skip }, async () => {
+  const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
+  await assertRepaired(`${routes} | ip -batch -; ip route del 242.0.0.11; ip link del docker0`)
+  assert.match(comparisons().join('\n'), /lost notifications/)
+})
+
+test("the plans follow the host's MTU, addresses and firewall", { skip }, async () => {
+  timers.skip(60_000)
+  sh('ip link set eth0 mtu 1400')
+  await eventually('the new MTU', () => sh(`${inside} ip link show vx0`).includes('mtu 1350'))
+  sh('ip addr add 10.200.0.77/24 dev eth0')
+  await eventually('the new address', () => dataPath.description.otherAddrs?.includes('10.200.0.77'))
+  sh(
+    "nft 'add table inet wall; add chain inet wall out { type filter hook forward priority 0; policy drop; }'",
+  )
+  await eventually('the warning', () => dataPath.description.warnings?.length === 1)
+  sh('nft add rule inet wall out iifname skmesh accept')
+  await eventually('the end of the warning', () => dataPath.description.warnings === undefined)
+})
+
+test('the rule for probes of the host returns, once', { skip }, async () => {
+  const responder = new ProbeResponder(timers.env, new HostPrograms(), await loadLibc())
+  await responder.respondAs({ nodeId: 'node1', port: 4789 })
+  sh('nft delete table inet skep_probe')
+  await eventually('the table', () => sh('nft list tables').includes('skep_probe'))
+  const table = sh('nft --handle list table inet skep_probe')
+  await timers.quiet()
+  assert.equal(sh('nft --handle list table inet skep_probe'), table)
+  await responder.close()
+})
+
+test('a rare comparison visits the host and the networks', { skip }, async () => {
+  for (const round of [1, 2]) {
+    const pid = lastPid()
+    timers.fire(120_000)
+    await eventually(`comparison ${round}`, () => lastPid() > pid)
+    await timers.quiet()
+  }
+})
+
+const legacy = findProgram('xtables-legacy-multi')
+test(
+  'a flush of iptables-legacy is repaired',
+  { skip: skip || (legacy === undefined && 'needs iptables-legacy') },
+  async () => {
+    sh(`mount --bind ${legacy} ${realpathSync(findProgram('iptables') ?? '')}`)
+    await dataPath.reconcile()
+    timers.fire(sweepMs)
+    for (const damage of ['iptables -F', 'ip6tables -R FORWARD 1 -i other -j ACCEPT'])
+      await assertRepaired(damage)
+  },
+)

@@ -1,0 +1,67 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Env } from '../../src/env/env.js'
+import type { Logger } from '../../src/env/log.js'
+import { systemEnv } from '../../src/env/system.js'
+import { childrenOf } from './daemon-process.js'
+
+/** `quiet` ignores longer timers, because those repeat forever. */
+const settleMs = 200
+
+/** A real environment whose long timers fire only when the test says so. It proves time limits without a stopwatch. */
+export class HeldTimers {
+  readonly env: Env
+  /** Each message with its fields. */
+  readonly logged: string[] = []
+  readonly #held = new Set<{ readonly delayMs: number; readonly fn: () => void }>()
+  readonly #running = new Set<object>()
+  #skippedMs = 0
+
+  /** @param heldFromMs shorter timers fire by themselves. */
+  constructor(heldFromMs: number) {
+    const write = (fields: object, message: string) =>
+      void this.logged.push(`${message} ${JSON.stringify(fields)}`)
+    const log: Logger = { debug: write, info: write, warn: write, error: write, child: () => log }
+    const system = systemEnv(log)
+    this.env = {
+      ...system,
+      monotonicMs: () => system.monotonicMs() + this.#skippedMs,
+      after: (delayMs, fn) => {
+        const timer = { delayMs, fn }
+        if (delayMs >= heldFromMs) {
+          this.#held.add(timer)
+          return () => this.#held.delete(timer)
+        }
+        if (delayMs <= settleMs) this.#running.add(timer)
+        const cancel = system.after(delayMs, () => {
+          this.#running.delete(timer)
+          fn()
+        })
+        return () => {
+          this.#running.delete(timer)
+          cancel()
+        }
+      },
+    }
+  }
+
+  /** Moves the monotonic clock ahead, without firing a timer. */
+  skip(ms: number): void {
+    this.#skippedMs += ms
+  }
+
+  /** Skips `ms`, and fires the held timers whose delay is not longer. */
+  fire(ms: number): void {
+    this.skip(ms)
+    for (const timer of [...this.#held]) if (timer.delayMs <= ms && this.#held.delete(timer)) timer.fn()
+  }
+
+  /** Resolves when no short timer is pending and this process has no child, some turns in a row. */
+  async quiet(): Promise<void> {
+    for (
+      let calm = 0;
+      calm < 5;
+      calm = this.#running.size + childrenOf(process.pid).length > 0 ? 0 : calm + 1
+    )
+      await sleep(5)
+  }
+}
