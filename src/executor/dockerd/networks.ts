@@ -5,7 +5,7 @@ import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { errorText, hasCode } from '../../model/errors.js'
 import type { DataPath } from '../../dataplane/interface.js'
-import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
+import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { abortable } from '../abort.js'
 import { taskIdLabel, type NetworkPlan } from '../container-config.js'
 import { dataPathDriver, isIsolated, successorDriver } from '../data-path-driver.js'
@@ -214,8 +214,15 @@ export class EngineNetworks implements Attacher {
   async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
     // It began before this task was planned. Later ones spare the task's networks.
     await this.#removal
-    const found = this.#find(networks, await this.#listing.run(signal))
+    const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
+    const found = known ?? this.#find(networks, await this.#listing.run(signal))
     return found ?? this.#changes.run(() => this.#create(networks, signal))
+  }
+
+  /** Whether these networks and the gateway network have running containers. Then nobody can have removed them. */
+  #areOccupied(networks: readonly AssignedNetwork[]): boolean {
+    const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
+    return occupied.has(gatewayNetworkId) && networks.every(({ network }) => occupied.has(network.id))
   }
 
   /** Undefined if the engine lacks something. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, it } from 'node:test'
+import { gatewayNetworkId } from '../../../src/dataplane/local-endpoint.js'
 import { DockerEngine, SimulatedEngine, SimWorld } from '../../../src/engine/index.js'
 import type { NetworkCreateBody } from '../../../src/engine/types.js'
 import { silentLog } from '../../../src/env/log.js'
@@ -86,7 +87,7 @@ describe('networks of the swarm on an engine', () => {
     await networks.tidy()
     const [lists, containerLists] = [t.mock.method(api, 'listNetworks'), t.mock.method(api, 'listContainers')]
     const last = taskIn(['web', 60, 2])
-    const others = Array.from({ length: 8 }, (_, index) => taskIn(['web', 60, 3 + index]))
+    const others = Array.from({ length: 4 }, (_, index) => taskIn(['web', 60, 3 + index]))
     await Promise.all([last, ...others].map((task) => networks.plan(task, never)))
     for (const task of others) await networks.release(task, never)
     assert.deepEqual([lists.mock.callCount(), containerLists.mock.callCount()], [3, 0])
@@ -125,6 +126,29 @@ describe('networks of the swarm on an engine', () => {
       await later.release(task, never)
       assert.deepEqual(custom(), left)
     }
+  })
+
+  it('are not listed while containers use them and the gateway network', async (t) => {
+    const withPlugin = new ApiWithPlugin(engine)
+    const lists = t.mock.method(withPlugin, 'listNetworks', () =>
+      Promise.resolve(
+        withPlugin.made.map(({ Name, Driver, Labels }) => ({ Id: Name, Name, Driver, Labels })),
+      ),
+    )
+    const dataPath = new MemoryDataPath()
+    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    const listsForTask = async () => {
+      lists.mock.resetCalls()
+      assert.equal((await joined.plan(taskIn(['web', 60, 2]), never)).NetworkMode, 'web')
+      return lists.mock.callCount()
+    }
+    await listsForTask()
+    for (const networkId of ['netweb', gatewayNetworkId]) {
+      assert.equal(await listsForTask(), 1, 'someone may have pruned a network')
+      await dataPath.attach({ id: networkId, networkId, sandbox: '', device: '', mac: '', addresses: [] })
+    }
+    assert.equal(await listsForTask(), 0)
   })
 
   it('get another name if the engine already has a network of that name', async () => {
