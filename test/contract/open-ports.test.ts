@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
-import { after, before, suite, test } from 'node:test'
+import { after, before, mock, suite, test } from 'node:test'
 import { loadLibc } from '../../src/dataplane/netlink/libc.js'
 import { openPorts } from '../../src/dataplane/ports/open-ports.js'
+import { silentLog } from '../../src/env/log.js'
+import { systemEnv } from '../../src/env/system.js'
+import { untilListening } from '../../src/executor/dockerd/listening.js'
 import { eventually } from '../lib/eventually.js'
 import { Machine } from '../lib/machine.js'
 import { needs } from '../lib/needs.js'
@@ -21,6 +24,22 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
     machine = await Machine.boot('ports')
   })
   after(() => machine.stop())
+
+  test('are awaited until all published ones are open', async () => {
+    const namespace = `/proc/${machine.initPid}/ns/net`
+    const env = systemEnv(silentLog)
+    const timers = mock.method(env, 'after')
+    const ports = [{ TargetPort: 8080 }, { Protocol: 'udp', TargetPort: 8081 }]
+    const servers = [await machine.serve(8080)]
+    const waiting = untilListening(env, namespace, ports, new AbortController().signal)
+    await eventually('a second look', () => timers.mock.callCount() > 1)
+    servers.push(await machine.serve(8081))
+    const looks = timers.mock.callCount()
+    await waiting
+    assert.equal(timers.mock.callCount(), looks, 'the next look finds the ports')
+    for (const server of servers) server.signal('SIGKILL')
+    await Promise.all(servers.map((server) => server.exit()))
+  })
 
   test('are those of both families, without the ones on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
