@@ -1,16 +1,40 @@
 // Bundles the programs: `node scripts/bundle.mjs`, from src into dist/bin. Types are for `tsc`, not for this.
 // To load a thousand modules one by one took longer than all else that a daemon does until it answers.
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
-import { argv } from 'node:process'
+import { isBuiltin } from 'node:module'
+import { argv, getBuiltinModule } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { bundleDashboard } from '../dashboard/bundle.mjs'
 import { licencesOf } from './licences.mjs'
 
-/** Packages that stay out of the bundle: two have a native module, the last one the pages at /docs. */
-export const separatePackages = ['better-sqlite3', 'koffi', '@fastify/swagger-ui']
+const nativePackages = ['better-sqlite3', 'koffi']
+/** Packages that stay out of the bundle. The last one has the pages at /docs. */
+export const separatePackages = [...nativePackages, '@fastify/swagger-ui']
 /** Fastify loads these only for apps without their own compilers, and for tests. To parse them took a tenth of the start. */
 const unusedPackages = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'light-my-request']
+
+/**
+ * Loads modules that stay out of the bundle with `require`. An `import` reads every export of a module, and so loads all
+ * that Node.js would load on demand: for `node:http`, that is the whole of `fetch`.
+ * @type {import('esbuild').Plugin}
+ */
+const requireOutsiders = {
+  name: 'require-outsiders',
+  setup(bundler) {
+    bundler.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
+      kind !== 'require-call' && (isBuiltin(path) || nativePackages.includes(path))
+        ? { path, namespace: 'outside' }
+        : undefined,
+    )
+    bundler.onLoad({ filter: /./, namespace: 'outside' }, ({ path }) => {
+      const names = isBuiltin(path) ? Object.keys(getBuiltinModule(path)) : []
+      // The bundler drops the exports that nothing imports.
+      const exported = names.map((name) => `export const ${name} = /* @__PURE__ */ (() => all.${name})()`)
+      return { contents: [`const all = require('${path}')`, 'export default all', ...exported].join('\n') }
+    })
+  },
+}
 
 /** @param {string} out the programs go into its folder `bin`. */
 export async function bundle(out) {
@@ -55,6 +79,7 @@ async function bundleProgram(folder, name, source) {
     platform: 'node',
     target: 'node20',
     external: [...separatePackages, ...unusedPackages],
+    plugins: [requireOutsiders],
     // Packages written in CommonJS ask for Node's modules by `require`.
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",

@@ -25,6 +25,7 @@ import { clusterOf } from '../model/cluster-of.js'
 import { SwarmError, clusterError, errorText } from '../model/errors.js'
 import type { Cluster, Role } from '../model/objects.js'
 import type { Store, View } from '../store/store.js'
+import type { IssuedCertificate } from '../wire/index.js'
 
 /** What a node sends for its first certificate, with a token, or for its next one. */
 export const CertificateRequestSchema = Type.Object({
@@ -41,23 +42,6 @@ export const CertificateRequestSchema = Type.Object({
   cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
 })
 export type CertificateRequest = Static<typeof CertificateRequestSchema>
-
-export const IssuedCertificateSchema = Type.Object({
-  nodeId: Type.String(),
-  certificatePem: Type.String(),
-  rootPem: Type.String(),
-  /**
-   * base64 of the key that locks managers' key files, and the version of the cluster that says so. Comes with
-   * the certificate, so that a manager's key is never on disk in clear.
-   */
-  unlockKey: Type.Optional(Type.String()),
-  unlockKeyVersion: Type.Optional(Type.Integer()),
-  /** As sessions tell them: without them, all nodes that join would open their first session with the leader. */
-  managers: Type.Optional(
-    Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Number() })),
-  ),
-})
-export type IssuedCertificate = Static<typeof IssuedCertificateSchema>
 
 /** The node that asks for a certificate. */
 interface Asker {

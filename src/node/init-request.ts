@@ -9,6 +9,7 @@ import {
 import { formatIpSubnet, parseIpSubnet } from '../model/ip.js'
 import { reservedSubnetIn } from '../model/reserved-ranges.js'
 import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../model/spec/index.js'
+import { availabilityOf } from './join-request.js'
 
 /** A checked request to make a swarm, with its defaults. */
 export interface InitPlan {
@@ -56,13 +57,6 @@ function checkSettings(spec: SwarmSpec): void {
 function checkSpecName(spec: SwarmSpec | undefined): void {
   const name = spec?.Name ?? ''
   if (name !== '' && name !== 'default') throw badRequest('swarm spec must be named "default"')
-}
-
-/** @throws {SwarmError} Unknown, as dockerd answers it with 500. */
-export function availabilityOf(text: string | undefined): InitPlan['availability'] {
-  const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
-  if (value === 'active' || value === 'pause' || value === 'drain') return value
-  throw new SwarmError('Unknown', `invalid Availability: "${text}"`)
 }
 
 function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | 'subnetSize'> {

@@ -10,7 +10,7 @@ import {
   type NetworkInterface,
 } from './addresses.js'
 import type { JoinTarget } from './certificates.js'
-import { availabilityOf } from './init-request.js'
+import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from './state-file.js'
 
 export interface JoinPlan extends JoinTarget {
@@ -98,4 +98,11 @@ function withLoopback(interfaces: readonly NetworkInterface[]): readonly Network
 
 function badRequest(text: string): SwarmError {
   return new SwarmError('InvalidArgument', text)
+}
+
+/** @throws {SwarmError} Unknown, as dockerd answers it with 500. */
+export function availabilityOf(text: string | undefined): InitPlan['availability'] {
+  const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
+  if (value === 'active' || value === 'pause' || value === 'drain') return value
+  throw new SwarmError('Unknown', `invalid Availability: "${text}"`)
 }

@@ -9,9 +9,7 @@ import type { Manager } from '../manager/manager.js'
 import { defaultClusterPort, parseHostPort, resolveAddresses, type HostNames } from './addresses.js'
 import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
-import { unpackBackup } from './backup/restore.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
-import { planInit } from './init-request.js'
 import { lookUpNames } from './interfaces.js'
 import { planJoin } from './join-request.js'
 import { NodeRunner, type NodeRunnerOptions } from './node-runner.js'
@@ -99,6 +97,7 @@ export class LocalNode {
       const isForced = request.ForceNewCluster === true && this.#options.directory.holdsCertificate
       if (!isForced) this.#mustBeInactive()
       const keys = isForced ? await this.#managerKeys() : undefined
+      const { planInit } = await import('./manager-code.js')
       const plan = planInit(request)
       const addresses = await this.#resolveAddresses({
         listenAddr: request.ListenAddr ?? '',
@@ -158,6 +157,7 @@ export class LocalNode {
   async restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest> {
     const restored = await this.#runner.exclusive(async () => {
       this.#mustBeInactive()
+      const { unpackBackup } = await import('./manager-code.js')
       const { directory, interfaces } = this.#options
       directory.begin()
       try {

@@ -8,7 +8,6 @@ import type { StopScope } from '../model/node-absence.js'
 import { presentAddresses, type NetworkInterface } from './addresses.js'
 import { joinCluster } from './certificates.js'
 import { damagedFiles, missingFile } from './damage.js'
-import { foundCluster } from './founding.js'
 import type { InitPlan } from './init-request.js'
 import type { JoinPlan } from './join-request.js'
 import type { NodeAddresses } from './recovery.js'
@@ -180,6 +179,7 @@ export class NodeRunner {
 
   /** Makes a new swarm, whole or not at all. Resolves when this node is a ready member of it. */
   async found(plan: InitPlan, addresses: NodeAddresses): Promise<SwarmRun> {
+    const { foundCluster } = await import('./manager-code.js')
     const { directory, host } = this.#options
     directory.begin()
     let run: SwarmRun | undefined

@@ -3,7 +3,7 @@ import Type from 'typebox'
 import { sleep, type Env } from '../env/env.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isPassing, hasCode } from '../model/errors.js'
-import { memberRemovedText } from '../raft/transport/index.js'
+import { memberRemovedText } from '../raft/transport/connection.js'
 
 /** A manager becomes a member of raft, or says where it is now. */
 export const joinRaftCall = 'join-raft'

@@ -18,13 +18,12 @@ import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import type { Executor } from '../executor/interface.js'
 import { SwarmError, errorText } from '../model/errors.js'
-import type { IssuedCertificate } from '../manager/ca-server.js'
 import type { Manager } from '../manager/manager.js'
 import type { StopScope } from '../model/node-absence.js'
 import { NodeImages } from '../transfer/index.js'
-import type { SessionMessage, TunnelMessage } from '../wire/index.js'
+import type { IssuedCertificate, SessionMessage, TunnelMessage } from '../wire/index.js'
 import { defaultClusterPort, parseHostPort, type NetworkInterface } from './addresses.js'
-import { createBackup, type Backup } from './backup/backup.js'
+import type { Backup } from './backup/backup.js'
 import { CertificateRenewer } from './certificate-renewer.js'
 import { certificateCall, certificateTimeoutMs, readIssued } from './certificates.js'
 import { addressedDataPath } from './data-path.js'
@@ -32,12 +31,11 @@ import { taskDatabaseFailure } from './damage.js'
 import type { Founding } from './founding.js'
 import { attachmentClient } from './attachments/calls.js'
 import { ContainerAttachments } from './attachments/container-attachments.js'
-import { ManagerRun } from './manager-run.js'
+import type { ManagerRun } from './manager-run.js'
 import { ManagerAccess } from './manager-access.js'
 import { joinRaft, leaveRaft } from './raft-membership.js'
 import { noManagerText } from './refusals.js'
 import { Remotes, type RemoteManager } from './remotes.js'
-import { Replica } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 import { serveTunnel, tunnelPath, tunnelTimeoutMs } from './tunnels.js'
 
@@ -259,7 +257,8 @@ export class SwarmRun {
    * Everything needed to create another manager.
    * @throws {SwarmError} InvalidArgument without a key where one is needed.
    */
-  backup(key: Buffer | undefined): Promise<Backup> {
+  async backup(key: Buffer | undefined): Promise<Backup> {
+    const { createBackup } = await import('./manager-code.js')
     const run = this.#managerRun
     if (run === undefined) throw new SwarmError('Unavailable', noManagerText('active', this.role))
     const source = {
@@ -446,12 +445,13 @@ export class SwarmRun {
   }
 
   async #startManager(): Promise<void> {
+    const code = await import('./manager-code.js')
     this.#directory.create()
     if (this.#keys.dataKey === undefined) await this.#keys.createDataKey(this.#env)
     const founding = this.#founding
     if (this.#state.raftMemberId === undefined) await this.#becomeNewMember()
     const { raftMemberId } = this.#state
-    this.#managerRun = await ManagerRun.start(this.#env, this.#directory, {
+    this.#managerRun = await code.ManagerRun.start(this.#env, this.#directory, {
       keys: this.#keys,
       identity: certificateIdentity(this.#keys.certificate),
       state: this.#state,
@@ -519,6 +519,7 @@ export class SwarmRun {
 
   /** Takes a new member ID for raft, with an empty log. */
   async #becomeNewMember(): Promise<void> {
+    const { Replica } = await import('./manager-code.js')
     await Replica.create(this.#env, this.#directory, this.#keys)
     this.#saveState({ raftMemberId: newId(this.#env) })
   }

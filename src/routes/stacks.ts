@@ -11,7 +11,6 @@ import type { Task } from '../model/objects.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 import { TaskState } from '../model/task-state.js'
 import { formatTime } from '../model/time.js'
-import { explainTask } from '../scheduler/index.js'
 import type { View } from '../store/store.js'
 import type { RouteContext, WithId } from './context.js'
 import { sendJson } from './http/answer.js'
@@ -181,6 +180,7 @@ function described({ kind, name, action, before, after, revision, note }: StackC
 
 /** New and changed services that no node can run now, with each node's reasons. */
 async function findUnplaced(env: Env, view: View, changes: readonly StackChange[], closing: AbortSignal) {
+  const { explainTask } = await import('../scheduler/index.js')
   const unplaced = []
   for (const { name, after } of changes) {
     if (after === undefined) continue

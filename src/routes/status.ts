@@ -8,9 +8,9 @@ import {
   isSettled,
   serviceState,
   serviceStateNames,
-  stabilityOf,
   type ServiceState,
-} from '../orchestrator/index.js'
+} from '../orchestrator/status/service-state.js'
+import { stabilityOf } from '../orchestrator/status/stability.js'
 import { currentRevision } from '../store/revisions.js'
 import { dataLeftBy } from '../store/stickiness.js'
 import type { View } from '../store/store.js'

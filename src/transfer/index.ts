@@ -2,6 +2,4 @@ export { invoke, relay, serveCall, transferPrefix, type Callee } from './calls.j
 export { isPlain } from './volumes/engine-volumes.js'
 export { NodeVolumes } from './volumes/node-volumes.js'
 export { volumeCalls, type NodeVolume } from './volumes/protocol.js'
-export { volumeMoverLoop } from './volumes/mover.js'
-export { imageLoop } from './images/image-loop.js'
 export { NodeImages } from './images/node-images.js'

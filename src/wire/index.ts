@@ -7,6 +7,7 @@ export {
   encodeMessage,
 } from './codec.js'
 export { CloseCode, closeReason, type Connection } from './connection.js'
+export { IssuedCertificateSchema, type IssuedCertificate } from './issued-certificate.js'
 export { checkJsonWeight, jsonWeight, maxJsonWeight } from './json-weight.js'
 export {
   decodeAgentLogFrame,

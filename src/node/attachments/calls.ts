@@ -1,6 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
 import type { NetworkIdentity } from '../../control/attachments.js'
-import { taskAssignment } from '../../dispatcher/index.js'
+import { taskAssignment } from '../../dispatcher/assignment-set.js'
 import type { Manager } from '../../manager/manager.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { clusterError, hasCode } from '../../model/errors.js'

@@ -1,6 +1,7 @@
 import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
-import { serviceStateNames, stabilityNames } from '../../orchestrator/index.js'
+import { serviceStateNames } from '../../orchestrator/status/service-state.js'
+import { stabilityNames } from '../../orchestrator/status/stability.js'
 import { answer, nullable, oneOf, optional, time } from './answer.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'

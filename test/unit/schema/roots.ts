@@ -1,6 +1,7 @@
 import type { Static, TSchema } from 'typebox'
 import type { Control } from '../../../src/control/interface.js'
-import type { CertificateRequest, IssuedCertificate } from '../../../src/manager/ca-server.js'
+import type { CertificateRequest } from '../../../src/manager/ca-server.js'
+import type { IssuedCertificate } from '../../../src/wire/issued-certificate.js'
 import type { ForwardedWrite } from '../../../src/manager/forwarding-control.js'
 import type { JoinRaftSchema } from '../../../src/manager/manager-members.js'
 import type { TunnelRequest } from '../../../src/manager/manager.js'

@@ -1,0 +1,10 @@
+/**
+ * Everything that only a manager runs. Load it with `import()`, so that a worker never parses or keeps it.
+ * `test/unit/worker-code.test.ts` checks that no static import leads here.
+ */
+export { createBackup } from './backup/backup.js'
+export { unpackBackup } from './backup/restore.js'
+export { foundCluster } from './founding.js'
+export { planInit } from './init-request.js'
+export { ManagerRun } from './manager-run.js'
+export { Replica } from './replica.js'

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+import { skepdPath } from '../lib/programs.js'
+
+const managerCode =
+  /^src\/(allocator|compose|control|dispatcher|events|manager|orchestrator|raft|scheduler|store)\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/
+
+/** Small pure functions that routes and calls share with the managers. */
+const shared = [
+  /^src\/allocator\/address-use\./,
+  /^src\/control\/(lookup|volume-moves|stacks\/history)\./,
+  /^src\/dispatcher\/(assignment-set|networks\/rows)\./,
+  /^src\/events\/(event|event-log)\./,
+  /^src\/orchestrator\/(status\/|(equal|node|slot|spec|restart\/policy|update\/dirty)\.)/,
+  /^src\/raft\/transport\/connection\./,
+  /^src\/store\/(local-images|local-volumes|revisions|stickiness|volume-moves)\./,
+]
+
+/** The source files of a bundled file and of all that it loads without `import()`. */
+function sourcesOf(program: string): readonly string[] {
+  const files = new Set([program])
+  for (const file of files) {
+    const imports = readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*"(\.\/[^"]+)"/g)
+    for (const [, name = ''] of imports) files.add(join(dirname(file), name.replaceAll('\\\n', '')))
+  }
+  return [...files]
+    .flatMap((file) => (JSON.parse(readFileSync(`${file}.map`, 'utf8')) as { sources: string[] }).sources)
+    .map((source) => source.replace(/^.*?(?=(src|node_modules)\/)/, ''))
+}
+
+test('skepd starts without the code of a manager', () => {
+  const sources = sourcesOf(skepdPath)
+  assert.ok(sources.includes('src/agent/agent.ts') && sources.includes('src/model/errors.ts'))
+  const loaded = sources.filter((path) => managerCode.test(path) && !shared.some((rule) => rule.test(path)))
+  assert.deepEqual(loaded, [], 'import these through src/node/manager-code.ts, or with import()')
+})
