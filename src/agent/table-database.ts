@@ -1,4 +1,4 @@
-import { textColumn, type DatabaseThread, type SqlOp } from '../db/index.js'
+import { textColumn, type RestingDatabase, type SqlOp } from '../db/index.js'
 import type {
   DataPathEndpoint,
   DataPathNetwork,
@@ -35,11 +35,11 @@ const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyM
 
 /** Network tables in the agent's SQLite file. */
 export class TableDatabase implements TableStorage {
-  readonly #db: DatabaseThread
+  readonly #db: RestingDatabase
   /** The tables on disk. Unchanged networks and nodes are the same objects, and are not written again. */
   #stored: NetworkTables | undefined
 
-  constructor(db: DatabaseThread) {
+  constructor(db: RestingDatabase) {
     this.#db = db
   }
 

@@ -1,4 +1,4 @@
-import { DatabaseThread, textColumn, numberColumn, type SqlOp } from '../db/index.js'
+import { DatabaseThread, RestingDatabase, textColumn, numberColumn, type SqlOp } from '../db/index.js'
 import type { Env } from '../env/env.js'
 import type { AssignedTask } from '../executor/interface.js'
 import type { NetworkTables } from '../model/data-path.js'
@@ -47,17 +47,18 @@ export interface TaskStorage extends TableStorage {
 
 /** Tasks and network tables in a SQLite file. */
 export class TaskDatabase implements TaskStorage {
-  readonly #db: DatabaseThread
+  readonly #db: RestingDatabase
   readonly #tables: TableDatabase
 
-  private constructor(db: DatabaseThread) {
+  private constructor(db: RestingDatabase) {
     this.#db = db
     this.#tables = new TableDatabase(db)
   }
 
   /** @throws {DatabaseError} when the file cannot be opened. */
   static async open(env: Env, path: string): Promise<TaskDatabase> {
-    return new TaskDatabase(await DatabaseThread.open(path, { schema, log: env.log }))
+    const open = () => DatabaseThread.open(path, { schema, log: env.log })
+    return new TaskDatabase(await RestingDatabase.open(env, open))
   }
 
   async load(): Promise<StoredTask[]> {

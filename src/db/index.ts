@@ -12,3 +12,4 @@ export {
   type SqlRow,
   type SqlValue,
 } from './sql.js'
+export { RestingDatabase } from './resting-database.js'

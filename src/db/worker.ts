@@ -1,5 +1,6 @@
 // The database thread. Its counterpart is `DatabaseThread`; the messages are in `messages.ts`.
 import { MessageChannel, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
+import { systemAfter } from '../env/system-timer.js'
 import { DatabaseConnection, toFailure } from './connection.js'
 import { decodeGroup, type DatabaseReply, type DatabaseRequest } from './messages.js'
 
@@ -14,18 +15,24 @@ const checkpointsPerReset = 8
 
 const pageBytes = 4096
 
+/** The checkpointing thread ends after so long without work. */
+const checkpointerRestMs = 2000
+
 interface WorkerStart {
   readonly path: string
   readonly schema: readonly string[]
 }
 
-/** Starts the checkpointing thread when it is first needed; most agents never write enough for it. */
+/** Runs the checkpointing thread only while the database is busy, because a thread takes 10 MB. */
 class Checkpointer {
   readonly #path: string
   readonly #onFailure: (error: unknown) => void
   #worker: Worker | undefined
   #port: MessagePort | undefined
   #busy = false
+  #cancelRest: () => void = () => undefined
+  /** Resolves when all threads that were told to stop have ended. */
+  #stopped: Promise<unknown> = Promise.resolve()
 
   constructor(path: string, onFailure: (error: unknown) => void) {
     this.#path = path
@@ -39,15 +46,22 @@ class Checkpointer {
   run(): void {
     if (this.#busy) return
     this.#busy = true
+    this.#cancelRest()
     const port = this.#start()
     port.postMessage('checkpoint')
   }
 
   async stop(): Promise<void> {
-    if (this.#worker === undefined) return
-    const exited = new Promise((resolve) => this.#worker?.once('exit', resolve))
+    this.#cancelRest()
+    const worker = this.#worker
+    if (worker !== undefined) {
+      const exited = new Promise((resolve) => worker.once('exit', resolve))
+      this.#stopped = Promise.all([this.#stopped, exited]).then(() => undefined)
+    }
     this.#port?.postMessage('stop')
-    await exited
+    this.#worker = undefined
+    this.#port = undefined
+    await this.#stopped
   }
 
   #start(): MessagePort {
@@ -59,13 +73,15 @@ class Checkpointer {
     })
     port1.on('message', (message: { failure?: { code: string; message: string } }) => {
       this.#busy = false
+      if (this.#worker === worker) this.#cancelRest = systemAfter(checkpointerRestMs, () => void this.stop())
       if (message.failure !== undefined) this.#onFailure(message.failure)
     })
     worker.on('error', (error) => {
+      this.#onFailure(error)
+      if (this.#worker !== worker) return
       this.#busy = false
       this.#worker = undefined
       this.#port = undefined
-      this.#onFailure(error)
     })
     worker.unref()
     port1.unref()

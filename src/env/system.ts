@@ -3,9 +3,7 @@ import type { Env } from './env.js'
 import type { Logger } from './log.js'
 import type { Measure } from './measure.js'
 import { pooledRandomBytes } from './random.js'
-
-/** Longest timer of Node.js, 24 days. Longer ones would fire at once. */
-const maxTimerMs = 2 ** 31 - 1
+import { systemAfter } from './system-timer.js'
 
 /**
  * The real clock, timers and randomness of this process.
@@ -15,14 +13,7 @@ export function systemEnv(log: Logger, measure: Measure = () => undefined): Env 
   return {
     nowMs: () => Date.now(),
     monotonicMs: () => performance.now(),
-    after(delayMs, fn) {
-      const begin = (leftMs: number): NodeJS.Timeout => {
-        if (leftMs <= maxTimerMs) return setTimeout(fn, leftMs)
-        return setTimeout(() => (timer = begin(leftMs - maxTimerMs)), maxTimerMs)
-      }
-      let timer = begin(delayMs)
-      return () => clearTimeout(timer)
-    },
+    after: systemAfter,
     randomInt: (bound) => randomInt(bound),
     randomBytes: pooledRandomBytes,
     log,
