@@ -31,8 +31,10 @@ import {
 import { endOnErrors } from './last-words.js'
 import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
+import { trimAtRest } from './memory-trimmer.js'
 import { serveMetrics } from './metrics-server.js'
 import { OptionError } from './options.js'
+import { ownMemory } from './own-memory.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
 import { stopScope } from './stop-scope.js'
@@ -102,6 +104,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
     if (starting.signal.aborted && error === starting.signal.reason) return 0
     throw error
   }
+  cleanup.add('the trimming of memory', trimAtRest(env, ownMemory))
   await tellSystemd(env, '--ready')
   env.log.info({ signal: await signal }, 'stopping')
   return stop(env, config, cleanup, base)
