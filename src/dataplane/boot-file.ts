@@ -14,9 +14,15 @@ export class BootFile<T> {
   }
 
   async read(): Promise<T | undefined> {
+    const text = await this.readText()
+    return text === undefined ? undefined : (JSON.parse(text) as T)
+  }
+
+  /** Everything after the first line. */
+  async readText(): Promise<string | undefined> {
     const content = await readIfPresent(this.#path)
     const boot = await bootId()
-    return content?.startsWith(boot) === true ? (JSON.parse(content.slice(boot.length)) as T) : undefined
+    return content?.startsWith(boot) === true ? content.slice(boot.length + 1) : undefined
   }
 
   /** Resolves when the file has this state, or a later one. */

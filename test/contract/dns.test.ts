@@ -65,6 +65,13 @@ test('the processes of the DNS server', { skip: needs('nftables') }, async (t) =
     assert.equal((await client.call('ask', 'tasks.web', 'tcp')).split(' ').length, 200)
   })
 
+  await t.test('load rules that nft can read', () => {
+    const rules = machine.run('ip netns exec client nft list ruleset')
+    const query = 'ip saddr != 127.0.0.11 ip daddr 127.0.0.11'
+    assert.match(rules, new RegExp(`${query} udp dport 53 ct original zone set (\\d+)\n[^]*:\\1\n`))
+    assert.match(rules, new RegExp(`${query} tcp dport 53 dnat to 127.0.0.11:\\d+\n`))
+  })
+
   await t.test('parse queries without privileges, files or a network', () => {
     assert.match(status(), /^Uid:(\t65534){4}\nGid:(\t65534){4}$/m)
     assert.match(status(), /^CapPrm:\t0+$/m)

@@ -13,9 +13,9 @@ import { encode } from 'dns-packet'
 import { legGateway6, resolverAddress } from '../../src/dataplane/addresses.js'
 import { pluginSocketPath } from '../../src/dataplane/attach/index.js'
 import { driverOptions } from '../../src/dataplane/attach/network-records.js'
-import { BootFile } from '../../src/dataplane/boot-file.js'
+import { diffDns } from '../../src/dataplane/dns/change.js'
 import { Channel } from '../../src/dataplane/dns/channel.js'
-import type { DnsConfig } from '../../src/dataplane/dns/config.js'
+import { emptyDnsConfig } from '../../src/dataplane/dns/config.js'
 import { nodeFlags, type MonitorRequest, type MonitorStatus } from '../../src/dataplane/dns/protocol.js'
 import { CallProcess } from '../lib/call-process.js'
 import { childrenOf, DaemonProcess, endProcess } from '../lib/daemon-process.js'
@@ -206,7 +206,7 @@ test('the sockets of the DNS server withstand any input', { skip }, async (t) =>
     endpoint(`web.${n}`, [`10.0.1.${n + 10}`], { serviceId: 'web' }),
   )
   const configPath = join(folder, 'dns.json')
-  await new BootFile<DnsConfig>(configPath).write({
+  const change = diffDns(emptyDnsConfig, {
     zones: [{ networkId: 'shop', name: 'shop', endpoints, services: [service('web', ['10.0.1.2'])] }],
     sandboxes: [
       {
@@ -228,7 +228,7 @@ test('the sockets of the DNS server withstand any input', { skip }, async (t) =>
     t.after(() => child.kill('SIGKILL'))
     const channel = new Channel<MonitorRequest, MonitorStatus>(child)
     const gauge = await gaugeOf(child.pid ?? 0)
-    assert.deepEqual((await channel.request({ type: 'reload' })).body.problems, {})
+    assert.deepEqual((await channel.request({ type: 'change', change })).body.problems, {})
     return {
       gauge,
       serverPid: childrenOf(child.pid ?? 0)[0] ?? 0,

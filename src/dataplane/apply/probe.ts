@@ -2,7 +2,7 @@ import { access, readFile } from 'node:fs/promises'
 import { errorText } from '../../model/errors.js'
 import type { BootFile } from '../boot-file.js'
 import { broadcastRules } from '../plan/broadcast.js'
-import { redirectRules } from '../dns/monitor/redirect.js'
+import { redirectSample } from '../dns/monitor/redirect.js'
 import { meshDevice } from '../plan/mesh-nodes.js'
 import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
@@ -61,8 +61,7 @@ function loadRules(features: Parameters<typeof sampleRules>[0]): string {
   // Each set of rules gets its own table, because replacing one makes the kernel wait.
   const suffix = Object.values(features).join('_')
   const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
-  const dns = redirectRules({ udp: 1053, tcp: 1053 }, false)
-  return `printf %s '${tables.join('')}${dns}' | nft -f -`
+  return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
 }
 
 /** Trials that succeeded for a process with these capabilities and this version of `nft`. */

@@ -8,7 +8,7 @@ import type {
 } from '../../model/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 
-/** Everything that the DNS server needs to know. skepd writes it to a file as JSON. */
+/** Everything that the DNS server needs to know. */
 export interface DnsConfig {
   readonly zones: readonly Zone[]
   readonly sandboxes: readonly DnsSandbox[]
@@ -52,7 +52,10 @@ export interface DnsInput {
 
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 
-/** @param previous supplies the zone of a network that has containers here, but no table. */
+/**
+ * Returns the same zone and sandbox objects for unchanged input, so that a comparison can skip them.
+ * @param previous supplies the zone of a network that has containers here, but no table.
+ */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
     .map(([path, endpoints]) => sandboxOf(path, endpoints, input.networks))
@@ -65,13 +68,25 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
+/** By the first of the objects that a sandbox was made from. */
+const knownSandboxes = new WeakMap<
+  object,
+  { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }
+>()
+
 function sandboxOf(
   path: string,
   endpoints: readonly LocalEndpoint[],
   open: DnsInput['networks'],
 ): DnsSandbox {
   const networks = endpoints.flatMap(({ networkId }) => open.get(networkId) ?? []).sort(bySearchOrder)
-  return {
+  const sources = [...endpoints, ...networks]
+  const [key = sources] = sources
+  const known = knownSandboxes.get(key)
+  const isSame =
+    known?.sources.length === sources.length && sources.every((one, at) => one === known.sources[at])
+  if (isSame) return known.sandbox
+  const sandbox = {
     path,
     taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
     networkIds: networks.map(({ id }) => id),
@@ -81,6 +96,8 @@ function sandboxOf(
     servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],
     isInternal: networks.length > 0 && networks.every(({ internal }) => internal),
   }
+  knownSandboxes.set(key, { sources, sandbox })
+  return sandbox
 }
 
 /** As libnetwork's `Endpoint.Less` sorts overlay networks: internal ones last, else by name. */
@@ -89,16 +106,24 @@ function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
   return a.name < b.name ? -1 : 1
 }
 
+/** The zone as the managers see it, and the IDs of its tasks that are starting. */
+const knownZones = new WeakMap<NetworkTable, { readonly zone: Zone; readonly starting: readonly string[] }>()
+
 /** @param started IDs of tasks that have started, although the managers may not know it yet. */
-export function zoneOf({ network, endpoints, services }: NetworkTable, started?: ReadonlySet<string>): Zone {
+export function zoneOf(table: NetworkTable, started?: ReadonlySet<string>): Zone {
+  let known = knownZones.get(table)
+  if (known === undefined) {
+    const { id: networkId, name } = table.network
+    const endpoints = [...table.endpoints.values()]
+    const starting = endpoints.filter(({ phase }) => phase === 'starting').map(({ id }) => id)
+    known = { zone: { networkId, name, endpoints, services: [...table.services.values()] }, starting }
+    knownZones.set(table, known)
+  }
+  const { zone, starting } = known
+  const ahead = new Set(starting.filter((id) => started?.has(id)))
+  if (ahead.size === 0) return zone
   return {
-    networkId: network.id,
-    name: network.name,
-    endpoints: [...endpoints.values()].map((endpoint) =>
-      endpoint.phase === 'starting' && started?.has(endpoint.id)
-        ? { ...endpoint, phase: 'started' }
-        : endpoint,
-    ),
-    services: [...services.values()],
+    ...zone,
+    endpoints: zone.endpoints.map((one) => (ahead.has(one.id) ? { ...one, phase: 'started' } : one)),
   }
 }

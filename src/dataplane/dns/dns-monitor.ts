@@ -4,27 +4,29 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
-import { BootFile } from '../boot-file.js'
+import { loadLibc } from '../netlink/libc.js'
 import { Channel } from './channel.js'
-import { emptyDnsConfig, type DnsConfig } from './config.js'
 import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
-/** The program `skep-dns`: the privileged half of the DNS server. Its argument is the file with the `DnsConfig`. */
+/**
+ * The program `skep-dns`: the privileged half of the DNS server. Its argument is the path of `dns.json`, by which later
+ * daemons recognize it.
+ */
 
 /** Clients wait this long for a response. */
 const drainMs = 5000
 const sweepEveryMs = 5000
 
 const env = systemEnv(silentLog)
+const libc = await loadLibc()
 const path = process.argv[2] ?? ''
-const file = new BootFile<DnsConfig>(path)
 const program = fileURLToPath(new URL('./dns-server.js', import.meta.url))
 const server = spawn('unshare', ['--net', '--ipc', process.execPath, ...nodeFlags, program], {
   cwd: dirname(path),
   stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
 })
-const monitor = new DnsMonitor(env, server)
+const monitor = new DnsMonitor(env, libc, server)
 
 try {
   setPriority(constants.priority.PRIORITY_HIGH)
@@ -33,8 +35,8 @@ try {
 }
 
 void new Channel(process, async ({ body }) => {
-  if ((body as MonitorRequest).type === 'ping') await monitor.ping()
-  else await monitor.configure((await file.read()) ?? emptyDnsConfig)
+  const request = body as MonitorRequest
+  await (request.type === 'ping' ? monitor.ping() : monitor.change(request.change))
   return { body: monitor.status }
 })
 

@@ -25,7 +25,7 @@ process.setuid?.(nobody)
 const server = new DnsServer(systemEnv(silentLog), (request) => monitor.request(request))
 const monitor: Channel<DialRequest, DialResponse> = new Channel(process, async ({ body, socket }) => {
   const request = body as DnsServerRequest
-  if (request.type === 'configure') server.configure(request.config)
+  if (request.type === 'change') server.change(request.change)
   if (request.type === 'close') server.close(request.sandbox)
   if (request.type === 'listen' && (socket instanceof UdpSocket || socket instanceof Server)) {
     server.listen(request.sandbox, socket)

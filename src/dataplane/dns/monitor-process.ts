@@ -6,7 +6,9 @@ import { fileURLToPath } from 'node:url'
 import { ownScope } from '../../env/detached.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
+import { diffDns, type DnsChange } from './change.js'
 import { Channel } from './channel.js'
+import { emptyDnsConfig, type DnsConfig } from './config.js'
 import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.js'
 
 const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
@@ -37,7 +39,7 @@ export class MonitorProcess {
     this.#child = spawn(command, args, {
       argv0: processName,
       cwd: '/',
-      env: { PATH: process.env['PATH'] },
+      env: { PATH: process.env['PATH'], MALLOC_ARENA_MAX: '1' },
       detached: true,
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })
@@ -56,13 +58,14 @@ export class MonitorProcess {
   static async start(
     env: Env,
     configPath: string,
+    config: DnsConfig,
     onFailure: (reason: string) => void,
   ): Promise<MonitorProcess> {
     // Only one monitor at a time may change the rules in the containers.
     const earlier = await findMonitors(configPath)
     for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
     const monitor = new MonitorProcess(env, configPath)
-    await monitor.reload()
+    await monitor.change(diffDns(emptyDnsConfig, config))
     if (!monitor.isAlive) throw new Error(monitor.#failure)
     monitor.#onFailure = onFailure
     for (const pid of earlier) retireMonitor(pid, configPath)
@@ -73,9 +76,9 @@ export class MonitorProcess {
     return this.#failure === undefined
   }
 
-  /** Resolves when the file is in force, or when the monitor has failed. */
-  reload(): Promise<void> {
-    return this.#request({ type: 'reload' })
+  /** Resolves when the change is in force, or when the monitor has failed. */
+  change(change: DnsChange): Promise<void> {
+    return this.#request({ type: 'change', change })
   }
 
   /** Lets the monitor run on without this process. */

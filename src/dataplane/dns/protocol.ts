@@ -1,4 +1,4 @@
-import type { DnsConfig } from './config.js'
+import type { DnsChange } from './change.js'
 
 /**
  * Messages on the IPC channels between skepd, the monitor and the server. They need no version, because each skepd starts
@@ -10,8 +10,9 @@ export const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1']
 
 export type DnsTransport = 'udp' | 'tcp'
 
-/** From skepd. `reload` puts the file in force. `ping` shows that both processes respond. */
-export type MonitorRequest = { readonly type: 'reload' | 'ping' }
+/** From skepd. The first `change` starts from an empty configuration. `ping` shows that both processes respond. */
+export type MonitorRequest =
+  { readonly type: 'change'; readonly change: DnsChange } | { readonly type: 'ping' }
 
 export interface MonitorStatus {
   /** Why a sandbox has no DNS server, by its path. */
@@ -20,9 +21,7 @@ export interface MonitorStatus {
 
 /** From the monitor. `listen` comes with the socket. */
 export type DnsServerRequest =
-  | { readonly type: 'configure'; readonly config: DnsConfig }
-  | { readonly type: 'listen' | 'close'; readonly sandbox: string }
-  | { readonly type: 'ping' }
+  MonitorRequest | { readonly type: 'listen' | 'close'; readonly sandbox: string }
 
 /** From the server: asks for a socket to an upstream server. The monitor chooses the address. */
 export interface DialRequest {
@@ -38,6 +37,6 @@ export interface DialResponse {
   readonly port: number
   /** The list has no further server. */
   readonly isLast: boolean
-  /** The socket may carry further queries: nobody can forge responses to it, and its server takes all names. */
+  /** The socket may carry all queries until the sandbox changes: nobody can forge responses to it, and its server takes all names. */
   readonly isReusable: boolean
 }

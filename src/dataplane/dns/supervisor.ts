@@ -1,19 +1,19 @@
 import { resolve } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
-import { BootFile } from '../boot-file.js'
 import { Merging } from '../merging.js'
-import { emptyDnsConfig, planDns, type DnsConfig, type DnsInput } from './config.js'
+import { changesNothing, diffDns } from './change.js'
+import { DnsConfigFile } from './config-file.js'
+import { planDns, type DnsConfig, type DnsInput } from './config.js'
 import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.js'
 
 const retryMs = 2000
 
-/** Keeps the file of the DNS server current, and its processes running. See `DESIGN.md` in this folder. */
+/** Keeps the DNS server's configuration current, and its processes running. See `DESIGN.md` in this folder. */
 export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string
-  readonly #file: BootFile<DnsConfig>
+  readonly #file: DnsConfigFile
   readonly #work = new Merging(() => this.#sync())
   #input: DnsInput | undefined
   /** The content of the file. */
@@ -26,7 +26,7 @@ export class DnsSupervisor {
   constructor(env: Env, stateDir: string) {
     this.#env = env
     this.#path = resolve(stateDir, 'dns.json')
-    this.#file = new BootFile(this.#path)
+    this.#file = new DnsConfigFile(this.#path)
   }
 
   /** Warnings for operators, one sentence each. */
@@ -85,14 +85,15 @@ export class DnsSupervisor {
   }
 
   async #apply(input: DnsInput): Promise<void> {
-    this.#config ??= (await this.#file.read()) ?? emptyDnsConfig
+    this.#config ??= await this.#file.read()
     const config = planDns(input, this.#config)
-    const hasChanged = !isDeepStrictEqual(config, this.#config)
-    if (hasChanged) await this.#file.write(config)
+    const change = diffDns(this.#config, config)
+    const hasChanged = !changesNothing(change)
+    if (hasChanged) await this.#file.write(config, change)
     this.#config = config
-    if (hasChanged) await this.#monitor?.reload()
+    if (hasChanged) await this.#monitor?.change(change)
     if (this.#monitor?.isAlive === true || config.sandboxes.length === 0) return
-    this.#monitor = await MonitorProcess.start(this.#env, this.#path, (reason) => {
+    this.#monitor = await MonitorProcess.start(this.#env, this.#path, config, (reason) => {
       this.#env.log.warn({ reason }, 'dns: the server failed; replacing it')
       void this.#work.run()
     })

@@ -3,9 +3,10 @@ import { isIPv6 } from 'node:net'
 import { chunksOf } from '../../../env/chunks.js'
 import type { Env } from '../../../env/env.js'
 import { resolverAddress } from '../../addresses.js'
-import { HostPrograms } from '../../apply/programs.js'
+import type { Libc } from '../../netlink/libc.js'
+import type { DnsChange } from '../change.js'
 import { Channel, type ChannelMessage } from '../channel.js'
-import type { DnsConfig, DnsSandbox } from '../config.js'
+import type { DnsSandbox } from '../config.js'
 import type { DialRequest, DialResponse, MonitorStatus } from '../protocol.js'
 import { HostResolvers } from './host-resolvers.js'
 import { dnsPort, forwarderAddress } from './redirect.js'
@@ -21,13 +22,15 @@ export class DnsMonitor {
   readonly #tools: SandboxTools
   readonly #hostResolvers: HostResolvers
   readonly #sandboxes = new Map<string, ServedSandbox>()
+  /** Those that are not served as desired. */
+  readonly #unsettled = new Set<ServedSandbox>()
   #isStandingBy = false
 
-  constructor(env: Env, server: ChildProcess) {
+  constructor(env: Env, libc: Libc, server: ChildProcess) {
     this.#hostResolvers = new HostResolvers(env, '/etc/resolv.conf')
     this.#tools = {
       env,
-      programs: new HostPrograms(),
+      libc,
       // The fields of a request only select from our own lists, so no value can do harm.
       server: new Channel(server, ({ body }) => this.#dial(body as DialRequest)),
       mayChangeRules: () => !this.#isStandingBy,
@@ -35,7 +38,7 @@ export class DnsMonitor {
   }
 
   get status(): MonitorStatus {
-    const problems = [...this.#sandboxes].flatMap(([path, { problem }]) =>
+    const problems = [...this.#unsettled].flatMap(({ path, problem }) =>
       problem === undefined ? [] : [[path, problem] as const],
     )
     return { problems: Object.fromEntries(problems) }
@@ -45,25 +48,37 @@ export class DnsMonitor {
     return [...this.#sandboxes.values()].every(({ isActive }) => !isActive)
   }
 
-  /** Resolves when the server answers from `config` in all namespaces that exist. */
-  async configure(config: DnsConfig): Promise<void> {
-    await this.#tools.server.request({ type: 'configure', config })
-    for (const sandbox of this.#sandboxes.values()) sandbox.desired = undefined
-    for (const desired of config.sandboxes) {
-      const sandbox = this.#sandboxes.get(desired.path) ?? new ServedSandbox(desired.path, this.#tools)
-      sandbox.desired = desired
-      this.#sandboxes.set(desired.path, sandbox)
-    }
-    await this.reconcile()
+  /** Resolves when the change is in force in all namespaces that exist. */
+  async change(change: DnsChange): Promise<void> {
+    // The server keeps the sockets that it asks for after the change, so those must follow the change at once.
+    const changed = this.#tools.server.request({ type: 'change', change })
+    for (const path of change.sandboxes.removed) this.#desire(path, undefined)
+    for (const sandbox of change.sandboxes.put) this.#desire(sandbox.path, sandbox)
+    await changed
+    await this.#reconcile([...this.#unsettled])
   }
 
   /** Retries after failures, and closes the sockets of containers that have ended. */
-  async reconcile(): Promise<void> {
-    for (const batch of chunksOf([...this.#sandboxes.values()], batchSize)) {
+  reconcile(): Promise<void> {
+    return this.#reconcile([...this.#sandboxes.values()])
+  }
+
+  #desire(path: string, desired: DnsSandbox | undefined): void {
+    const sandbox = this.#sandboxes.get(path) ?? new ServedSandbox(path, this.#tools)
+    sandbox.desired = desired
+    this.#sandboxes.set(path, sandbox)
+    this.#unsettled.add(sandbox)
+  }
+
+  async #reconcile(sandboxes: readonly ServedSandbox[]): Promise<void> {
+    for (const batch of chunksOf(sandboxes, batchSize)) {
       await Promise.all(batch.map((sandbox) => sandbox.reconcile()))
     }
-    for (const [path, { desired, isActive }] of this.#sandboxes) {
-      if (desired === undefined && !isActive) this.#sandboxes.delete(path)
+    for (const sandbox of sandboxes) {
+      const isGone = sandbox.desired === undefined && !sandbox.isActive
+      if (isGone && this.#sandboxes.get(sandbox.path) === sandbox) this.#sandboxes.delete(sandbox.path)
+      if (isGone || sandbox.isSettled) this.#unsettled.delete(sandbox)
+      else this.#unsettled.add(sandbox)
     }
   }
 

@@ -1,5 +1,7 @@
 import { legGateway, resolverAddress } from '../../addresses.js'
+import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { DnsTransport } from '../protocol.js'
+import { commands, statements } from './nftables.js'
 
 export const dnsPort = 53
 
@@ -9,13 +11,13 @@ export const dnsPort = 53
  */
 export const forwarderAddress = resolverAddress
 
-const table = 'table ip skep_dns'
+const table = 'skep_dns'
 
-/** Input for `nft`. It also works if the table does not exist. */
-export const removeRedirect = `${table}\ndelete ${table}\n`
+/** Also works if the table does not exist. */
+export const removeRedirect = [commands.addTable(table), commands.deleteTable(table)]
 
 /**
- * Input for `nft` in a container's network namespace: sends its queries to our ports, ahead of the engine's own
+ * Commands for a container's network namespace that send its queries to our ports, ahead of the engine's own
  * redirect. Port 53 stays free for the container.
  *
  * nginx and HAProxy use one UDP socket forever, and conntrack would keep sending it to the previous server. So each
@@ -27,22 +29,38 @@ export const removeRedirect = `${table}\ndelete ${table}\n`
 export function redirectRules(
   ports: Readonly<Record<DnsTransport, number>>,
   hasEngineResolver: boolean,
-): string {
-  const addresses = hasEngineResolver ? resolverAddress : `{ ${resolverAddress}, ${legGateway} }`
-  const query = (transport: DnsTransport) =>
-    `ip saddr != ${forwarderAddress} ip daddr ${addresses} ${transport} dport ${dnsPort}`
-  return `${table}
-flush ${table}
-${table} {
+): readonly NetlinkRequest[] {
+  const { ipSaddrIsNot, ipDaddr, dport, ctOriginalZoneSet, dnatTo } = statements
+  const rules = (hasEngineResolver ? [resolverAddress] : [resolverAddress, legGateway]).flatMap((address) => {
+    const query = (transport: DnsTransport) => [
+      ...ipSaddrIsNot(forwarderAddress),
+      ...ipDaddr(address),
+      ...dport(transport, dnsPort),
+    ]
+    return [
+      commands.addRule(table, 'sk_zone', query('udp'), ctOriginalZoneSet(ports.udp)),
+      commands.addRule(table, 'sk_redirect', query('udp'), dnatTo(resolverAddress, ports.udp)),
+      commands.addRule(table, 'sk_redirect', query('tcp'), dnatTo(resolverAddress, ports.tcp)),
+    ]
+  })
+  return [
+    commands.addTable(table),
+    commands.flushTable(table),
+    commands.addChain(table, 'sk_zone', 'filter', -300),
+    commands.addChain(table, 'sk_redirect', 'nat', -110),
+    ...rules,
+  ]
+}
+
+/** Input for `nft` that needs the same features of the kernel as `redirectRules`. */
+export const redirectSample = `table ip ${table} {
   chain sk_zone {
-    type filter hook output priority -300; policy accept;
-    ${query('udp')} ct original zone set ${ports.udp}
+    type filter hook output priority -300;
+    udp dport ${dnsPort} ct original zone set 1053
   }
   chain sk_redirect {
-    type nat hook output priority -110; policy accept;
-    ${query('udp')} dnat to ${resolverAddress}:${ports.udp}
-    ${query('tcp')} dnat to ${resolverAddress}:${ports.tcp}
+    type nat hook output priority -110;
+    udp dport ${dnsPort} dnat to ${resolverAddress}:1053
   }
 }
 `
-}

@@ -3,21 +3,29 @@ import type { AddressInfo } from 'node:net'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { resolverAddress } from '../../addresses.js'
-import type { Programs } from '../../apply/programs.js'
 import { Merging } from '../../merging.js'
+import type { Libc } from '../../netlink/libc.js'
+import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { Channel } from '../channel.js'
 import type { DnsSandbox } from '../config.js'
 import type { DnsServerRequest } from '../protocol.js'
+import { awaitFile } from './await-file.js'
+import { commitNftables } from './nftables.js'
 import { redirectRules, removeRedirect } from './redirect.js'
 import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
 
-/** Docker before 28 mounts the namespace only after it has called our plugin. */
-const pollEveryMs = 4
+/**
+ * Docker before 28 creates the namespace only after it has called our plugin. It creates the file, mounts the namespace
+ * there, and sets the loopback device up. Only the first step causes an event.
+ */
+const pollEveryMs = 2
+/** While the file is missing. An event is lost if the folder is replaced. */
+const watchedPollEveryMs = 500
 const appearWithinMs = 60_000
 
 export interface SandboxTools {
   readonly env: Env
-  readonly programs: Programs
+  readonly libc: Libc
   readonly server: Channel<DnsServerRequest, unknown>
   /** False once a successor has started. */
   readonly mayChangeRules: () => boolean
@@ -29,7 +37,7 @@ export class ServedSandbox {
   desired: DnsSandbox | undefined
   /** Why the last `reconcile` failed. */
   problem: string | undefined
-  readonly #path: string
+  readonly path: string
   readonly #tools: SandboxTools
   readonly #work = new Merging(() => this.#reconcile())
   /** Inode of the namespace that has the sockets. */
@@ -39,7 +47,7 @@ export class ServedSandbox {
   #cancelPoll: () => void = () => undefined
 
   constructor(path: string, tools: SandboxTools) {
-    this.#path = path
+    this.path = path
     this.#tools = tools
     this.#appearByMs = tools.env.monotonicMs() + appearWithinMs
   }
@@ -47,6 +55,11 @@ export class ServedSandbox {
   /** The namespace is served, or about to appear. */
   get isActive(): boolean {
     return this.#served !== undefined || this.#isExpected
+  }
+
+  /** The namespace is served, and will stay so. */
+  get isSettled(): boolean {
+    return this.#served !== undefined && this.desired !== undefined && this.problem === undefined
   }
 
   get #isExpected(): boolean {
@@ -66,31 +79,38 @@ export class ServedSandbox {
     } catch (error) {
       this.problem = errorText(error)
     }
-    if (this.#isExpected) this.#cancelPoll = this.#tools.env.after(pollEveryMs, () => void this.reconcile())
+    if (!this.#isExpected) return
+    const again = () => void this.reconcile()
+    const cancelWatch = awaitFile(this.path, again)
+    const cancelTimer = this.#tools.env.after(cancelWatch ? watchedPollEveryMs : pollEveryMs, again)
+    this.#cancelPoll = () => {
+      cancelWatch?.()
+      cancelTimer()
+    }
   }
 
   async #apply(): Promise<void> {
     const { desired } = this
-    const present = namespaceAt(this.#path)
+    const present = namespaceAt(this.path)
     if (this.#served !== undefined) {
       if (this.#served === present && desired !== undefined) return
-      if (this.#served === present) await this.#unredirect()
+      if (this.#served === present) this.#unredirect()
       await this.#close()
     }
     if (desired === undefined) return
-    if (present !== undefined && (await isLoopbackUp(this.#path))) {
+    if (present !== undefined && (await isLoopbackUp(this.path))) {
       this.#appearByMs = undefined
       await this.#open(desired)
       this.#served = present
-    } else if (this.#appearByMs !== undefined && !this.#isExpected && existsSync(this.#path)) {
-      throw new Error(`${this.#path} is no network namespace: run the engine in the mount namespace of skepd`)
+    } else if (this.#appearByMs !== undefined && !this.#isExpected && existsSync(this.path)) {
+      throw new Error(`${this.path} is no network namespace: run the engine in the mount namespace of skepd`)
     }
   }
 
   async #open({ hasEngineResolver }: DnsSandbox): Promise<void> {
     try {
       const [udp, tcp] = [await this.#listen(bindUdp), await this.#listen(listenTcp)]
-      await this.#nft(redirectRules({ udp, tcp }, hasEngineResolver))
+      this.#commit(redirectRules({ udp, tcp }, hasEngineResolver))
     } catch (error) {
       await this.#close()
       throw error
@@ -99,28 +119,28 @@ export class ServedSandbox {
 
   /** @returns the port. */
   async #listen(open: typeof bindUdp | typeof listenTcp): Promise<number> {
-    const socket = await open(this.#path, resolverAddress)
+    const socket = await open(this.path, resolverAddress)
     const { port } = socket.address() as AddressInfo
-    await this.#tools.server.request({ type: 'listen', sandbox: this.#path }, socket)
+    await this.#tools.server.request({ type: 'listen', sandbox: this.path }, socket)
     return port
   }
 
-  async #unredirect(): Promise<void> {
+  #unredirect(): void {
     try {
-      await this.#nft(removeRedirect)
+      this.#commit(removeRedirect)
     } catch (error) {
       // Usually the container has stopped, and the engine is removing the namespace.
-      if (namespaceAt(this.#path) !== undefined) throw error
+      if (namespaceAt(this.path) !== undefined) throw error
     }
   }
 
   async #close(): Promise<void> {
-    await this.#tools.server.request({ type: 'close', sandbox: this.#path })
+    await this.#tools.server.request({ type: 'close', sandbox: this.path })
     this.#served = undefined
   }
 
-  async #nft(script: string): Promise<void> {
-    const { programs, mayChangeRules } = this.#tools
-    if (mayChangeRules()) await programs.run('nsenter', [`--net=${this.#path}`, 'nft', script])
+  #commit(batch: readonly NetlinkRequest[]): void {
+    const { libc, mayChangeRules } = this.#tools
+    if (mayChangeRules()) commitNftables(libc, this.path, batch)
   }
 }

@@ -4,6 +4,7 @@ import { SerialQueue } from '../../../env/serial-queue.js'
 import type { ChannelMessage } from '../channel.js'
 import type { DialRequest, DialResponse, DnsTransport } from '../protocol.js'
 import { codeOf, errorResponse, rcode, type DnsQuery } from './messages.js'
+import { SharedUpstream } from './shared-upstream.js'
 import { UpstreamSocket } from './upstream-socket.js'
 
 /** @throws if there is no such upstream server. */
@@ -14,8 +15,6 @@ const maxPending = 1024
 const nextServerAfterMs = 2000
 /** The engine's resolver tries three servers for 4 s each. */
 const lastServerTimeoutMs = 13_000
-/** A new socket costs more than the query. But an old one would miss a change of the container's networks. */
-const reuseMs = 1000
 
 /** Passes the queries of one container to its upstream servers, unchanged. The client repeats a lost query itself. */
 export class DnsForwarder {
@@ -24,8 +23,10 @@ export class DnsForwarder {
   readonly #dial: DialUpstream
   /** One at a time, so that a flood from this container does not delay others at the monitor. */
   readonly #udpDials = new SerialQueue()
-  /** UDP sockets that wait for another query. */
-  readonly #idle = new Set<UpstreamSocket>()
+  /** A new socket costs much more than a query. */
+  #shared: SharedUpstream | undefined
+  /** Changes when sockets that were asked for earlier must not be shared. Undefined after `close`. */
+  #generation: number | undefined = 0
   #pending = 0
 
   constructor(env: Env, sandbox: string, dial: DialUpstream) {
@@ -39,41 +40,47 @@ export class DnsForwarder {
     if (this.#pending >= maxPending) return errorResponse(query, rcode.refused)
     this.#pending++
     // A container can have no upstream server, or end meanwhile. SERVFAIL is the report.
-    const response = await this.#askInTurn(transport, message).catch(() => undefined)
+    const response = await this.#ask(transport, message).catch(() => undefined)
     this.#pending--
     return response ?? errorResponse(query, rcode.serverFailure)
   }
 
+  /** Lets the monitor choose the upstream server again, because the container's networks have changed. */
+  forgetUpstream(): void {
+    if (this.#generation !== undefined) this.#generation++
+    this.#shared?.close()
+  }
+
+  close(): void {
+    this.#generation = undefined
+    this.#shared?.close()
+  }
+
+  async #ask(transport: DnsTransport, message: Buffer): Promise<Buffer | undefined> {
+    const shared = this.#shared
+    if (shared?.takes(message) === true) {
+      const response = await shared.exchange(message)
+      if (response === 'timeout') return undefined
+      if (response !== 'closed') return isUseful(response) ? response : undefined
+    }
+    return this.#askInTurn(transport, message)
+  }
+
   async #askInTurn(transport: DnsTransport, message: Buffer): Promise<Buffer | undefined> {
-    const request = { sandbox: this.#sandbox, transport }
+    const generation = this.#generation
     for (let index = 0; ; index++) {
-      const open = () => this.#open({ ...request, index })
-      const upstream = await (transport === 'udp'
-        ? this.#udpDials.run(() => this.#takeIdle() ?? open())
-        : open())
+      const dial = () => this.#dial({ sandbox: this.#sandbox, transport, index })
+      const upstream = new UpstreamSocket(await (transport === 'udp' ? this.#udpDials.run(dial) : dial()))
       const { isLast } = upstream
       const timeoutMs = isLast ? lastServerTimeoutMs : nextServerAfterMs
       const response = await inTime(this.#env, timeoutMs, upstream.exchange(message))
-      if (response !== undefined && upstream.isReusable) this.#idle.add(upstream)
-      else upstream.close()
+      const isCurrent = generation !== undefined && generation === this.#generation
+      const socket = response && isCurrent && !this.#shared?.isOpen ? upstream.takeReusable() : undefined
+      if (socket === undefined) upstream.close()
+      else this.#shared = new SharedUpstream(this.#env, socket, lastServerTimeoutMs)
       if (response !== undefined && isUseful(response)) return response
       if (isLast) return undefined
     }
-  }
-
-  #takeIdle(): UpstreamSocket | undefined {
-    const [upstream] = this.#idle
-    if (upstream !== undefined) this.#idle.delete(upstream)
-    return upstream
-  }
-
-  async #open(request: DialRequest): Promise<UpstreamSocket> {
-    const upstream = new UpstreamSocket(await this.#dial(request))
-    this.#env.after(reuseMs, () => {
-      upstream.isReusable = false
-      if (this.#idle.delete(upstream)) upstream.close()
-    })
-    return upstream
   }
 }
 

@@ -7,7 +7,7 @@ import { readFrames, writeFrame } from './tcp-frames.js'
 /** Serves the sockets of one container. So each limit here applies per container. */
 
 /** @returns undefined if the message gets no response. */
-export type DnsHandler = (message: Buffer) => Promise<Buffer | undefined>
+export type DnsHandler = (message: Buffer) => Promise<Buffer> | Buffer | undefined
 
 const maxConnections = 128
 /** These two are the defaults of Docker's DNS library. */
@@ -20,13 +20,16 @@ const ignore = () => undefined
 /** @returns a function that closes the socket. */
 export function serveUdp(socket: UdpSocket, handle: DnsHandler): () => void {
   let isOpen = true
+  const send = (response: Buffer, port: number, address: string) => {
+    // A container that throttles its own loopback device must not fill our memory.
+    if (isOpen && socket.getSendQueueCount() === 0) socket.send(response, port, address)
+  }
   socket.on('error', ignore).on('message', (message, { address, port }) => {
     // A raw socket can send from port 0, which cannot get a response.
     if (port === 0) return
-    void handle(message).then((response) => {
-      // A container that throttles its own loopback device must not fill our memory.
-      if (response && isOpen && socket.getSendQueueCount() === 0) socket.send(response, port, address, ignore)
-    })
+    const response = handle(message)
+    if (response instanceof Promise) void response.then((later) => send(later, port, address))
+    else if (response !== undefined) send(response, port, address)
   })
   return () => {
     isOpen = false

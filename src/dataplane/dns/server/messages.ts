@@ -30,6 +30,7 @@ export const maxQueryLength = 4096
 export const maxTcpLength = 65_535
 
 const headerLength = 12
+const recordHeaderLength = 12
 const maxLabelLength = 63
 const maxNameLength = 255
 const minUdpSize = 512
@@ -42,6 +43,7 @@ const flag = {
   recursionAvailable: 0x80,
 }
 const types: Readonly<Record<number, DnsQuery['type']>> = { 1: 'A', 12: 'PTR', 15: 'MX', 28: 'AAAA' }
+const zeroCode = '0'.charCodeAt(0)
 const optType = 41
 const internetClass = 1
 /** A compressed name that stands for the name in the question. */
@@ -96,26 +98,34 @@ export function recordsResponse({ head, type }: DnsQuery, values: readonly strin
   for (const value of values) {
     const data = type === 'PTR' ? encodeName(value) : encodeAddress(value)
     if (data === undefined) continue
-    const record = Buffer.allocUnsafe(12 + data.length)
-    record.writeUInt16BE(questionPointer, 0)
-    head.copy(record, 2, head.length - 4) // Type and class.
-    record.writeUInt32BE(ttl, 6)
-    record.writeUInt16BE(data.length, 10)
-    data.copy(record, 12)
-    length += record.length
+    length += recordHeaderLength + data.length
     if (length > limit) return encodeResponse(head, flag.truncated, records)
-    records.push(record)
+    records.push(data)
   }
   return encodeResponse(head, rcode.noError, records)
 }
 
+/** @param records the data of each record. */
 function encodeResponse(head: Buffer, flags: number, records: readonly Buffer[] = []): Buffer {
-  const response = Buffer.concat([head, ...records])
+  const response = Buffer.allocUnsafe(
+    records.reduce((sum, data) => sum + recordHeaderLength + data.length, head.length),
+  )
+  response.set(head)
   const repeated = head.readUInt16BE(2) & (flag.opcode | flag.recursionDesired)
   response.writeUInt16BE(flag.response | flag.recursionAvailable | repeated | flags, 2)
   response.writeUInt16BE(head.length > headerLength ? 1 : 0, 4)
   response.writeUInt16BE(records.length, 6)
   response.writeUInt32BE(0, 8)
+  const typeAndClass = head.readUInt32BE(head.length - 4)
+  let at = head.length
+  for (const data of records) {
+    at = response.writeUInt16BE(questionPointer, at)
+    at = response.writeUInt32BE(typeAndClass, at)
+    at = response.writeUInt32BE(ttl, at)
+    at = response.writeUInt16BE(data.length, at)
+    response.set(data, at)
+    at += data.length
+  }
   return response
 }
 
@@ -131,8 +141,15 @@ function encodeName(name: string): Buffer | undefined {
 }
 
 function encodeAddress(address: string): Buffer {
-  if (!address.includes(':')) return Buffer.from(address.split('.').map(Number))
-  return Buffer.from((parseIp(address)?.value ?? 0n).toString(16).padStart(32, '0'), 'hex')
+  if (address.includes(':'))
+    return Buffer.from((parseIp(address)?.value ?? 0n).toString(16).padStart(32, '0'), 'hex')
+  // `split` would take as long as the rest of a response.
+  const bytes = Buffer.allocUnsafe(4)
+  for (let at = 0, index = 0, value = 0; at <= address.length; at++) {
+    if (at < address.length && address[at] !== '.') value = 10 * value + address.charCodeAt(at) - zeroCode
+    else [bytes[index++], value] = [value, 0]
+  }
+  return bytes
 }
 
 /** The name in a PTR query: `10.0.1.5` → `5.1.0.10.in-addr.arpa`, `fd00::5` → `5.0.0.0.….d.f.ip6.arpa`. */

@@ -1,7 +1,7 @@
 import { Socket as UdpSocket } from 'node:dgram'
 import type { Server } from 'node:net'
 import type { Env } from '../../../env/env.js'
-import type { DnsConfig } from '../config.js'
+import { DnsState, type DnsChange } from '../change.js'
 import type { DnsTransport } from '../protocol.js'
 import { DnsForwarder, type DialUpstream } from './forwarder.js'
 import { serveTcp, serveUdp, type DnsHandler } from './listener.js'
@@ -12,8 +12,10 @@ import { resolve, type DnsClient } from './resolve.js'
 export class DnsServer {
   readonly #env: Env
   readonly #dial: DialUpstream
-  /** Both by the path of the sandbox. */
-  #clients: ReadonlyMap<string, DnsClient> = new Map()
+  readonly #state = new DnsState()
+  /** All three by the path of the sandbox. A client is made when it first asks after a change. */
+  readonly #clients = new Map<string, DnsClient>()
+  readonly #forwarders = new Map<string, DnsForwarder>()
   readonly #closers = new Map<string, readonly (() => void)[]>()
 
   constructor(env: Env, dial: DialUpstream) {
@@ -21,14 +23,10 @@ export class DnsServer {
     this.#dial = dial
   }
 
-  configure(config: DnsConfig): void {
-    const byId = new Map(config.zones.map((zone) => [zone.networkId, zone]))
-    this.#clients = new Map(
-      config.sandboxes.map(({ path, taskId, links, networkIds }) => {
-        const zones = networkIds.flatMap((id) => byId.get(id) ?? [])
-        return [path, { zones, taskId, links, lacksZones: zones.length < networkIds.length }]
-      }),
-    )
+  change(change: DnsChange): void {
+    this.#state.apply(change)
+    this.#clients.clear()
+    for (const { path } of change.sandboxes.put) this.#forwarders.get(path)?.forgetUpstream()
   }
 
   /** Serves a listening socket of a sandbox until `close`. */
@@ -43,14 +41,27 @@ export class DnsServer {
   close(sandbox: string): void {
     for (const close of this.#closers.get(sandbox) ?? []) close()
     this.#closers.delete(sandbox)
+    this.#forwarders.get(sandbox)?.close()
+    this.#forwarders.delete(sandbox)
+  }
+
+  #clientOf(path: string): DnsClient {
+    const known = this.#clients.get(path)
+    if (known !== undefined) return known
+    const { taskId, links, networkIds = [] } = this.#state.sandboxes.get(path) ?? {}
+    const zones = networkIds.flatMap((id) => this.#state.zones.get(id) ?? [])
+    const client = { zones, taskId, links, lacksZones: zones.length < networkIds.length }
+    this.#clients.set(path, client)
+    return client
   }
 
   #handler(sandbox: string, transport: DnsTransport): DnsHandler {
     const forwarder = new DnsForwarder(this.#env, sandbox, this.#dial)
-    return async (message) => {
+    if (transport === 'udp') this.#forwarders.set(sandbox, forwarder)
+    return (message) => {
       const query = readQuery(message)
       if (query === undefined || Buffer.isBuffer(query)) return query
-      const resolution = resolve(this.#clients.get(sandbox) ?? { zones: [] }, query, this.#env)
+      const resolution = resolve(this.#clientOf(sandbox), query, this.#env)
       switch (resolution) {
         case 'unknown':
           return forwarder.forward(transport, query, message)

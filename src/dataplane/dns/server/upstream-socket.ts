@@ -6,10 +6,10 @@ import type { DialResponse } from '../protocol.js'
 import { isResponseTo, maxTcpLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-/** A socket that the monitor has opened to an upstream server. It carries one query at a time. */
+/** A socket that the monitor has opened to an upstream server. It carries one query. */
 export class UpstreamSocket {
   readonly isLast: boolean
-  isReusable: boolean
+  readonly #isReusable: boolean
   readonly #socket: SendHandle
   /** Resolves with a function that sends a query, or with undefined if the server is unreachable. */
   readonly #connected: Promise<((query: Buffer) => void) | undefined>
@@ -17,7 +17,7 @@ export class UpstreamSocket {
 
   constructor({ body, socket }: ChannelMessage<DialResponse>) {
     this.isLast = body.isLast
-    this.isReusable = body.isReusable
+    this.#isReusable = body.isReusable
     this.#socket = socket
     this.#connected = new Promise((resolve) => {
       const fail = () => {
@@ -46,6 +46,13 @@ export class UpstreamSocket {
       }
       send(query)
     })
+  }
+
+  /** Hands the connected socket to the caller, if it may carry further queries. */
+  takeReusable(): UdpSocket | undefined {
+    return this.#isReusable && this.#socket instanceof UdpSocket
+      ? this.#socket.removeAllListeners()
+      : undefined
   }
 
   close(): void {
