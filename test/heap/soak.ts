@@ -74,11 +74,13 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
   let round = 0
   let middle = { round, censuses: new Map<string, Census>() }
   while (taken.length < samples) {
+    const dueMs = (taken.length + 1) * periodMs
     // However busy the machine is, each sample follows at least one round.
     do {
-      await sleep(Math.min(periodMs, Math.max(0, (cpuMs() - startCpuMs) / cpuShare - elapsedMs())))
       await playRound(cluster, round++)
-    } while (elapsedMs() < (taken.length + 1) * periodMs)
+      const affordedAtMs = (cpuMs() - startCpuMs) / cpuShare
+      await sleep(Math.max(0, Math.ceil(Math.min(dueMs, affordedAtMs) - elapsedMs())))
+    } while (elapsedMs() < dueMs)
     const sample = await measure(cluster, probes)
     taken.push(sample)
     const percent = Math.round((100 * (cpuMs() - startCpuMs)) / elapsedMs())
