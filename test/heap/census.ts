@@ -27,8 +27,11 @@ export function censusOf(text: string): Census {
   for (let at = 0; at < nodes.length; at += fields.length) {
     const type = types[nodes[at + typeAt] ?? -1]
     const name = strings[nodes[at + nameAt] ?? -1] ?? ''
-    // Functions without a name also appear when code runs for the first time.
-    if ((type !== 'object' && type !== 'closure') || ['', 'system / Context', ...plainData].includes(name))
+    // Functions without a name of their own also appear when code runs for the first time.
+    if (
+      (type !== 'object' && type !== 'closure') ||
+      ['', 'native_bind', 'system / Context', ...plainData].includes(name)
+    )
       continue
     const kind = type === 'closure' ? `${name}()` : name
     census.set(kind, (census.get(kind) ?? 0) + 1)

@@ -125,7 +125,7 @@ function stackOf(name: string, round: number, version: number): Stack {
     ...named('unplaced'),
     TaskTemplate: {
       ContainerSpec: container('true'),
-      Placement: { Constraints: [`node.labels.${name}==1`] },
+      Placement: { Constraints: ['node.id==none'] },
     },
   }
   return {

@@ -63,16 +63,15 @@ export async function soak(sites: readonly Required<Site>[], engine: string): Pr
   }
 }
 
-/** @returns what has grown in the second half. */
+/** @returns what still grows. */
 async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<readonly string[]> {
   const cpuMs = () => processTree(process.pid).reduce((sum, one) => sum + one.cpuMs, 0)
   const [startMs, startCpuMs] = [performance.now(), cpuMs()]
   const elapsedMs = () => performance.now() - startMs
   const periodMs = (minutes * 60_000) / samples
   const taken: Sample[] = []
-  const half = Math.floor(samples / 2)
   let round = 0
-  let middle = { round, censuses: new Map<string, Census>() }
+  let early = { round, censuses: new Map<string, Census>() }
   while (taken.length < samples) {
     const dueMs = (taken.length + 1) * periodMs
     // However busy the machine is, each sample follows at least one round.
@@ -89,11 +88,13 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
       const names = taken.length === 1 ? `  (${[...values.keys()].join(', ')})` : ''
       console.log(`  ${what.padEnd(10)}${[...values.values()].join(' ')}${names}`)
     }
-    if (taken.length === half) middle = { round, censuses: await takeCensus(probes, 'middle') }
+    // A snapshot can cause an election, which empties the leader's loops. So they get longer to fill after it than before.
+    if (taken.length === Math.ceil(samples / 4))
+      early = { round, censuses: await takeCensus(probes, 'early') }
   }
-  const least = Math.max(leastLeakedObjects, (round - middle.round) / 2)
+  const least = Math.max(leastLeakedObjects, (round - early.round) / 2)
   const end = await takeCensus(probes, 'end')
-  const multiplied = [...middle.censuses]
+  const multiplied = [...early.censuses]
     .flatMap(([heap, before]) =>
       [...(end.get(heap) ?? [])].map(([kind, count]) => ({
         kind: `${kind} in ${heap}`,
@@ -102,7 +103,7 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
     )
     .sort((a, b) => b.more - a.more)
   const described = ({ kind, more }: (typeof multiplied)[number]) => `${kind}: +${more}`
-  const growing = risingTrends(taken.slice(half))
+  const growing = risingTrends(taken.slice(Math.floor(samples / 2)))
   console.log(`  ${'objects'.padEnd(10)}${multiplied.slice(0, 8).map(described).join(', ')}`)
   return [...growing, ...multiplied.filter(({ more }) => more >= least).map(described)]
 }
