@@ -94,10 +94,14 @@ function hostConfig(
   const { SecurityOpt = [], ...options } = asTaskError(() =>
     parseContainerOptions(task.serviceAnnotations.labels),
   )
+  const { Mounts: all = [] } = spec
+  for (const { Type = 'bind', Source = '', Target = '' } of all) checkMount(Type, Source, Target)
+  const tmpfs = all.filter(({ Type, TmpfsOptions }) => Type === 'tmpfs' && TmpfsOptions?.Options?.length)
   return {
     ...options,
     ...resources(task, spec),
-    Mounts: [...mounts(spec.Mounts ?? []), ...files.map(fileMount)],
+    Mounts: [...mounts(all.filter((mount) => !tmpfs.includes(mount))), ...files.map(fileMount)],
+    ...(tmpfs.length > 0 && { Tmpfs: Object.fromEntries(tmpfs.map(tmpfsEntry)) }),
     PortBindings: portBindings(ports),
     GroupAdd: orNull(spec.Groups),
     ReadonlyRootfs: spec.ReadOnly ?? false,
@@ -198,7 +202,6 @@ function resources(task: AssignedTask, spec: ContainerSpec): HostConfig {
 function mounts(all: readonly Mount[]): readonly EngineMount[] {
   return all.map((mount) => {
     const { Type = 'bind', Source = '', Target = '' } = mount
-    checkMount(Type, Source, Target)
     const { VolumeOptions: volume, BindOptions, TmpfsOptions, ImageOptions } = mount
     return {
       Type,
@@ -212,6 +215,21 @@ function mounts(all: readonly Mount[]): readonly EngineMount[] {
       ...(volume !== undefined && { VolumeOptions: volume }),
     }
   })
+}
+
+/**
+ * `Tmpfs` takes all mount options, on every engine. `Mounts` takes only `exec` and `noexec`, and only since API 1.46.
+ * Behaviour: moby volume/mounts/linux_parser.go.
+ */
+function tmpfsEntry({ Target = '', ReadOnly, TmpfsOptions = {} }: Mount): readonly [string, string] {
+  const { SizeBytes = 0, Mode = 0, Options = [] } = TmpfsOptions
+  const options = [
+    ...(ReadOnly === true ? ['ro'] : []),
+    ...(SizeBytes > 0 ? [`size=${SizeBytes}`] : []),
+    ...(Mode > 0 ? [`mode=${Mode.toString(8)}`] : []),
+    ...Options.map((option) => option.join('=')),
+  ]
+  return [Target, options.join()]
 }
 
 /** Behaviour: moby daemon/cluster/executor/container/validate.go. */

@@ -68,8 +68,12 @@ function toTmpfs(text: string): Mount {
     .split(',')
     .filter((option) => option !== '')
     .map((option) => option.split('=', 2))
-  const { size, mode } = Object.fromEntries(pairs) as Environment
-  const others = pairs.filter(([name]) => name !== 'size' && name !== 'mode')
+  // Only the node can turn `size=50%` into bytes.
+  const fields = pairs.filter(
+    ([name, value = '']) => name === 'mode' || (name === 'size' && !value.endsWith('%')),
+  )
+  const { size, mode } = Object.fromEntries(fields) as Environment
+  const others = pairs.filter((pair) => !fields.includes(pair))
   return present<Mount>({
     Type: 'tmpfs',
     Target: target,

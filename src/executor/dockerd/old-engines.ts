@@ -19,11 +19,6 @@ const mountOptions: readonly {
     since: '1.45',
     isIn: ({ VolumeOptions }) => (VolumeOptions?.Subpath ?? '') !== '',
   },
-  {
-    what: 'a tmpfs with mount options',
-    since: '1.46',
-    isIn: ({ TmpfsOptions }) => (TmpfsOptions?.Options ?? []).length > 0,
-  },
 ]
 
 /** @throws {TaskError} for a mount that an engine of this version would make otherwise. */

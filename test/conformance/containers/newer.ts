@@ -80,21 +80,22 @@ export const newerCases: readonly NewerCase[] = [
     name: 'options of a tmpfs, part of a volume',
     container: {
       Mounts: [
-        { Type: 'tmpfs', Target: '/t', TmpfsOptions: { Options: [['exec'], ['size', '1m']] } },
+        {
+          Type: 'tmpfs',
+          Target: '/t',
+          ReadOnly: true,
+          TmpfsOptions: { SizeBytes: 4096, Mode: 0o1770, Options: [['exec'], ['uid', '1000']] },
+        },
         { Type: 'volume', Source: 'v', Target: '/v', VolumeOptions: { Subpath: 'a/b' } },
       ],
     },
     hostConfig: {
       Mounts: [
-        {
-          Type: 'tmpfs',
-          Target: '/t',
-          ReadOnly: false,
-          TmpfsOptions: { Options: [['exec'], ['size', '1m']] },
-        },
         { Type: 'volume', Source: 'v', Target: '/v', ReadOnly: false, VolumeOptions: { Subpath: 'a/b' } },
       ],
+      Tmpfs: { '/t': 'ro,size=4096,mode=1770,exec,uid=1000' },
     },
+    accepted: { name: 'tmpfs-options', docker: 'only exec and noexec' },
   },
   {
     name: 'newer options of bind mounts',

@@ -226,3 +226,13 @@ test('keys that can be refused pass with other values', () => {
     'runtime: runc, cgroup: private, external_links: [db, "x:x"], restart: "on-failure:3", post_start: []'
   assert.deepEqual(stackWith(keys).unused, [])
 })
+
+test('the size of a tmpfs may be a share of the memory', () => {
+  const [mount] = containerWith('tmpfs: ["/run:size=50%,uid=1"]').Mounts ?? []
+  assert.deepEqual(mount?.TmpfsOptions, {
+    Options: [
+      ['size', '50%'],
+      ['uid', '1'],
+    ],
+  })
+})
