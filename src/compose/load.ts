@@ -7,6 +7,7 @@ import { merge, uniqueItems } from './merge.js'
 import { absolutePaths } from './paths.js'
 import { ComposeError, located, Positions } from './positions.js'
 import { checkSchema } from './schema.js'
+import { shellWords } from './shell-words.js'
 import {
   isList,
   isMapping,
@@ -77,9 +78,25 @@ function documents(file: string, { readFile, environment, directory, warn }: Sur
     )
     checkSchema(layer)
     const long = changedByRules(layer, longForms)
+    warnOfCutCommands(layer, warn)
     const absolute = changedByRules(long, absolutePaths(directory, environment['HOME']))
     return changed(absolute, (value, path) => (path.length === 2 ? uniqueItems(value, path) : value))
   })
+}
+
+/** Compose drops the rest of such a command without a word. */
+function warnOfCutCommands({ tree, positions }: Layer, warn: Surroundings['warn']): void {
+  const services = mappingAt(tree, 'services')
+  for (const name of Object.keys(services)) {
+    for (const key of ['command', 'entrypoint']) {
+      const value = mappingAt(services, name)[key]
+      const operator = typeof value === 'string' ? shellWords(value).operator : undefined
+      if (operator === undefined) continue
+      const path = ['services', name, key]
+      const text = `ends before the first ${operator}, as in Compose. Quote that character, or run the command with sh -c`
+      warn(new ComposeError(text, path, positions.at(path)).message)
+    }
+  }
 }
 
 /** Changes every value. Errors get the position of the value. */

@@ -53,7 +53,7 @@ function named(key: string, others: Mapping = {}): Rewrite {
 }
 
 function command(value: Value): Value {
-  return typeof value === 'string' ? shellWords(value) : value
+  return typeof value === 'string' ? shellWords(value).words : value
 }
 
 function toDevice(value: Value): Value {

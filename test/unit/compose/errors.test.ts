@@ -131,3 +131,18 @@ test('a variable that is not set is empty, with a warning', () => {
   assert.equal(model.services['web']?.user, '')
   assert.deepEqual(warnings, ['variable WHO is not set: /app/compose.yaml gets an empty text in its place'])
 })
+
+test('a command ends at the first operator of a shell, with a warning', () => {
+  // The words are those of Compose 2.40.
+  const commands: readonly (readonly [text: string, words: readonly string[], isCut: boolean])[] = [
+    ['bundle install && rails s', ['bundle', 'install'], true],
+    ['x a; y', ['x', 'a'], true],
+    ['x a 2>/dev/null', ['x', 'a'], true],
+    ['x a\\;b "c;d" `a b` $$(c d)', ['x', 'a;b', 'c;d', '`a b`', '$(c d)'], false],
+  ]
+  for (const [text, words, isCut] of commands) {
+    const { model, warnings } = load({ '/app/compose.yaml': `${service}    command: '${text}'` })
+    assert.deepEqual(model.services['web']?.command, words)
+    assert.equal(/compose.yaml:4: services.web.command: ends before/.test(warnings.join()), isCut)
+  }
+})
