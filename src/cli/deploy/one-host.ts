@@ -1,56 +1,98 @@
+import { mountsOf } from '../../compose/files/binds.js'
+import { keepsVolumes } from '../../compose/files/kept-volumes.js'
+import { constraintsOf, type DeployedService } from '../../compose/files/on-node.js'
 import { isDockerSocket } from '../../engine/docker-socket.js'
+import { commonVolumeKeys, declaredDataMounts } from '../../model/local-volumes.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 
 /**
- * Keeps services on one node if they count on Compose's single host: those in the host's network, those that read the
- * engine's socket, and those that such a reader finds by their labels. A placement in the file wins.
- * @param deployed the specs that the stack has now. Their node stays.
+ * Keeps services on one node if they count on Compose's single host: those in the host's network, those that share a
+ * volume in memory, those that read the engine's socket, and those that such a reader finds by their labels. A
+ * placement in the file wins, and so does data on another node.
+ * @param deployed the services that the stack has now. Their node stays.
  * @param nodeId the manager that receives the deployment.
  * @returns the specs, and a sentence about each such service.
  */
 export function onOneHost(
   services: readonly ServiceSpec[],
-  deployed: readonly ServiceSpec[],
+  deployed: readonly DeployedService[],
   nodeId: string,
 ): { readonly services: readonly ServiceSpec[]; readonly notes: readonly string[] } {
   const free = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && constraintsOf(spec).length === 0,
   )
-  const hasReader = free.some((spec) => needsHost(spec) && readsSocket(spec))
-  const members = free.filter((spec) => needsHost(spec) || (hasReader && isAnnounced(spec)))
-  const before = deployed.filter(({ Name }) => members.some((spec) => spec.Name === Name && needsHost(spec)))
-  const known = before.flatMap(constraintsOf).find((text) => text.startsWith('node.id=='))
+  const needy = free.filter((spec) => needOf(spec, free) !== undefined)
+  const reasonOf = (spec: ServiceSpec) =>
+    needOf(spec, free) ?? "another service finds it through the engine's socket"
+  const deployedOf = (specs: readonly ServiceSpec[]) =>
+    deployed.map(({ spec }) => spec).filter(({ Name }) => specs.some((spec) => spec.Name === Name))
+  const known = deployedOf(needy)
+    .flatMap(constraintsOf)
+    .find((text) => text.startsWith('node.id=='))
+  const constraint = known ?? `node.id==${nodeId}`
+  const elsewhere = deployed.filter(({ nodeId: id }) => id !== undefined && `node.id==${id}` !== constraint)
+  const isMovable = (spec: ServiceSpec) => !hasDataIn(spec, elsewhere, services)
+
+  const hasReader = needy.some((spec) => readsSocket(spec) && isMovable(spec))
+  const members = free.filter((spec) => needy.includes(spec) || (hasReader && isAnnounced(spec)))
   // They run already, perhaps since `docker stack deploy`, and may have data on their nodes.
-  if (known === undefined && before.length > 0) {
+  if (known === undefined && deployedOf(needy.filter(isMovable)).length > 0) {
     const notes = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
     )
     return { services, notes }
   }
 
-  const Constraints = [known ?? `node.id==${nodeId}`]
   const pinned = ({ TaskTemplate: task, ...spec }: ServiceSpec): ServiceSpec => ({
     ...spec,
-    TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints } },
+    TaskTemplate: { ...task, Placement: { ...task?.Placement, Constraints: [constraint] } },
   })
   return {
-    services: services.map((spec) => (members.includes(spec) ? pinned(spec) : spec)),
-    notes: members.map(
-      (spec) => `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`,
+    services: services.map((spec) => (members.includes(spec) && isMovable(spec) ? pinned(spec) : spec)),
+    notes: members.map((spec) =>
+      isMovable(spec)
+        ? `${spec.Name}: stays on the manager that first deployed it, because ${reasonOf(spec)}`
+        : `${spec.Name}: may need the manager, because ${reasonOf(spec)}, but runs on the node that has its data. 'skep volume move' moves a volume`,
     ),
   }
 }
 
-function reasonOf(spec: ServiceSpec): string {
-  if (!needsHost(spec)) return "another service finds it through the engine's socket"
-  return readsSocket(spec) ? "it mounts the engine's socket" : "it uses the host's network"
+/** Why a service needs the common host. Undefined if it does not. */
+function needOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
+  const { Mode, TaskTemplate: task } = spec
+  const inMemory = mountsOf(spec).filter(
+    ({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['type'] === 'tmpfs',
+  )
+  const others = services.filter((other) => other !== spec).flatMap(mountsOf)
+  const shared = inMemory.find(({ Source }) => others.some((mount) => mount.Source === Source))
+  if (shared !== undefined) return `it shares the volume ${shared.Source}, which is in memory`
+  if ((Mode?.Replicated?.Replicas ?? 1) > 1) return undefined
+  if (readsSocket(spec)) return "it mounts the engine's socket"
+  return task?.Networks?.some(({ Target }) => Target === 'host') ? "it uses the host's network" : undefined
 }
 
-function needsHost(spec: ServiceSpec): boolean {
-  const { Mode, TaskTemplate: task } = spec
-  const inHostNetwork = task?.Networks?.some(({ Target }) => Target === 'host') === true
-  return (Mode?.Replicated?.Replicas ?? 1) <= 1 && (inHostNetwork || readsSocket(spec))
+/**
+ * Whether a service must stay with the data of one of `deployed`: its own, or that of services with which it shares
+ * volumes. A constraint to another node would keep its tasks from starting.
+ */
+function hasDataIn(
+  spec: ServiceSpec,
+  deployed: readonly DeployedService[],
+  services: readonly ServiceSpec[],
+): boolean {
+  const group = new Set([spec])
+  // The iteration also visits the services that it adds.
+  for (const member of group) {
+    const keys = commonVolumeKeys(member)
+    for (const other of services.filter(({ Mode }) => Mode?.Global === undefined))
+      if (commonVolumeKeys(other).some((key) => keys.includes(key))) group.add(other)
+  }
+  return deployed.some(
+    ({ spec: before }) =>
+      declaredDataMounts(before.TaskTemplate).length > 0 &&
+      [...group].some((member) => member.Name === before.Name && keepsVolumes(member)),
+  )
 }
 
 function readsSocket({ TaskTemplate: task }: ServiceSpec): boolean {
@@ -64,8 +106,4 @@ function isAnnounced({ TaskTemplate: task }: ServiceSpec): boolean {
     Object.keys(Labels).some((name) => name !== stackLabel) ||
     Env.some((one) => one.startsWith('VIRTUAL_HOST='))
   )
-}
-
-function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
-  return task?.Placement?.Constraints ?? []
 }

@@ -56,7 +56,7 @@ export async function withPreparedStack<T>(
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
   const specs = { wanted: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
-  const hosted = onOneHost(converted.services, deployedSpecs, swarm.NodeID)
+  const hosted = onOneHost(converted.services, deployed, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))
   const stackOf = (services: readonly ServiceSpec[]) => ({
     ...converted,

@@ -11,8 +11,9 @@ const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'
 const specsOf = (...services: string[]) =>
   stackOfText(`services:\n${services.map((keys, at) => `  s${at}: { image: a, ${keys} }`).join('\n')}`)
     .services
-const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[] = []) =>
-  onOneHost(specs, deployed, 'here').services.map(
+const runningOn = (nodeId: string, specs: readonly ServiceSpec[]) => specs.map((spec) => ({ spec, nodeId }))
+const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[] = [], node = 'there') =>
+  onOneHost(specs, runningOn(node, deployed), 'here').services.map(
     ({ TaskTemplate: task }) => task?.Placement?.Constraints?.join() ?? '',
   )
 const here = 'node.id==here'
@@ -41,7 +42,30 @@ test('services that run already stay where they are', () => {
     'node.id==there',
   ])
   assert.deepEqual(nodesOf(next, first), ['', ''])
-  assert.match(onOneHost(next, first, 'here').notes.join(), /shop_s0: may need a placement constraint/)
+  assert.match(
+    onOneHost(next, runningOn('there', first), 'here').notes.join(),
+    /shop_s0: may need a placement constraint/,
+  )
+})
+
+test('no service is constrained to the manager while another node has its data', () => {
+  const db = 'labels: [a=b], volumes: ["/db:/db"]'
+  const first = specsOf(db)
+  const withProxy = specsOf(db, socket)
+  assert.deepEqual(nodesOf(withProxy, first), ['', here])
+  assert.deepEqual(nodesOf(withProxy, first, 'here'), [here, here])
+  const { notes } = onOneHost(withProxy, runningOn('there', first), 'here')
+  assert.match(notes.join(), /shop_s0: may need the manager, .* but runs on the node that has its data/)
+  assert.deepEqual(nodesOf(specsOf(db, socket.replace(']', ', "/db:/db"]')), first), ['', ''])
+})
+
+test('services that share a volume in memory share a node', () => {
+  const { services } = stackOfText(`services:
+  db: { image: a, volumes: ["sock:/run"] }
+  app: { image: a, volumes: ["sock:/run"], scale: 2 }
+  other: { image: a, volumes: ["own:/run"] }
+volumes: { sock: &memory { driver_opts: { type: tmpfs, device: tmpfs } }, own: *memory }`)
+  assert.deepEqual(nodesOf(services), [here, here, ''])
 })
 
 test('an external object must exist in the swarm', async () => {
