@@ -57,7 +57,7 @@ export function projectEnvironment(
 }
 
 /** The items of one of Compose's variables. */
-export function listIn(value: string | undefined, separator: string): readonly string[] {
+function listIn(value: string | undefined, separator: string): readonly string[] {
   return (value ?? '')
     .split(separator)
     .map((item) => item.trim())

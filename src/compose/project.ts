@@ -4,7 +4,7 @@ import { parseDocuments } from './document.js'
 import { lookupIn, type Environment } from './env-file.js'
 import { interpolate } from './interpolate.js'
 import { loadFiles, type ReadFile } from './load.js'
-import { listIn, projectEnvironment } from './locate.js'
+import { projectEnvironment } from './locate.js'
 import type { ComposeModel, ServiceModel } from './model.js'
 import { located, type Positions } from './positions.js'
 import { checkReferences, withoutUnused } from './references.js'
@@ -53,7 +53,9 @@ export function loadProject(source: ProjectSource): Project {
       variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory),
     )
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
-  const profiles = source.profiles.length > 0 ? source.profiles : listIn(variables['COMPOSE_PROFILES'], ',')
+  // An empty name counts, so `profiles: ['', a]` runs a service unless other profiles are chosen.
+  const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
+  const profiles = source.profiles.length > 0 ? source.profiles : listed
   const warn = (text: string) => void warnings.add(text)
   const { tree, positions } = loadFiles(files, { readFile, environment, directory, including: [], warn })
 

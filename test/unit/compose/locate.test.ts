@@ -56,6 +56,14 @@ test('profiles come from the flag, or else the environment, or else the variable
   assert.equal(servicesOf(files, { environment: { COMPOSE_PROFILES: 'y' } }, ['x']), 'x')
 })
 
+test('a service with an empty profile runs unless other profiles are chosen', () => {
+  const files = {
+    '/My.Shop/compose.yaml': `${service('a', "profiles: ['', x]")}---\n${service('b', 'profiles: [y]')}`,
+  }
+  assert.equal(servicesOf(files), 'a')
+  assert.equal(servicesOf(files, { environment: { COMPOSE_PROFILES: 'y' } }), 'b')
+})
+
 test('the name comes from the variable, or else the file, or else the folder, and values can use it', () => {
   const text = service('a', 'user: $COMPOSE_PROJECT_NAME')
   const nameOf = (files: Files) => {
