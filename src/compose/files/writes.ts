@@ -90,6 +90,7 @@ function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonl
 
 /**
  * The image `nginx` fills in its templates at each start. If it cannot write the results, it starts without them.
+ * Scripts do the same for a `NAME.template` among the active sites, and put `NAME` beside it.
  * @param files paths in the container that are known to exist, besides its mounts.
  */
 function templateWrites(
@@ -98,7 +99,10 @@ function templateWrites(
 ): readonly Write[] {
   const variable = (name: string) => Env.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1)
   const templates = variable('NGINX_ENVSUBST_TEMPLATE_DIR') ?? '/etc/nginx/templates'
-  return [...files, ...Mounts.map(({ Target = '' }) => Target)].some((path) => isWithin(path, templates))
-    ? [{ path: variable('NGINX_ENVSUBST_OUTPUT_DIR') ?? '/etc/nginx/conf.d' }]
-    : []
+  const paths = [...files, ...Mounts.map(({ Target = '' }) => Target)]
+  if (paths.some((path) => isWithin(path, templates)))
+    return [{ path: variable('NGINX_ENVSUBST_OUTPUT_DIR') ?? '/etc/nginx/conf.d' }]
+  return paths
+    .flatMap((path) => /^(\/etc\/nginx\/conf\.d\/.+)\.template$/.exec(path)?.[1] ?? [])
+    .map((path) => ({ path }))
 }

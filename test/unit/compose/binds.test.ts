@@ -36,6 +36,7 @@ const disk: Readonly<Record<string, PathContent>> = {
   other: file(randomBytes(400_000)),
   src: folder('main.js'),
   nginx: folder('templates'),
+  sites: folder('default.conf.template'),
   blank: folder('.gitkeep'),
   huge: { kind: 'unshippable', reason: 'is huge' },
 }
@@ -151,6 +152,8 @@ test('a mount without :ro is not shipped if the service is seen to write to it',
     ['image: "nginxproxy/nginx-proxy:1.6"', folder, pinned],
     ['image: nginxproxy/nginx-proxy', './src:/etc/nginx/certs', 'shipped'],
     ['image: nginx', './nginx:/etc/nginx', pinned],
+    ['image: nginx', './sites:/etc/nginx/conf.d', pinned],
+    ['image: nginx', './sites:/etc/nginx/templates', 'shipped'],
     ['image: influxdb', './nginx.conf:/etc/influxdb2/config.yml', pinned],
     ['image: certbot/certbot', './src:/usr/share/nginx/html', pinned],
   ]
