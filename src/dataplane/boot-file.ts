@@ -1,5 +1,5 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
-import { SerialQueue } from '../env/serial-queue.js'
+import { Merging } from './merging.js'
 
 /**
  * Keeps data across restarts of skepd, until the next boot. The file needs no fsync: its first line names the boot, so
@@ -7,7 +7,8 @@ import { SerialQueue } from '../env/serial-queue.js'
  */
 export class BootFile<T> {
   readonly #path: string
-  readonly #changes = new SerialQueue()
+  readonly #changes = new Merging(() => this.#save())
+  #state: T | undefined
 
   constructor(path: string) {
     this.#path = path
@@ -27,19 +28,26 @@ export class BootFile<T> {
 
   /** Resolves when the file has this state, or a later one. */
   write(state: T): Promise<void> {
-    return this.#changes.run(async () => {
-      const temporary = `${this.#path}.new`
-      await writeFile(temporary, `${await bootId()}\n${JSON.stringify(state)}`, { mode: 0o600 })
-      await rename(temporary, this.#path)
-    })
+    this.#state = state
+    return this.#changes.run()
   }
 
   remove(): Promise<void> {
-    return this.#changes.run(() => rm(this.#path, { force: true }))
+    this.#state = undefined
+    return this.#changes.run()
+  }
+
+  async #save(): Promise<void> {
+    if (this.#state === undefined) return rm(this.#path, { force: true })
+    const text = JSON.stringify(this.#state)
+    const temporary = `${this.#path}.new`
+    await writeFile(temporary, `${await bootId()}\n${text}`, { mode: 0o600 })
+    await rename(temporary, this.#path)
   }
 }
 
-const bootId = async () => (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim()
+let boot: string | undefined
+const bootId = async () => (boot ??= (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim())
 
 async function readIfPresent(path: string): Promise<string | undefined> {
   try {

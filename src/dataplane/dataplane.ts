@@ -16,6 +16,7 @@ import { namespaceOf, type DataPath, type Drift } from './interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
 import type { Libc } from './netlink/libc.js'
 import { hostPart, Parts } from './parts.js'
+import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu } from './plan/underlay.js'
@@ -52,6 +53,8 @@ interface LocalState {
 
 /** How long a network that failed to open is reported. The next task usually tries again before that. */
 const failedOpenMs = 60_000
+
+const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
 
 export class Dataplane implements DataPath {
   readonly #env: Env
@@ -160,12 +163,12 @@ export class Dataplane implements DataPath {
     const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
     if (addrOf(before) === addrOf(tables)) this.#tables = tables
     else await this.#lookAtHost(tables)
-    const isSame =
-      before?.nodes === tables.nodes && before.port === tables.port && before.nodeId === tables.nodeId
+    const isSame = haveSameNodes(before, tables)
     const changed = [...this.#networks.keys()].filter(
-      (id) => !isSame || before.networks.get(id) !== tables.networks.get(id),
+      (id) => !isSame || before?.networks.get(id) !== tables.networks.get(id),
     )
-    await Promise.all([this.#parts.apply([...changed, hostPart]), this.#updateDns()])
+    const parts = [...changed, ...this.#hostIf(concernsHost(before, tables))]
+    await Promise.all([this.#parts.apply(parts), this.#updateDns()])
   }
 
   async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
@@ -184,10 +187,11 @@ export class Dataplane implements DataPath {
 
   async openNetwork(network: DataPathNetwork): Promise<void> {
     const wasOpen = this.#networks.has(network.id)
+    const isSame = isDeepStrictEqual(this.#networks.get(network.id), network)
     this.#networks.set(network.id, network)
     try {
       if (network.encrypted && !wasOpen) await this.#openTunnel()
-      await Promise.all([this.#parts.apply([network.id, hostPart]), this.#save()])
+      await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
       // The engine does not close a network that it could not open.
@@ -220,13 +224,13 @@ export class Dataplane implements DataPath {
   async attach(endpoint: LocalEndpoint): Promise<void> {
     await this.#awaitTable(endpoint)
     const { id, networkId, device } = endpoint
-    const part = networkId === gatewayNetworkId ? hostPart : networkId
+    const part = partOf(endpoint)
     if (part !== hostPart && !this.#networks.has(networkId)) {
       throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
     }
     this.#endpoints.set(id, endpoint)
     this.#parts.expect(part, device)
-    await Promise.all([this.#parts.apply([part, hostPart]), this.#save(), this.#updateDns()])
+    await Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
     const problem = this.#parts.lacks(part, device)
       ? `interface ${device} does not exist`
       : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
@@ -250,16 +254,34 @@ export class Dataplane implements DataPath {
     if (this.#listeners.doubt(taskId)) await this.#parts.apply([hostPart])
   }
 
-  async detach(endpointId: string): Promise<void> {
+  async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
     const endpoint = this.#endpoints.get(endpointId)
     if (endpoint === undefined) return
-    this.#endpoints.delete(endpointId)
-    const isOpen = this.#networks.has(endpoint.networkId)
-    await Promise.all([
-      this.#parts.apply([...(isOpen ? [endpoint.networkId] : []), hostPart]),
-      this.#save(),
-      this.#updateDns(),
-    ])
+    const update = () => Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#updateDns()])
+    if (deleteDevice === undefined) {
+      this.#endpoints.delete(endpointId)
+      await Promise.all([update(), this.#save()])
+      return
+    }
+    await this.#parts.deleteDevice(partOf(endpoint), endpoint, async () => {
+      await deleteDevice()
+      this.#endpoints.delete(endpointId)
+    })
+    // Whoever gets the addresses next waits for this, because the changes of a part keep their order.
+    update().catch((error: unknown) => this.#logRetry(error))
+    await this.#save()
+  }
+
+  /** The parts whose plans depend on an endpoint. */
+  #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
+    if (networkId === gatewayNetworkId) return [hostPart]
+    const hasLeg = this.endpoints().some((other) => other.sandbox === sandbox && partOf(other) === hostPart)
+    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasLeg)]
+  }
+
+  /** No container may start while the host's rules are missing. So a host part that has failed is always tried again. */
+  #hostIf(isChanged: boolean): readonly string[] {
+    return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
   }
 
   async announce(taskId: string): Promise<void> {

@@ -39,7 +39,11 @@ export interface DataPath {
   attach(endpoint: LocalEndpoint): Promise<void>
   /** A task's container has opened its ports. Resolves when clients of both IP families can reach them. */
   noteListening(taskId: string): Promise<void>
-  detach(endpointId: string): Promise<void>
+  /**
+   * Removes what `attach` has added. Does nothing for an unknown endpoint.
+   * @param deleteDevice deletes the veth pair. With it, this resolves when the pair is gone; rules and names follow.
+   */
+  detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
   /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
   announce(taskId: string): Promise<void>
   /** Forgets an announced task, which has ended. */

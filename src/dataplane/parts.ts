@@ -3,6 +3,7 @@ import { Namespace, type Applied } from './apply/namespace.js'
 import { firstError, type Programs } from './apply/programs.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
+import type { LocalEndpoint } from './local-endpoint.js'
 import { Merging } from './merging.js'
 import type { WantedNamespace } from './plan/wanted.js'
 
@@ -109,6 +110,16 @@ export class Parts {
   async inspect(id: string, look: (namespace: Namespace) => void): Promise<void> {
     const part = this.#parts.get(id)
     await part?.work.alone(async () => look(part.namespace))
+  }
+
+  /** Deletes a container's interface between two changes of a part. Later plans must not name it. */
+  deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
+    const part = this.#parts.get(id)
+    if (part === undefined) return remove()
+    return part.work.alone(async () => {
+      await remove()
+      part.namespace.dropDevice(device, addresses)
+    })
   }
 
   /** A device was made since the kernel was read. */

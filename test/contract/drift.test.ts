@@ -102,6 +102,19 @@ test("skepd's own changes cause no comparison", { skip }, async () => {
   assert.deepEqual(comparisons(), earlier)
 })
 
+test('an interface that skepd deletes leaves no difference, and causes no comparison', { skip }, async () => {
+  const earlier = comparisons()
+  await startContainer(14)
+  await dataPath.setTables(tables(11, 14))
+  await timers.quiet()
+  await dataPath.detach('g14', async () => void sh('ip link del skg14'))
+  await dataPath.detach('o14', async () => void sh(`${inside} ip link del sko14`))
+  await dataPath.setTables(tables(11))
+  await timers.quiet()
+  assert.deepEqual(comparisons(), earlier)
+  assert.deepEqual(await dataPath.diff(), [])
+})
+
 test("neither an idle minute nor the engine's containers start a program", { skip }, async () => {
   sh('iptables -N DOCKER; ip link add docker0 up type bridge')
   await timers.quiet()

@@ -20,8 +20,8 @@ type Budget = Readonly<Record<keyof Work, number>>
 
 /** For a task in an overlay network that has another task on the node. Lower these numbers when you can. */
 const budgets = {
-  start: { programs: 18, engineCalls: 10 },
-  stop: { programs: 18, engineCalls: 6 },
+  start: { programs: 3, engineCalls: 10 },
+  stop: { programs: 4, engineCalls: 6 },
   idleMinute: { programs: 99, engineCalls: 99 },
 } satisfies Record<string, Budget>
 

@@ -22,7 +22,8 @@ export class MemoryDataPath implements DataPath {
   async attach(endpoint: LocalEndpoint): Promise<void> {
     this.attached.set(endpoint.id, endpoint)
   }
-  async detach(id: string): Promise<void> {
+  async detach(id: string, deleteDevice?: () => Promise<void>): Promise<void> {
+    await deleteDevice?.()
     this.attached.delete(id)
   }
   endpoints(): readonly LocalEndpoint[] {

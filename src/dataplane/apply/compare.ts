@@ -83,7 +83,6 @@ export const additionsOf = (changes: Changes): Changes => ({
   ...changes,
   deletedLinks: changes.newLinks.map(([name]) => name).filter((name) => changes.deletedLinks.includes(name)),
   remove: { ip: [], bridge: [], rules4: [], rules6: [] },
-  gone: [],
 })
 
 /** What differs, as sentences: `missing route 10.0.2.12/32 table main via 240.0.0.2 dev vx0 onlink`. */
@@ -142,7 +141,8 @@ const deviceOf = (words: string) => / dev (\S+)/.exec(words)?.[1] ?? ''
 /** `net.ipv4.conf.skmesh.rp_filter`, but not `…conf.all…`. */
 const ofDevice = (setting: string) => /^net\.ipv[46]\.(conf|neigh)\.(?!all\.|default\.)/.test(setting)
 
-function addressOfHostRoute(key: string): readonly string[] {
+/** The address that a route with this key leads to, if it is a single one. */
+export function addressOfHostRoute(key: string): readonly string[] {
   const address = /^(\S+)\/(32|128) table main$/.exec(key)?.[1]
   return address === undefined ? [] : [address]
 }

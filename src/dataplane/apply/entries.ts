@@ -1,6 +1,12 @@
 import { SocketAddress } from 'node:net'
 import { hostPrefix, isIpv6 } from '../addresses.js'
-import type { WantedLink, WantedNamespace, WantedRoute, WantedRule } from '../plan/wanted.js'
+import {
+  allEntries,
+  type WantedLink,
+  type WantedNamespace,
+  type WantedRoute,
+  type WantedRule,
+} from '../plan/wanted.js'
 
 /**
  * State of a network namespace as words of `ip` and `bridge`: what identifies an entry → what may differ. Both the
@@ -30,7 +36,8 @@ export type KernelEntry = ReadonlyMap<string, string>
 /** Marks our routes and rules, so that others can be told from them: `ip route show proto 83`. */
 export const protocol = '83'
 
-export function wantedEntries(wanted: WantedNamespace): Entries {
+export function wantedEntries(plan: WantedNamespace): Entries {
+  const wanted = { links: plan.links, ...allEntries(plan) }
   const rules = (family: 4 | 6): KernelEntry =>
     new Map(wanted.rules.filter((rule) => rule.family === family).map((rule) => [wantedRule(rule), '']))
   return {

@@ -28,8 +28,8 @@ export class NamespaceFile {
     }
   }
 
-  /** Makes the namespace, or gives it its name back. @returns whether the name was missing. */
-  async ensure(): Promise<boolean> {
+  /** Makes the namespace, or gives it its name back. */
+  async ensure(): Promise<'found' | 'created' | 'restored'> {
     const path = namespacePath(this.#name)
     const missing = !(await this.exists())
     if (missing) {
@@ -44,8 +44,10 @@ export class NamespaceFile {
         await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
       }
     }
+    const isHeld = this.#handle !== undefined
     this.#handle ??= await open(path)
-    return missing
+    if (!missing) return 'found'
+    return isHeld ? 'restored' : 'created'
   }
 
   /** The namespace ends with the last process or socket in it. */

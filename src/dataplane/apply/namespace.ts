@@ -4,6 +4,7 @@ import { errorText } from '../../model/errors.js'
 import type { WantedNamespace } from '../plan/wanted.js'
 import {
   additionsOf,
+  addressOfHostRoute,
   changesBetween,
   devicesOf,
   differences,
@@ -11,15 +12,16 @@ import {
   type Batches,
   type Changes,
 } from './compare.js'
-import { forgetConnections } from './connections.js'
 import { wantedEntries, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
-import { enter, inNamespace, isOurHostDevice, readKernel } from './kernel.js'
+import { enter, inNamespace, isOurHostDevice, readKernel, type KernelState } from './kernel.js'
+import { KnownEntries } from './known-entries.js'
 import { NamespaceFile } from './namespace-file.js'
 import { ProgramError, type Programs } from './programs.js'
 import { refusedOf } from './refusals.js'
 import { Ruleset } from './ruleset.js'
+import { StaleConnections } from './stale-connections.js'
 import { UdpFlows } from './udp-flows.js'
 import { freeVxlanId } from './vxlan-owner.js'
 
@@ -47,12 +49,15 @@ export class Namespace {
   readonly #file: NamespaceFile | undefined
   readonly #ruleset: Ruleset
   readonly #udpFlows: UdpFlows
+  readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
   /** What the kernel has, by our last commands. Undefined: it must be asked. */
-  #known: Entries | undefined
+  #known: KnownEntries | undefined
   /** Devices that the last plan named but the kernel lacks: those of containers that ended. */
-  #absent: ReadonlySet<string> = new Set()
+  #absent = new Set<string>()
+  /** One of them exists again, so unchanged groups may lack their entries. */
+  #isDeviceBack = false
   /** Lines for `bridge` that failed in the last repair, with the reason. Each leads to one other node. */
   #refused: ReadonlyMap<string, string> = new Map()
 
@@ -73,12 +78,16 @@ export class Namespace {
     this.#file = name === undefined ? undefined : new NamespaceFile(name, programs)
     this.#ruleset = new Ruleset(name, programs, log)
     this.#udpFlows = new UdpFlows(name, programs)
+    this.#stale = new StaleConnections(name, programs)
     this.#broadcast = new Ruleset(name, programs, log, 'ip skep')
     this.#iptables = new Iptables(programs)
   }
 
   get applied(): Applied {
-    return { entries: this.#known, transactions: this.#ruleset.transactions + this.#broadcast.transactions }
+    return {
+      entries: this.#known?.entries,
+      transactions: this.#ruleset.transactions + this.#broadcast.transactions,
+    }
   }
 
   /** Makes the next change load the nftables tables whole. */
@@ -100,7 +109,13 @@ export class Namespace {
 
   /** A device was made since the kernel was read. */
   expect(device: string): void {
-    this.#absent = new Set([...this.#absent].filter((name) => name !== device))
+    if (this.#absent.delete(device)) this.#isDeviceBack = true
+  }
+
+  /** skepd has deleted the interface of a container with these addresses. Later plans must not name it. */
+  dropDevice(device: string, addresses: readonly string[]): void {
+    this.#known?.dropDevice(device)
+    this.#stale.addGone(addresses)
   }
 
   async apply(wanted: WantedNamespace): Promise<void> {
@@ -122,14 +137,16 @@ export class Namespace {
 
   /** Reads the kernel and repairs it. @returns what differed from what was applied last. */
   async repair(wanted: WantedNamespace): Promise<readonly string[]> {
-    const before = this.#known
-    const isNameMissing = (await this.#file?.ensure()) ?? false
+    const before = this.#known?.entries
+    const file = (await this.#file?.ensure()) ?? 'found'
     const planned = wantedEntries(wanted)
     const sysctls = new Set([...planned.sysctls.keys(), ...(before?.sysctls.keys() ?? [])])
-    const [{ entries: actual, devices }, ruleset] = await Promise.all([
-      readKernel(this.#programs, this.#name, [...sysctls]),
-      this.#ruleDifferences(),
-    ])
+    const [{ entries: actual, devices }, ruleset] =
+      file === 'created'
+        ? [this.#startEmpty(), []]
+        : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
+    // Nothing is known of the rules that an earlier skepd loaded.
+    if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
@@ -138,10 +155,10 @@ export class Namespace {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }
     const iptables = wanted.iptables === undefined ? [] : await this.#iptables.repair(wanted.iptables)
-    await this.#change(actual, wanted, (lines) => this.#addPeersAlone(lines))
+    await this.#change(new KnownEntries(actual), wanted, (lines) => this.#addPeersAlone(lines))
     if (before === undefined) return ruleset
     return [
-      ...(isNameMissing ? [`missing namespace ${this.#name}`] : []),
+      ...(file === 'found' ? [] : [`missing namespace ${this.#name}`]),
       ...differences(
         this.#withoutRefused(actual),
         this.#withoutRefused(withoutDevices(before, this.#absent)),
@@ -166,7 +183,6 @@ export class Namespace {
 
   /** Removes what is ours. */
   async remove(): Promise<void> {
-    await Promise.all([this.#ruleset.settle(), this.#broadcast.settle()])
     this.#known = undefined
     this.#refused = new Map()
     this.#udpFlows.doubt()
@@ -190,8 +206,14 @@ export class Namespace {
 
   /** Leaves the kernel as it is. */
   async close(): Promise<void> {
-    await Promise.all([this.#ruleset.settle(), this.#broadcast.settle()])
     await this.#file?.close()
+  }
+
+  /** A new namespace need not be read. */
+  #startEmpty(): KernelState {
+    this.#ruleset.assumeEmpty()
+    this.#broadcast.assumeEmpty()
+    return { entries: wantedEntries(nothing), devices: new Set() }
   }
 
   async #ruleDifferences(): Promise<readonly string[]> {
@@ -212,19 +234,22 @@ export class Namespace {
     return { ...entries, forwarding: new Map(others) }
   }
 
-  async #change(known: Entries, wanted: WantedNamespace, addPeers: AddPeers): Promise<void> {
-    const next = withoutDevices(wantedEntries(wanted), this.#absent)
-    const changes = changesBetween(known, next)
+  async #change(known: KnownEntries, wanted: WantedNamespace, addPeers: AddPeers): Promise<void> {
+    if (this.#isDeviceBack) known.doubtGroups()
+    this.#isDeviceBack = false
+    const changes = known.advance(wanted, this.#absent)
     this.#known = undefined
     if (wanted.isIncomplete === true) {
       const isLoaded = await this.#ruleset.exists()
       await this.#execute(additionsOf(changes), isLoaded ? undefined : wanted.nftables, addPeers)
       return
     }
+    this.#stale.addGone(changes.gone)
+    this.#stale.addTargets(wanted.targets ?? [])
     await this.#execute(changes, wanted.nftables, addPeers)
     await this.#udpFlows.update(wanted)
     if (wanted.broadcast !== undefined) await this.#broadcast.load(wanted.broadcast)
-    this.#known = next
+    this.#known = known
   }
 
   /**
@@ -247,7 +272,7 @@ export class Namespace {
     await step(this.#sysctl(changes.deviceSysctls))
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
     await step(this.#batches(changes.remove))
-    await step(forgetConnections(this.#programs, this.#name, changes.gone))
+    await step(this.#stale.forget())
     // An error with advice for the operator says more than a program's.
     const first = errors.find((error) => !(error instanceof ProgramError)) ?? errors[0]
     if (first !== undefined) throw first

@@ -33,13 +33,16 @@ export function nftObjects(body: string): Objects {
 
 /** Replaces the whole table in one transaction. Connections go on. */
 export function replacingScript(wanted: Objects, table = mainTable): string {
-  return `${removingScript(table)}table ${table} {\n${[...wanted.values()].join('')}}\n`
+  return `${removingScript(table)}${tableScript(wanted, table)}`
 }
+
+export const tableScript = (objects: Objects, table: NftTable): string =>
+  `table ${table} {\n${[...objects.values()].join('')}}\n`
 
 export const removingScript = (table: NftTable): string => `table ${table}\ndelete table ${table}\n`
 
 /**
- * Replaces only objects that differ, in one transaction: a table of a thousand services takes 0.2 s to load as a whole.
+ * Changes only objects that differ, in one transaction: a table of a thousand services takes 0.2 s to load as a whole.
  * @returns undefined when that is impossible, because a set has another type, say; '' when nothing differs.
  */
 export function updatingScript(before: Objects, wanted: Objects, table = mainTable): string | undefined {
@@ -56,14 +59,60 @@ export function updatingScript(before: Objects, wanted: Objects, table = mainTab
     return undefined
   }
   const address = (header: string) => header.replace(/\S+$/, `${table} $&`)
-  const emptied = [...gone.filter(isEmptied), ...changed.map(([header]) => header)]
+  const edits = changed.map(([header, text]) => editOf(address(header), before.get(header) ?? '', text))
+  const declared = [...added.map(([, text]) => text), ...edits.map(({ declared = '' }) => declared)].join('')
   return [
-    ...emptied.map((header) => `flush ${address(header)}\n`),
-    `table ${table} {\n`,
-    ...[...added, ...changed].map(([, text]) => text),
-    '}\n',
+    ...gone.filter(isEmptied).map((header) => `flush ${address(header)}\n`),
+    ...edits.map(({ first = '' }) => first),
+    declared === '' ? '' : `table ${table} {\n${declared}}\n`,
+    ...edits.map(({ last = '' }) => last),
     ...deletionOrder(gone).map((header) => `delete ${address(header)}\n`),
   ].join('')
+}
+
+/** Lines of a script: before the table's block, in it, and after it. */
+interface Edit {
+  readonly first?: string
+  readonly declared?: string
+  readonly last?: string
+}
+
+/**
+ * Deletes as little as possible, because `nft` then waits until no packet can use the deleted object: 10 ms or more.
+ * @param address `set inet skep sk_self`
+ */
+function editOf(address: string, before: string, wanted: string): Edit {
+  if (address.startsWith('chain ')) {
+    const kept = before.slice(0, -'}\n'.length)
+    if (!wanted.startsWith(kept)) return { first: `flush ${address}\n`, declared: wanted }
+    const rules = wanted.slice(kept.length)
+    return { declared: `${wanted.slice(0, wanted.indexOf('\n') + 1)}${rules}` }
+  }
+  const [old, next] = [elementsOf(before), elementsOf(wanted)]
+  const command = (verb: string, elements: readonly string[]) =>
+    elements.length === 0 ? '' : `${verb} ${address.replace(/^\S+/, 'element')} { ${elements.join(', ')} }\n`
+  const keys = [...old].filter((element) => !next.has(element)).map((element) => element.replace(/ : .*/, ''))
+  return {
+    first: command('delete', keys),
+    last: command(
+      'add',
+      [...next].filter((element) => !old.has(element)),
+    ),
+  }
+}
+
+const elementsPattern = /^elements = \{ ([^}]*) \}$/m
+const elementsOf = (text: string): ReadonlySet<string> =>
+  new Set(elementsPattern.exec(text)?.[1]?.split(/,\s/))
+
+/** Removes what depends on the namespace from a listing: the order of elements, and the defaults of timeouts. */
+export function comparable(listed: Objects): Objects {
+  return new Map(
+    [...listed].map(([header, text]) => {
+      if (header.startsWith('ct timeout ')) return [header, header]
+      return [header, text.replace(elementsPattern, () => [...elementsOf(text)].sort().join('\n'))]
+    }),
+  )
 }
 
 /** Chains before what their rules named. */

@@ -2,11 +2,13 @@ import type { Logger } from '../../env/log.js'
 import { errorText } from '../../model/errors.js'
 import { enter } from './kernel.js'
 import {
+  comparable,
   mainTable,
   nftObjects,
   objectDifferences,
   removingScript,
   replacingScript,
+  tableScript,
   updatingScript,
   type Objects,
   type NftTable,
@@ -19,11 +21,12 @@ export class Ruleset {
   readonly #programs: Programs
   readonly #log: Logger
   readonly #table: NftTable
-  /** As we wrote it. Undefined: nothing is known of what the kernel has. */
-  #loaded: Objects | undefined
-  /** The same as `nft` lists it. */
-  #listed: Objects | undefined
-  #listing: Promise<void> = Promise.resolve()
+  /** The body of the last `load` that succeeded, and its objects. */
+  #loaded: { readonly body: string; readonly objects: Objects } | undefined
+  /** The kernel may have something else. */
+  #isDoubted = false
+  /** How `nft` lists the loaded objects. Undefined until a comparison needs it. */
+  #expected: Objects | undefined
   #transactions = 0
 
   /** @param name of the namespace; undefined: the host's own. */
@@ -39,18 +42,20 @@ export class Ruleset {
     return this.#transactions
   }
 
+  /** The namespace is new. */
+  assumeEmpty(): void {
+    this.#setLoaded('', new Map())
+  }
+
   /** Loads what changed, in one transaction. Resolves when it is in force. */
   async load(body: string): Promise<void> {
-    await this.#listing
+    const loaded = this.#isDoubted ? undefined : this.#loaded
+    if (loaded?.body === body) return
     const wanted = nftObjects(body)
-    const loaded = this.#loaded
-    const update = loaded === undefined ? undefined : updatingScript(loaded, wanted, this.#table)
-    if (update === '') return
-    this.#loaded = undefined
-    await this.#nft(update ?? replacingScript(wanted, this.#table))
-    this.#loaded = wanted
-    const isTouched = (header: string) => update === undefined || loaded?.get(header) !== wanted.get(header)
-    this.#listing = this.#remember(wanted, isTouched)
+    const update = loaded && updatingScript(loaded.objects, wanted, this.#table)
+    this.#isDoubted = true
+    if (update !== '') await this.#nft(update ?? replacingScript(wanted, this.#table))
+    this.#setLoaded(body, wanted)
   }
 
   /** Whether the kernel has a table of this name, whoever loaded it. */
@@ -60,49 +65,46 @@ export class Ruleset {
 
   /** What somebody else changed since the last `load`. */
   async differences(): Promise<readonly string[]> {
-    await this.#listing
-    return this.#listed === undefined ? [] : objectDifferences(await this.#list(), this.#listed, this.#table)
+    if (this.#loaded === undefined) return []
+    this.#expected ??= await this.#listElsewhere(this.#loaded.objects)
+    if (this.#expected === undefined) return []
+    return objectDifferences(comparable(await this.#list()), this.#expected, this.#table)
   }
 
   /** Makes the next `load` replace everything. */
   doubt(): void {
-    this.#loaded = undefined
+    this.#isDoubted = true
   }
 
   async remove(): Promise<void> {
-    await this.#listing
     this.#loaded = undefined
-    this.#listed = undefined
     await this.#nft(removingScript(this.#table))
   }
 
-  /** Waits for what `load` left to do. */
-  async settle(): Promise<void> {
-    await this.#listing
+  #setLoaded(body: string, objects: Objects): void {
+    this.#loaded = { body, objects }
+    this.#isDoubted = false
+    this.#expected = undefined
   }
 
   /**
-   * Keeps how `nft` words what was just loaded. Objects that were not touched keep their old wording, so that a change
-   * by somebody else in between is still seen. An object that is missing from the list was deleted by somebody else: it
-   * keeps our wording, so that the next comparison reports it.
+   * `nft` does not list rules in the words in which they were loaded. So this loads them into a temporary namespace, where
+   * nobody else can change them, and lists them there.
    */
-  async #remember(wanted: Objects, isTouched: (header: string) => boolean): Promise<void> {
-    const before = this.#listed
+  async #listElsewhere(objects: Objects): Promise<Objects | undefined> {
+    if (objects.size === 0) return objects
     try {
-      const now = await this.#list()
-      this.#listed = new Map(
-        [...wanted].map(([header, text]) => [
-          header,
-          (isTouched(header) ? now : before)?.get(header) ?? text,
-        ]),
+      const args = ['--net', 'sh', '-c', `nft -f - && nft list table ${this.#table}`]
+      return comparable(
+        nftObjects(await this.#programs.run('unshare', args, tableScript(objects, this.#table))),
       )
     } catch (error) {
       this.#log.warn(
         { error: errorText(error) },
-        'dataplane: cannot list the nftables rules; loading them again',
+        'dataplane: cannot compare the nftables rules; loading them again',
       )
-      this.#loaded = undefined
-      this.#listed = undefined
+      this.doubt()
+      return undefined
     }
   }
 

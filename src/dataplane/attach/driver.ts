@@ -221,12 +221,8 @@ export class NetworkDriver {
     const endpoint = this.#endpoint(endpointId)
     if (endpoint === undefined) return
     const { networkId, device } = endpoint
-    await this.#dataPath.detach(endpointId)
-    await removeVeth(
-      this.#programs,
-      device,
-      networkId === gatewayNetworkId ? undefined : namespaceOf(networkId),
-    )
+    const namespace = networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
+    await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
   }
 
   /** Docker calls this for the interface that is the container's way out: the leg. */

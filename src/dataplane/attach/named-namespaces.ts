@@ -137,8 +137,9 @@ export class NamedNamespaces {
   async #remove(taskId: string): Promise<void> {
     const endpoints = this.#endpointsOf(taskId)
     for (const endpoint of endpoints) {
-      await this.#dataPath.detach(endpoint.id)
-      await removeVeth(this.#programs, endpoint.device, outerNamespaceOf(endpoint))
+      await this.#dataPath.detach(endpoint.id, () =>
+        removeVeth(this.#programs, endpoint.device, outerNamespaceOf(endpoint)),
+      )
     }
     try {
       await this.#programs.run('ip', ['netns', 'delete', nameOf(taskId)])

@@ -29,5 +29,6 @@ export type Family = (typeof families)[number]
 
 /** @param element an address, or several that are joined by ` . ` or ` : `. */
 function isElement6(element: string): boolean {
-  return isIpv6(element.split(' ')[0] ?? '')
+  const end = element.indexOf(' ')
+  return isIpv6(end === -1 ? element : element.slice(0, end))
 }

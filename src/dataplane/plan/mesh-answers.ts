@@ -1,6 +1,7 @@
 import { nodeAddress, nodeAddress6 } from '../addresses.js'
-import { meshDevice, type Mesh } from './mesh-nodes.js'
-import type { WantedRoute, WantedRule } from './wanted.js'
+import { meshDevice, type MeshPeer } from './mesh-nodes.js'
+import { remember } from './remember.js'
+import type { WantedEntries, WantedRule } from './wanted.js'
 
 /**
  * How containers' answers find the node by which the client entered: the connection's mark names it, and a routing
@@ -29,11 +30,8 @@ const afterTree = 50_000
 /** Bits that one level of the tree decides. */
 const levelBits = 4
 
-export function answerRoutes(
-  { peers, tasks }: Mesh,
-  ipv6: boolean,
-): { readonly routes: readonly WantedRoute[]; readonly rules: readonly WantedRule[] } {
-  if (!tasks.some(({ leg }) => leg !== undefined)) return { routes: [], rules: [] }
+/** For a node that has published containers. */
+export const answerRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<WantedEntries> => {
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   const indexes = peers.map(({ index }) => index)
   const rules = ruleTree(indexes)
@@ -49,7 +47,7 @@ export function answerRoutes(
     ),
     rules: families.flatMap((family) => rules.map((rule) => ({ ...rule, family }))),
   }
-}
+})
 
 type Rule = Omit<WantedRule, 'family'>
 

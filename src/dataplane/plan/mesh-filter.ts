@@ -14,11 +14,12 @@ import { families } from './families.js'
 import { idleRules } from './idle-timeout.js'
 import { loopbackRules } from './loopback.js'
 import { entryMark, isEntryMark } from './mesh-answers.js'
-import type { Mesh, MeshTask } from './mesh-nodes.js'
+import type { Mesh, MeshPeer, MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
 import { proxyRules } from './proxy-rules.js'
 import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
 import type { HeldPorts, PublishedPort } from './published.js'
+import { remember } from './remember.js'
 import type { ProxiedPort } from './wanted.js'
 
 export interface MeshRulesInput {
@@ -50,11 +51,7 @@ export function meshRules(input: MeshRulesInput): string {
     ...families.map(({ name, type, is }) =>
       nftSet(name('sk_returning'), `${type} . ${type}`, returning.filter(is)),
     ),
-    nftMap(
-      'sk_entries',
-      'ether_addr : mark',
-      serves ? (mesh?.peers ?? []).map(({ index }) => `${nodeMac(index)} : ${hex(entryMark(index))}`) : [],
-    ),
+    entriesMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
       // One client port may come through two entry nodes. The zone, the last two bytes of the entry node's hardware
@@ -123,6 +120,14 @@ const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat 
   (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
 )
 
+const entriesMap = remember((peers: readonly MeshPeer[]) =>
+  nftMap(
+    'sk_entries',
+    'ether_addr : mark',
+    peers.map(({ index }) => `${nodeMac(index)} : ${hex(entryMark(index))}`),
+  ),
+)
+
 const hex = (value: number) => `0x${value.toString(16)}`
 
 /** A client that is a node and meets a container of its own would get the answer past the entry node. */
@@ -153,6 +158,6 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
 /** On the node of the container; the entry node has its own in the chains of the ports. */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
-    .filter(({ leg }) => leg !== undefined)
+    .filter(({ leg, idleMs }) => leg !== undefined && idleMs !== undefined)
     .flatMap(({ addresses, idleMs }) => idleRules(idleMs, addresses, 'iifname "skmesh"'))
 }

@@ -2,6 +2,7 @@ import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local
 import { isIpv6 } from '../addresses.js'
 import type { DataPathNetwork } from '../../model/data-path.js'
 import { groupBy } from '../../env/group-by.js'
+import { remember } from './remember.js'
 
 /** The second interface of a container, which ends in the host's namespace. */
 export interface Leg {
@@ -29,18 +30,19 @@ export function legsOf(
   const bySandbox = groupBy(endpoints, ({ sandbox }) => sandbox)
   return endpoints
     .filter(({ networkId }) => networkId === gatewayNetworkId)
-    .map(({ device, mac, addresses, sandbox, hostPorts = [] }) => {
-      const all = bySandbox.get(sandbox) ?? []
+    .map((endpoint) => {
+      const all = bySandbox.get(endpoint.sandbox) ?? []
       const others = all.filter(({ networkId }) => networkId !== gatewayNetworkId)
-      return {
-        device,
-        sandbox,
-        mac,
-        addresses: addresses.filter((address) => ipv6 || !isIpv6(address)),
-        taskId: all.find(({ taskId }) => taskId !== undefined)?.taskId,
-        isolated:
-          others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false),
-        hostPorts,
-      }
+      const isolated =
+        others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false)
+      return legOf(endpoint, all.find(({ taskId }) => taskId !== undefined)?.taskId, isolated, ipv6)
     })
 }
+
+const legOf = remember(
+  (endpoint: LocalEndpoint, taskId: string | undefined, isolated: boolean, ipv6: boolean): Leg => {
+    const { device, sandbox, mac, hostPorts = [] } = endpoint
+    const addresses = endpoint.addresses.filter((address) => ipv6 || !isIpv6(address))
+    return { device, sandbox, mac, addresses, taskId, isolated, hostPorts }
+  },
+)

@@ -7,11 +7,19 @@ import {
   nodeSubnet,
   nodeSubnet6,
 } from '../addresses.js'
-import type { DataPathNetwork, DataPathNode, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathNode,
+  NetworkTable,
+  NetworkTables,
+} from '../../model/data-path.js'
+import { nodesOf } from './host-tables.js'
 import type { Leg } from './mesh-legs.js'
 import { meshAddresses } from './published.js'
+import { remember } from './remember.js'
 import { mtuOf, underlayOf, type Underlay } from './underlay.js'
-import type { WantedLink, WantedNamespace, WantedRoute } from './wanted.js'
+import type { WantedEntries, WantedLink, WantedRoute } from './wanted.js'
 
 /** The VXLAN device between the hosts, which carries connections to published ports. */
 export const meshDevice = 'skmesh'
@@ -57,11 +65,6 @@ export function meshOf(
   const tasks = tasksOf(tables, ingress, legs, ipv6)
   // A client may enter at any node, but only nodes with published containers have to answer it.
   const serves = tasks.some(({ leg }) => leg !== undefined)
-  const contacts = new Set(
-    [...tables.networks.values()].flatMap(({ endpoints }) =>
-      [...endpoints.values()].map(({ nodeId }) => nodeId),
-    ),
-  )
   return {
     self,
     network,
@@ -74,14 +77,36 @@ export function meshOf(
       mac: nodeMac(self.index),
       mtu: mtuOf(network, underlay),
     },
-    peers: [...tables.nodes.values()]
-      .filter(({ id, simulated }) => id !== self.id && simulated !== true && (serves || contacts.has(id)))
-      .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
-      // A VXLAN device sends over the family of its own address only.
-      .filter(({ destination }) => isIpv6(destination) === isIpv6(local)),
+    peers: peersOf(
+      tables.nodes,
+      self,
+      network,
+      isIpv6(local),
+      serves ? undefined : nodesOf(...tables.networks.values()),
+    ),
     tasks,
   }
 }
+
+/** @param contacts from `nodesOf`; undefined: all nodes. */
+const peersOf = remember(
+  (
+    nodes: NetworkTables['nodes'],
+    self: DataPathNode,
+    network: DataPathNetwork,
+    isOverIpv6: boolean,
+    contacts: string | undefined,
+  ): readonly MeshPeer[] => {
+    const ids = new Set(contacts?.split(' ') ?? nodes.keys())
+    return (
+      [...nodes.values()]
+        .filter(({ id, simulated }) => id !== self.id && simulated !== true && ids.has(id))
+        .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
+        // A VXLAN device sends over the family of its own address only.
+        .filter(({ destination }) => isIpv6(destination) === isOverIpv6)
+    )
+  },
+)
 
 /** Published containers of real nodes. Those of this node count from when their leg is there. */
 function tasksOf(
@@ -97,48 +122,61 @@ function tasksOf(
     if (node === undefined || node.simulated === true) return []
     if (endpoint.nodeId === nodeId && leg === undefined) return []
     const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
-    return [
-      {
-        addresses: meshAddresses(network, endpoint, ipv6),
-        node,
-        ...(leg !== undefined && { leg }),
-        ...(idleMs !== undefined && { idleMs }),
-      },
-    ]
+    return taskOf(endpoint, meshAddresses(network, endpoint, ipv6), node, leg, idleMs)
   })
 }
 
-/** Routes to other nodes and their published containers. */
-export function meshEntries(
-  { self, peers, tasks }: Mesh,
-  usable: (address: string) => boolean,
-): Pick<WantedNamespace, 'addresses' | 'routes' | 'neighbours' | 'forwarding'> {
-  const addressesOf = (index: number) => [nodeAddress(index), nodeAddress6(index)].filter(usable)
-  return {
-    addresses: addressesOf(self.index).map((address) => ({
-      device: meshDevice,
-      address: hostPrefix(address),
-    })),
-    routes: [
-      ...[nodeSubnet, nodeSubnet6].filter(usable).map((subnet) => routeTo(subnet, meshDevice)),
-      ...tasks
-        .filter(({ leg }) => leg === undefined)
-        .flatMap(({ addresses, node: { index } }) =>
-          addresses.map((address) =>
-            routeTo(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
-          ),
-        ),
-    ],
-    neighbours: peers.flatMap(({ index }) =>
-      addressesOf(index).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
-    ),
-    forwarding: peers.map(({ index, destination }) => ({
-      device: meshDevice,
-      mac: nodeMac(index),
-      destination,
-    })),
-  }
+const taskOf = remember(
+  (
+    _: DataPathEndpoint,
+    addresses: readonly string[],
+    node: DataPathNode,
+    leg: Leg | undefined,
+    idleMs: number | undefined,
+  ): MeshTask => ({
+    addresses,
+    node,
+    ...(leg !== undefined && { leg }),
+    ...(idleMs !== undefined && { idleMs }),
+  }),
+)
+
+/** Routes to other nodes and their published containers, as `WantedNamespace.groups`. */
+export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<WantedEntries>[] {
+  return [
+    {
+      addresses: addressesOf(self.index, ipv6).map((address) => ({
+        device: meshDevice,
+        address: hostPrefix(address),
+      })),
+      routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => routeTo(subnet, meshDevice)),
+    },
+    peerEntries(peers, ipv6),
+    ...tasks.filter(({ leg }) => leg === undefined).map((task) => taskEntries(task)),
+  ]
 }
+
+const addressesOf = (index: number, ipv6: boolean) => [
+  nodeAddress(index),
+  ...(ipv6 ? [nodeAddress6(index)] : []),
+]
+
+const peerEntries = remember((peers: readonly MeshPeer[], ipv6: boolean) => ({
+  neighbours: peers.flatMap(({ index }) =>
+    addressesOf(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
+  ),
+  forwarding: peers.map(({ index, destination }) => ({
+    device: meshDevice,
+    mac: nodeMac(index),
+    destination,
+  })),
+}))
+
+const taskEntries = remember(({ addresses, node: { index } }: MeshTask) => ({
+  routes: addresses.map((address) =>
+    routeTo(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+  ),
+}))
 
 /** @param destination an address or a subnet. */
 export function routeTo(destination: string, device: string, via?: string): WantedRoute {

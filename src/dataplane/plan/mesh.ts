@@ -9,9 +9,10 @@ import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
 import { proxyIptables } from './proxy-rules.js'
 import { publishedUdp } from './published-rules.js'
 import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
+import { remember } from './remember.js'
 import type { Underlay } from './underlay.js'
 import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
-import type { ProxiedPort, WantedIptablesRule, WantedNamespace } from './wanted.js'
+import type { ProxiedPort, WantedEntries, WantedIptablesRule, WantedNamespace } from './wanted.js'
 
 /** Holds the gateway address, also while no container has a leg. */
 const gatewayDevice = 'skhost'
@@ -39,9 +40,9 @@ export function portsOf(input: MeshInput): readonly PublishedPort[] {
 }
 
 /** Containers of this node that published ports lead to, also those that take no connections yet. */
-function publishedContainers(input: MeshInput): readonly PublishedContainer[] {
+function publishedContainers(input: MeshInput, legs: readonly Leg[]): readonly PublishedContainer[] {
   const ingress = ingressOf(input)
-  return legsOf(input.endpoints, input.networks, input.ipv6).flatMap((leg) => {
+  return legs.flatMap((leg) => {
     const service = ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')
     const ports = [
       ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
@@ -61,7 +62,8 @@ export interface ProxyCandidate {
 }
 
 export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
-  return publishedContainers(input).flatMap(({ leg, ports: all }) => {
+  const legs = legsOf(input.endpoints, input.networks, input.ipv6)
+  return publishedContainers(input, legs).flatMap(({ leg, ports: all }) => {
     const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
     return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
   })
@@ -86,46 +88,37 @@ export function planMesh(
   proxied: readonly ProxiedPort[] = [],
 ): WantedNamespace {
   const { tables, ipv6, isDockerGatewayFree = false } = input
-  const usable = (address: string) => ipv6 || !isIpv6(address)
   const legs = legsOf(input.endpoints, input.networks, ipv6)
   const mesh = tables === undefined ? undefined : meshOf(tables, ingressOf(input), legs, input.underlay, ipv6)
-  const between = mesh === undefined ? nothing : meshEntries(mesh, usable)
-  const answers = mesh === undefined ? nothing : answerRoutes(mesh, ipv6)
+  const serves = mesh?.tasks.some(({ leg }) => leg !== undefined) === true
   const ports = portsFor(input, legs)
-  const gateways = [legGateway, legGateway6].filter(usable)
+  const published = publishedContainers(input, legs)
+  const hasTables = tables !== undefined
   return {
     name: undefined,
     links: [{ kind: 'bridge', name: gatewayDevice }, ...(mesh === undefined ? [] : [mesh.link])],
     sysctls: {
       'net.ipv4.ip_forward': '1',
       ...(ipv6 && { 'net.ipv6.conf.all.forwarding': '1' }),
-      ...Object.fromEntries(
-        [...legs.map(({ device }) => device), ...(mesh === undefined ? [] : [meshDevice])].flatMap((device) =>
-          deviceSysctls(device, input),
-        ),
-      ),
+      ...(mesh !== undefined && deviceSysctls(meshDevice, ipv6, hasTables)),
     },
-    addresses: [
-      // On each leg too: a host with arp_ignore=1 answers only for addresses of the device that was asked.
-      ...[gatewayDevice, ...legs.map(({ device }) => device)].flatMap((device) =>
-        gateways.map((address) => ({ device, address: hostPrefix(address) })),
-      ),
-      ...between.addresses,
+    addresses: gatewayAddresses(gatewayDevice, ipv6),
+    routes: [],
+    neighbours: [],
+    forwarding: [],
+    rules: [],
+    groups: [
+      ...legs.map((leg) => legEntries(leg, ipv6, hasTables)),
+      ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
+      ...(serves ? [answerRoutes(mesh.peers, ipv6)] : []),
     ],
-    routes: [
-      ...legs.flatMap(({ device, addresses }) => addresses.map((address) => routeTo(address, device))),
-      ...between.routes,
-      ...answers.routes,
-    ],
-    neighbours: [
-      ...legs.flatMap(({ device, mac, addresses }) => addresses.map((address) => ({ device, address, mac }))),
-      ...between.neighbours,
-    ],
-    forwarding: between.forwarding,
-    rules: answers.rules,
+    targets: [
+      ...published.map(({ leg }) => leg),
+      ...(mesh?.tasks ?? []).filter(({ leg }) => leg === undefined),
+    ].flatMap(({ addresses }) => addresses),
     nftables: [
       meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
-      ...firewallRules(legs, publishedContainers(input), proxied),
+      ...firewallRules(legs, published, proxied),
       ...(tables === undefined ? [] : vxlanSenderRules(tables, input.underlay)),
       ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
     ].join(''),
@@ -135,7 +128,18 @@ export function planMesh(
   }
 }
 
-const nothing = { addresses: [], routes: [], neighbours: [], forwarding: [], rules: [] }
+const gatewayAddresses = (device: string, ipv6: boolean) =>
+  [legGateway, ...(ipv6 ? [legGateway6] : [])].map((address) => ({ device, address: hostPrefix(address) }))
+
+const legEntries = remember(
+  ({ device, mac, addresses }: Leg, ipv6: boolean, hasTables: boolean): Partial<WantedEntries> => ({
+    sysctls: deviceSysctls(device, ipv6, hasTables),
+    // On each leg too: a host with arp_ignore=1 answers only for addresses of the device that was asked.
+    addresses: gatewayAddresses(device, ipv6),
+    routes: addresses.map((address) => routeTo(address, device)),
+    neighbours: addresses.map((address) => ({ device, address, mac })),
+  }),
+)
 
 /** The table of the ingress network, as far as this kernel can do what it says. */
 function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
@@ -148,15 +152,15 @@ function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefine
   return { ...table, services: new Map(services) }
 }
 
-function deviceSysctls(device: string, { ipv6, tables }: MeshInput): readonly (readonly [string, string])[] {
-  return Object.entries({
+function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): WantedEntries['sysctls'] {
+  return {
     // Clients' packets arrive where no route leads back.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
     // Earlier versions turned it on. Their rules need it until tables arrive and ours replace them.
-    ...(tables !== undefined && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
+    ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
     // Otherwise a container with NET_RAW could become the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
-  })
+  }
 }
 
 /** Engines and firewalls drop what their own chains do not accept. What they refuse expressly stays refused. */

@@ -16,7 +16,7 @@ export function overlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
-): Required<Pick<WantedNamespace, 'nftables' | 'udpDestinations'>> {
+): Required<Pick<WantedNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
   // A container that the managers list for this node may not have started, or have ended.
   const reachable = [...input.endpoints.values()].filter(
@@ -36,6 +36,7 @@ export function overlayRules(
         .filter(usable),
     ]),
   )
+  const allTargets = [...targets.values()].flat()
   const udpDestinations = families.flatMap(({ nfproto, is }) =>
     virtualIps
       .filter(({ id, address }) => is(address) && targets.get(id)?.some(is))
@@ -56,7 +57,9 @@ export function overlayRules(
       nftSet(
         name('sk_self'),
         `${type} . ${type}`,
-        [...here].filter(is).map((address) => `${address} . ${address}`),
+        allTargets
+          .filter((address) => here.has(address) && is(address))
+          .map((address) => `${address} . ${address}`),
       ),
     ),
     ...services.map(({ id, options: { balancing } }) => {
@@ -88,7 +91,7 @@ export function overlayRules(
       ),
     ]),
   ].join('')
-  return { nftables, udpDestinations }
+  return { nftables, udpDestinations, targets: allTargets }
 }
 
 const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`

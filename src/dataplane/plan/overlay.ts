@@ -24,7 +24,7 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     addresses.filter(usable).map((address) => ({ device, mac, address })),
   )
   const between = betweenNodes(input, usable)
-  const { nftables, udpDestinations } = overlayRules(input, gateways, usable)
+  const { nftables, udpDestinations, targets } = overlayRules(input, gateways, usable)
   return {
     name: namespaceOf(network.id),
     links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
@@ -46,7 +46,8 @@ export function planOverlay(input: OverlayInput): WantedNamespace {
     rules: [],
     nftables: [nftables, sourceGuard, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
     udpDestinations,
-    ...(input.broadcast === true && { broadcast: broadcastRules(input.local) }),
+    targets,
+    ...(input.broadcast === true && { broadcast: input.local.length > 1 ? broadcastRules(input.local) : '' }),
   }
 }
 

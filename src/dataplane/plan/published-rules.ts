@@ -7,6 +7,7 @@ import { idleTimeout } from './idle-timeout.js'
 import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
+import { remember } from './remember.js'
 import type { ProxiedPort, UdpDestination } from './wanted.js'
 
 /** Mark of connections whose client the containers must not see. */
@@ -21,16 +22,18 @@ export function publishedRules(
   held: HeldPorts,
   proxied: readonly ProxiedPort[],
 ): string {
+  const byAddress = groupBy(proxied, ({ address }) => address)
   const rules = [...groupBy(ports, ({ protocol, port }) => `${protocol}-${port}`)].map(([name, same]) => {
     const here = same.flatMap((port) => {
       const addresses = held.get(claimKey(port))
-      return addresses === undefined ? [] : [{ port, addresses }]
+      const proxies = port.targets.flatMap((address) => byAddress.get(address) ?? [])
+      return addresses === undefined ? [] : rulesOf(port, addresses, ...proxies)
     })
     return {
       name,
       key: name.replace('-', ' . '),
-      translate: here.flatMap(({ port, addresses }) => translations(port, addresses, proxied)),
-      refuse: here.flatMap(({ port, addresses }) => refusals(port, addresses)),
+      translate: here.flatMap(({ translate }) => translate),
+      refuse: here.flatMap(({ refuse }) => refuse),
     }
   })
   const translated = rules.filter(({ translate }) => translate.length > 0)
@@ -44,6 +47,11 @@ export function publishedRules(
     ...refused.map(({ name, refuse }) => nftChain(`sk_no-${name}`, refuse)),
   ].join('')
 }
+
+const rulesOf = remember((port: PublishedPort, held: HeldAddresses, ...proxied: readonly ProxiedPort[]) => ({
+  translate: translations(port, held, proxied),
+  refuse: refusals(port, held),
+}))
 
 /** Condition for packets to the held addresses; undefined where there is none of the family. */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
@@ -102,6 +110,7 @@ function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): re
 /** Objects that the chains name. Some may occur twice. */
 export function publishedTimeouts(ports: readonly PublishedPort[]): readonly string[] {
   return ports
+    .filter(({ idleMs }) => idleMs !== undefined)
     .flatMap(({ protocol, idleMs }) => families.map(({ ip }) => idleTimeout(idleMs, protocol, ip)?.object))
     .filter((object) => object !== undefined)
 }

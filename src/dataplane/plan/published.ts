@@ -12,6 +12,7 @@ import { placesOfPorts } from '../../model/network-labels.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../env/group-by.js'
 import type { Leg } from './mesh-legs.js'
+import { remember } from './remember.js'
 
 /** A port of the host that Skep wants for containers. */
 export interface HostPortClaim {
@@ -92,61 +93,74 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input
   if (ingress === undefined) return []
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
+  const legs = new Map(input.legs.map((leg) => [leg.taskId, leg]))
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
-    const targets = serviceTargets(input, ingress.network, service, byService.get(service.id) ?? [])
-    const { balancing, idleMs, publishAddr, ingress: mode } = service.options
-    const placesOf = placesOfPorts(publishAddr)
-    return (
-      service.ports
-        .filter(({ PublishMode }) => PublishMode !== 'host')
-        .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
-          protocol: protocolOf(Protocol),
-          port: PublishedPort,
-          at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
-          targetPort: TargetPort,
-          targets,
-          balancing,
-          ...(idleMs !== undefined && { idleMs }),
-          hidesClient: mode === 'snat',
-        }))
-        // One that nftables refuses would keep all others out.
-        .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
-    )
+    const targets = serviceTargets(input, legs, ingress.network, service, byService.get(service.id) ?? [])
+    return servicePorts(service, targets.join(' '))
   })
 }
+
+/** @param joined the targets as one text, which `remember` can compare. */
+const servicePorts = remember((service: DataPathService, joined: string): readonly PublishedPort[] => {
+  const targets = joined === '' ? [] : joined.split(' ')
+  const { balancing, idleMs, publishAddr, ingress: mode } = service.options
+  const placesOf = placesOfPorts(publishAddr)
+  return (
+    service.ports
+      .filter(({ PublishMode }) => PublishMode !== 'host')
+      .map(({ Protocol, PublishedPort = 0, TargetPort = 0 }) => ({
+        protocol: protocolOf(Protocol),
+        port: PublishedPort,
+        at: placesOf(PublishedPort, TargetPort, protocolOf(Protocol)),
+        targetPort: TargetPort,
+        targets,
+        balancing,
+        ...(idleMs !== undefined && { idleMs }),
+        hidesClient: mode === 'snat',
+      }))
+      // One that nftables refuses would keep all others out.
+      .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
+  )
+})
 
 /** Containers of this node at their legs, those of other nodes at their addresses between the nodes. */
 function serviceTargets(
   input: PublishedInput,
+  legsByTask: ReadonlyMap<string | undefined, Leg>,
   network: DataPathNetwork,
   { options }: DataPathService,
   endpoints: readonly DataPathEndpoint[],
 ): readonly string[] {
   const { nodeId, ipv6 } = input
-  const legOf = (taskId: string) => input.legs.find((leg) => leg.taskId === taskId)
   const reachable = endpoints.filter((endpoint) =>
-    endpoint.nodeId === nodeId ? legOf(endpoint.id) !== undefined : options.ingress !== 'local',
+    endpoint.nodeId === nodeId ? legsByTask.has(endpoint.id) : options.ingress !== 'local',
   )
   return targetsOf(reachable, input).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
-      ? (legOf(endpoint.id)?.addresses ?? [])
+      ? (legsByTask.get(endpoint.id)?.addresses ?? [])
       : meshAddresses(network, endpoint, ipv6),
   )
 }
 
 /** Addresses of a published task between the nodes, IPv4 first. Empty for one that has none in this network. */
 export function meshAddresses(
-  { subnets }: DataPathNetwork,
-  { addresses }: DataPathEndpoint,
+  network: DataPathNetwork,
+  endpoint: DataPathEndpoint,
   ipv6: boolean,
 ): readonly string[] {
-  const address = parseIp(addresses.find((text) => !isIpv6(text)) ?? '')
-  const subnet = parseIpSubnet(subnets.find(({ subnet }) => !isIpv6(subnet))?.subnet ?? '')
-  if (address === undefined || subnet === undefined) return []
-  const offset = Number(address.value - subnet.base)
-  if (offset <= 0 || offset >= maxOffset) return []
-  return [taskAddress(offset), ...(ipv6 ? [taskAddress6(offset)] : [])]
+  return addressesBetweenNodes(endpoint, network, ipv6)
 }
+
+const addressesBetweenNodes = remember(
+  ({ addresses }: DataPathEndpoint, { subnets }: DataPathNetwork, ipv6: boolean): readonly string[] => {
+    const address = parseIp(addresses.find((text) => !isIpv6(text)) ?? '')
+    const subnet = parseIpSubnet(subnets.find(({ subnet }) => !isIpv6(subnet))?.subnet ?? '')
+    if (address === undefined || subnet === undefined) return []
+    const offset = Number(address.value - subnet.base)
+    if (offset <= 0 || offset >= maxOffset) return []
+    return [taskAddress(offset), ...(ipv6 ? [taskAddress6(offset)] : [])]
+  },
+)
 
 const maxOffset = 2 ** 24
 

@@ -4,6 +4,7 @@ import { firstVxlanId } from '../../model/reserved-ranges.js'
 import { families } from './families.js'
 import { meshDevice } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
+import { remember } from './remember.js'
 import type { Underlay } from './underlay.js'
 
 /**
@@ -34,21 +35,15 @@ const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
 export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
   const { port, nodes, nodeId } = tables
   const networks = [...tables.networks.values()].map(({ network }) => network)
-  const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
-  const inTunnel = networks.some(({ encrypted }) => encrypted) ? peers : []
-  // A map, because `nft` refuses two tags for one address.
-  const tags = new Map([
-    ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
-    ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
-  ])
-  const elements = [...tags].map(([address, tag]) => `${address} : ${tag}`)
   const lowerTtl = families.map(
     ({ ttl }) => `udp dport ${port} ${ttl} > ${foreignTtl} ${ttl} set ${foreignTtl}`,
   )
   const lowIds = networks.map(({ vxlanId }) => vxlanId).filter((id) => id < firstVxlanId)
   return [
-    ...families.map(({ name, type, is }) =>
-      nftMap(name('sk_tags'), `${type} : classid`, elements.filter(is)),
+    ...tagMaps(
+      nodes,
+      nodeId,
+      networks.some(({ encrypted }) => encrypted),
     ),
     nftChain('sk_guard-vxlan-forward', ['type filter hook forward priority -2; policy accept;', ...lowerTtl]),
     nftChain('sk_guard-vxlan-out', [
@@ -82,6 +77,20 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
   ]
 }
 
+const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunnel: boolean) => {
+  const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
+  const inTunnel = hasTunnel ? peers : []
+  // A map, because `nft` refuses two tags for one address.
+  const tags = new Map([
+    ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
+    ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
+  ])
+  const elements = [...tags].map(([address, tag]) => `${address} : ${tag}`)
+  return families.map(({ name, type, is }) =>
+    nftMap(name('sk_tags'), `${type} : classid`, elements.filter(is)),
+  )
+})
+
 /**
  * Step 3. Packets have no tag while the host's rules are missing. Then a plain network stays up, and an encrypted one
  * stays closed.
@@ -92,12 +101,16 @@ export function vxlanReceiverRules(
   { encrypted }: DataPathNetwork,
   peers: readonly Pick<DataPathNode, 'index'>[],
 ): readonly string[] {
-  const tags = peers.map(({ index }) => tagOf(index, encrypted))
   return [
-    nftSet('sk_peers', 'classid', encrypted ? tags : ['none', ...tags]),
+    peersSet(peers, encrypted),
     nftChain('sk_guard-peers', [
       'type filter hook prerouting priority -470; policy accept;',
       `iifname "${device}" meta priority != @sk_peers drop`,
     ]),
   ]
 }
+
+const peersSet = remember((peers: readonly Pick<DataPathNode, 'index'>[], encrypted: boolean) => {
+  const tags = peers.map(({ index }) => tagOf(index, encrypted))
+  return nftSet('sk_peers', 'classid', encrypted ? tags : ['none', ...tags])
+})

@@ -2,20 +2,20 @@
  * Our part of one network namespace of the host, as it should be. Pure data: `apply` compares it with the kernel and
  * changes the differences.
  */
-export interface WantedNamespace {
+export interface WantedNamespace extends WantedEntries {
   /** Name below `/run/netns`; undefined: the host's own. */
   readonly name: string | undefined
   /** No manager has sent tables yet: the kernel keeps what an earlier skepd made by them. */
   readonly isIncomplete?: boolean
   /** Devices that belong to the network itself. Veth pairs of containers are made when they are attached. */
   readonly links: readonly WantedLink[]
-  /** `net.ipv4.ip_forward` → `1`. Of a device, its name is part of the key. */
-  readonly sysctls: Readonly<Record<string, string>>
-  readonly addresses: readonly WantedAddress[]
-  readonly routes: readonly WantedRoute[]
-  readonly neighbours: readonly WantedNeighbour[]
-  readonly forwarding: readonly WantedForwarding[]
-  readonly rules: readonly WantedRule[]
+  /**
+   * More entries. `apply` skips a group that is the same object as in the last plan. If two groups have an entry for the
+   * same destination, the newer one counts.
+   */
+  readonly groups?: readonly Partial<WantedEntries>[]
+  /** Addresses of containers that `nftables` may lead connections to. These connections must end with the container. */
+  readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
   /** Where `nftables` sends UDP flows on to containers. Flows that began before the rules must start again. */
@@ -29,6 +29,29 @@ export interface WantedNamespace {
    * (`net.ipv4.ip_forward`, `net.ipv6.conf.all.forwarding`), the chain FORWARD gets the policy DROP before that happens.
    */
   readonly iptables?: readonly WantedIptablesRule[]
+}
+
+export interface WantedEntries {
+  /** `net.ipv4.ip_forward` → `1`. Of a device, its name is part of the key. */
+  readonly sysctls: Readonly<Record<string, string>>
+  readonly addresses: readonly WantedAddress[]
+  readonly routes: readonly WantedRoute[]
+  readonly neighbours: readonly WantedNeighbour[]
+  readonly forwarding: readonly WantedForwarding[]
+  readonly rules: readonly WantedRule[]
+}
+
+/** The entries of a plan together with those of its groups. */
+export function allEntries(wanted: WantedNamespace): WantedEntries {
+  const all = [wanted, ...(wanted.groups ?? [])]
+  return {
+    sysctls: Object.fromEntries(all.flatMap(({ sysctls = {} }) => Object.entries(sysctls))),
+    addresses: all.flatMap(({ addresses = [] }) => addresses),
+    routes: all.flatMap(({ routes = [] }) => routes),
+    neighbours: all.flatMap(({ neighbours = [] }) => neighbours),
+    forwarding: all.flatMap(({ forwarding = [] }) => forwarding),
+    rules: all.flatMap(({ rules = [] }) => rules),
+  }
 }
 
 export interface UdpDestination {

@@ -60,7 +60,9 @@ export class PortHolder {
       for (const socket of sockets.values()) socket.close()
       this.#holdings.delete(key)
     }
-    const interfaces = this.#interfaces()
+    // With hundreds of containers, the list takes many milliseconds. Most calls do not need it.
+    let listed: Interfaces | undefined
+    const interfaces = () => (listed ??= this.#interfaces())
     const held = new Map<string, HeldAddresses>()
     for (const [key, claim] of wanted) {
       const holding = this.#holdings.get(key) ?? { claim, sockets: new Map(), problems: new Map() }
@@ -89,11 +91,13 @@ export class PortHolder {
     this.#holdings.clear()
   }
 
-  async #hold(holding: Holding, interfaces: Interfaces): Promise<HeldAddresses | undefined> {
+  async #hold(holding: Holding, interfaces: () => Interfaces): Promise<HeldAddresses | undefined> {
     const { claim, sockets } = holding
     if (claim.at.length === 0 && (sockets.has(any6) || sockets.has(any4))) return 'all'
     if (claim.at.length === 0 && sockets.size === 0) {
-      const hasIpv6 = Object.values(interfaces).some((infos) => infos?.some(({ address }) => isIpv6(address)))
+      const hasIpv6 = Object.values(interfaces()).some((infos) =>
+        infos?.some(({ address }) => isIpv6(address)),
+      )
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
@@ -145,11 +149,11 @@ const any6 = '::'
 const any4 = '0.0.0.0'
 
 /** Only the kernel knows whether a container's address is valid: `interfaces` lacks 127.0.0.2, and an idle `docker0`. */
-const addressesOf = ({ at, container }: HostPortClaim, interfaces: Interfaces): readonly string[] =>
-  container === undefined ? localAddresses(interfaces, at) : at
+const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
+  container === undefined ? localAddresses(interfaces(), at) : at
 
 /** Node.js has no SCTP sockets, so another program's port is not seen. */
-function sctpAddresses(holding: Holding, interfaces: Interfaces): HeldAddresses | undefined {
+function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
     return at.length === 0 ? 'all' : addressesOf(holding.claim, interfaces)

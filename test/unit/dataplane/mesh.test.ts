@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { LocalEndpoint } from '../../../src/dataplane/local-endpoint.js'
 import { planMesh, portsOf, type MeshInput } from '../../../src/dataplane/plan/mesh.js'
 import { claimKey, type HeldPorts } from '../../../src/dataplane/plan/published.js'
-import type { WantedRule } from '../../../src/dataplane/plan/wanted.js'
+import { allEntries, type WantedRule } from '../../../src/dataplane/plan/wanted.js'
 import { localAddresses } from '../../../src/dataplane/ports/local-addresses.js'
 import type {
   DataPathEndpoint,
@@ -122,7 +122,9 @@ function follow(rules: readonly WantedRule[], mark: number): { table: number | u
 
 test('a reply finds its entry node among 10,000 in a few comparisons, other packets need one', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => node(index + 1))
-  const { rules, routes } = planMesh(inputOf({ nodes, tasks: [task(5, 1)], legs: [leg('task5')] }), new Map())
+  const { rules, routes } = allEntries(
+    planMesh(inputOf({ nodes, tasks: [task(5, 1)], legs: [leg('task5')] }), new Map()),
+  )
   const tables = new Map(routes.map(({ table, via }) => [table, via]))
   let most = 0
   for (const index of [2, 15, 16, 17, 255, 256, 257, 4095, 4096, 9_999, 10_000]) {
@@ -138,13 +140,27 @@ test('a reply finds its entry node among 10,000 in a few comparisons, other pack
 
 test('a node without published containers has no routes for answers, and only peers that it needs', () => {
   const nodes = [1, 2, 3, 4].map((index) => node(index))
-  const { rules, forwarding, routes } = planMesh(inputOf({ nodes, tasks: [task(5, 3)] }), new Map())
+  const { rules, forwarding, routes } = allEntries(
+    planMesh(inputOf({ nodes, tasks: [task(5, 3)] }), new Map()),
+  )
   assert.deepEqual(rules, [])
   assert.deepEqual(forwarding, [{ device: 'skmesh', mac: '02:53:00:00:00:03', destination: '192.0.0.3' }])
   assert.deepEqual(
     routes.find(({ destination }) => destination === '241.0.1.5/32'),
     { destination: '241.0.1.5/32', family: 4, device: 'skmesh', via: '240.0.0.3' },
   )
+})
+
+test('one more container changes only its own groups of a plan', () => {
+  const nodes = Array.from({ length: 1000 }, (_, index) => node(index + 1))
+  const input = inputOf({ nodes, tasks: [task(5, 1), task(6, 2)], legs: [leg('task5')] })
+  const before = new Set(planMesh(input, new Map()).groups)
+  const { groups = [] } = planMesh({ ...input, endpoints: [...input.endpoints, leg('task7')] }, new Map())
+  const devices = groups
+    .filter((group) => !before.has(group))
+    .map(({ routes = [] }) => routes.map(({ device }) => device))
+  // The second one holds this node's own address and subnet.
+  assert.deepEqual(devices, [['skgtask7'], ['skmesh']])
 })
 
 test('new connections go to containers that serve, on real nodes that answer', () => {
@@ -218,7 +234,8 @@ test('a kernel without timeouts for single connections gets no such rules', () =
 
 test('containers reach the outside before managers have sent tables', () => {
   const input: MeshInput = { ...inputOf({ nodes: [], tasks: [], legs: [leg('task1')] }), tables: undefined }
-  const { links, routes, nftables } = planMesh(input, new Map())
+  const plan = planMesh(input, new Map())
+  const { links, routes, nftables } = { ...plan, ...allEntries(plan) }
   assert.deepEqual(
     links.map(({ name }) => name),
     ['skhost'],

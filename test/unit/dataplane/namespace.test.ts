@@ -48,7 +48,6 @@ const setUp = async () => {
   const programs = new FakePrograms()
   const namespace = new Namespace(undefined, programs, silentLog)
   await namespace.apply(wanted([route(2)], 11))
-  await namespace.close()
   programs.take()
   return { programs, namespace }
 }
@@ -56,10 +55,8 @@ const setUp = async () => {
 test('a change of one rule loads that rule and reads nothing else', async () => {
   const { programs, namespace } = await setUp()
   await namespace.apply(wanted([route(2)], 12))
-  await namespace.close()
   assert.deepEqual(programs.take(), [
     'nft -f -\nflush chain inet skep sk_svc-web\ntable inet skep {\nchain sk_svc-web {\ndnat ip to 10.0.2.12\n}\n}\n',
-    'nft list table inet skep',
   ])
   await namespace.apply(wanted([route(2)], 12))
   assert.deepEqual(programs.take(), [])
@@ -96,6 +93,40 @@ test('an entry of a device that does not exist is left out', async () => {
   assert.ok(programs.take().every((call) => !call.includes('skg2')))
 })
 
+test('only connections to an address that rules led to are forgotten', async () => {
+  const { programs, namespace } = await setUp()
+  const forgotten = () => programs.take().flatMap((call) => /^conntrack .* (\S+)$/.exec(call)?.[1] ?? [])
+  await namespace.apply({
+    ...wanted([route(2), route(3), route(4)], 11),
+    targets: ['242.0.0.3', '242.0.0.4'],
+  })
+  await namespace.apply(wanted([route(2), route(3), route(4)], 11))
+  assert.deepEqual(forgotten(), [])
+  await namespace.apply(wanted([route(4)], 11))
+  assert.deepEqual(forgotten(), ['242.0.0.3'])
+  // The next container has the address before the change that follows the deletion.
+  namespace.dropDevice('skg1', ['242.0.0.4'])
+  await namespace.apply(wanted([{ ...route(4), device: 'skg2' }], 11))
+  assert.deepEqual(forgotten(), ['242.0.0.4'])
+})
+
+test('the entries of a deleted device need no commands', async () => {
+  const { programs, namespace } = await setUp()
+  namespace.dropDevice('skg1', ['242.0.0.2'])
+  await namespace.apply(wanted([], 11))
+  assert.deepEqual(programs.take(), [])
+})
+
+test('an unchanged group gets its entries when its device appears', async () => {
+  const { programs, namespace } = await setUp()
+  const plan = { ...wanted([], 11), groups: [{ routes: [{ ...route(4), device: 'skg2' }] }] }
+  await namespace.repair(plan)
+  programs.take()
+  namespace.expect('skg2')
+  await namespace.apply(plan)
+  assert.match(programs.take().join(), /route replace 242\.0\.0\.4/)
+})
+
 test('a peer that bridge refuses fails alone', async () => {
   const added = new Set<string>()
   const programs: Programs = {
@@ -120,5 +151,4 @@ test('a peer that bridge refuses fails alone', async () => {
   assert.deepEqual(namespace.refused, ['cannot add the way to another node: bridge: Invalid argument'])
   await namespace.repair(wanted([], 11))
   assert.deepEqual(namespace.refused, [])
-  await namespace.close()
 })

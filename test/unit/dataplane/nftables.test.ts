@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  comparable,
   nftObjects,
   objectDifferences,
   replacingScript,
@@ -34,7 +35,50 @@ dnat ip to 10.0.2.12
 test('a service that is gone leaves the map before its chain is deleted', () => {
   const before = nftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
   const script = updatingScript(before, nftObjects(`${vips()}${base}`))
-  assert.match(script ?? '', /flush map inet skep sk_vips\n[^]*delete chain inet skep sk_svc-a\n$/)
+  assert.match(
+    script ?? '',
+    /delete element inet skep sk_vips \{ 10.0.2.2 \}\n[^]*delete chain inet skep sk_svc-a\n$/,
+  )
+})
+
+test('a new service and a rule at the end of a chain delete nothing', () => {
+  const [a, b] = ['10.0.2.2 : goto sk_svc-a', '10.0.2.3 : goto sk_svc-b']
+  const before = nftObjects(`${vips(a)}${nftChain('sk_svc-a', ['accept'])}`)
+  const after = nftObjects(
+    `${vips(b, a)}${nftChain('sk_svc-a', ['accept', 'drop'])}${nftChain('sk_svc-b', [])}`,
+  )
+  assert.equal(
+    updatingScript(before, after),
+    `table inet skep {
+chain sk_svc-b {
+}
+chain sk_svc-a {
+drop
+}
+}
+add element inet skep sk_vips { ${b} }
+`,
+  )
+})
+
+test('an element with another value is deleted, then added', () => {
+  const [before, after] = [nftObjects(vips('10.0.2.2 : accept')), nftObjects(vips('10.0.2.2 : drop'))]
+  assert.equal(
+    updatingScript(before, after),
+    'delete element inet skep sk_vips { 10.0.2.2 }\nadd element inet skep sk_vips { 10.0.2.2 : drop }\n',
+  )
+})
+
+test('listings of two namespaces may differ in the order of elements and in default timeouts', () => {
+  const listing = (elements: string, policy: string) =>
+    comparable(
+      nftObjects(`set sk_a {\nelements = { ${elements} }\n}\nct timeout sk_b {\npolicy = { ${policy} }\n}\n`),
+    )
+  const expected = listing('1, 2,\n3', 'established : 5s')
+  assert.deepEqual(objectDifferences(listing('3, 1,\n2', 'established : 5s, close : 1s'), expected), [])
+  assert.deepEqual(objectDifferences(listing('3, 1', 'established : 5s'), expected), [
+    'missing nftables set sk_a: 2',
+  ])
 })
 
 test('a change that is impossible in place replaces the whole table', () => {

@@ -92,6 +92,7 @@ test('a network connects a container here and one on another node', () => {
     ],
     forwarding: [{ device: 'vx0', mac: '02:53:00:00:00:02', destination: '10.77.0.2' }],
     rules: [],
+    targets: ['10.0.2.11', 'fd00:2::11', '10.0.2.12', 'fd00:2::12'],
     udpDestinations: [
       { family: 'ipv4', address: '10.0.2.2' },
       { family: 'ipv6', address: 'fd00:2::2' },

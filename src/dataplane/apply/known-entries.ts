@@ -1,0 +1,88 @@
+import type { WantedEntries, WantedNamespace } from '../plan/wanted.js'
+import { changesBetween, withoutDevices, type Changes } from './compare.js'
+import { wantedEntries, type Entries } from './entries.js'
+
+type Kind = keyof Entries
+
+/** What a namespace holds according to skepd's last commands. It finds the next ones without a look at unchanged groups. */
+export class KnownEntries {
+  readonly #entries: Record<Kind, Map<string, string>>
+  /** The plan that the entries follow. Undefined: the next one must be compared in full. */
+  #plan: WantedNamespace | undefined
+
+  constructor(entries: Entries) {
+    this.#entries = byKind((kind) => new Map(entries[kind]))
+  }
+
+  /** Changes with each call of the methods. */
+  get entries(): Entries {
+    return this.#entries
+  }
+
+  /** Makes the next `advance` compare all groups. */
+  doubtGroups(): void {
+    this.#plan = undefined
+  }
+
+  /** The kernel has deleted a device, and all entries that name it. */
+  dropDevice(device: string): void {
+    const words = `dev ${device}`
+    const { sysctls, addresses, routes, neighbours } = this.#entries
+    for (const key of sysctls.keys()) if (key.includes(`.${device}.`)) sysctls.delete(key)
+    for (const entries of [addresses, neighbours])
+      for (const key of entries.keys()) if (key.endsWith(words)) entries.delete(key)
+    for (const [key, value] of routes) if (value === words) routes.delete(key)
+  }
+
+  /**
+   * Takes on the entries of a plan.
+   * @param absent devices whose entries are left out.
+   * @returns the changes that the kernel needs for that.
+   */
+  advance(wanted: WantedNamespace, absent: ReadonlySet<string>): Changes {
+    const last = this.#plan
+    // A new link loses the entries of all groups.
+    const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(wanted.links)
+    const next = withoutDevices(wantedEntries(isPartial ? withoutGroupsOf(last, wanted) : wanted), absent)
+    const before = isPartial
+      ? this.#replacedBy(next, wantedEntries(withoutGroupsOf(wanted, last)))
+      : this.#entries
+    const changes = changesBetween(before, next)
+    byKind((kind) => {
+      for (const key of before[kind].keys()) if (!next[kind].has(key)) this.#entries[kind].delete(key)
+      for (const [key, value] of next[kind]) this.#entries[kind].set(key, value)
+    })
+    this.#plan = wanted
+    return changes
+  }
+
+  /** The known entries that are `old`, or that `next` overwrites. Another group may have overwritten an old one. */
+  #replacedBy(next: Entries, old: Entries): Entries {
+    return byKind((kind) => {
+      const known = this.#entries[kind]
+      const replaced = new Map([...old[kind]].filter(([key, value]) => known.get(key) === value))
+      for (const key of next[kind].keys()) {
+        const value = known.get(key)
+        if (value !== undefined) replaced.set(key, value)
+      }
+      return replaced
+    })
+  }
+}
+
+function withoutGroupsOf(other: WantedNamespace, plan: WantedNamespace): WantedNamespace {
+  const shared = new Set<Partial<WantedEntries>>(other.groups)
+  return { ...plan, groups: (plan.groups ?? []).filter((group) => !shared.has(group)) }
+}
+
+const byKind = <T>(valueOf: (kind: Kind) => T): Record<Kind, T> => ({
+  links: valueOf('links'),
+  mtus: valueOf('mtus'),
+  sysctls: valueOf('sysctls'),
+  addresses: valueOf('addresses'),
+  routes: valueOf('routes'),
+  neighbours: valueOf('neighbours'),
+  forwarding: valueOf('forwarding'),
+  rules4: valueOf('rules4'),
+  rules6: valueOf('rules6'),
+})
