@@ -106,7 +106,7 @@ export interface Controller {
   shutdown(signal: AbortSignal): Promise<void>
   /** Removes all that the task left on the node. */
   remove(signal: AbortSignal): Promise<void>
-  /** ID, pid and exit code as far as known. */
+  /** ID, pid and exit code, now or at the end of the last step. */
   containerStatus(): Promise<ContainerStatus | undefined>
   /** After `prepare`: see `TaskStatus.localMounts`. Absent where the spec alone decides. */
   localMounts?(signal: AbortSignal): Promise<readonly number[]>

@@ -10,6 +10,7 @@ import type { DataPath } from '../../src/dataplane/interface.js'
 import type { DockerEngine } from '../../src/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
+import { EngineApi } from '../../src/executor/dockerd/api.js'
 import { DockerExecutor, type AssignedTask, type Controller } from '../../src/executor/index.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
 import { eventually } from '../lib/eventually.js'
@@ -133,8 +134,9 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
         containerId,
         /** Runs a command in the container. @returns its output. @throws when it fails. */
         inside: async (...line: string[]): Promise<string> => {
-          const { pid } = (await controller.containerStatus()) ?? {}
-          return run('nsenter', '--target', String(pid), '--net', '--mount', ...line)
+          // Somebody may have restarted it since the controller's last step.
+          const { State } = await new EngineApi(engine).inspectContainer(containerId)
+          return run('nsenter', '--target', String(State.Pid), '--net', '--mount', ...line)
         },
       }
     }
