@@ -12,7 +12,7 @@ import { NoDataPath } from './no-data-path.js'
 import { openDataPath } from './open.js'
 import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
-import { probeNode } from './peers/probe.js'
+import { probeWith } from './peers/probe.js'
 
 /** The network of this host as its daemon runs it: the data path, and what containers, engine and peers ask of it. */
 export class NodeNetwork {
@@ -27,7 +27,7 @@ export class NodeNetwork {
     this.dataPath = dataPath
     this.#plugin = plugin
     if (plugin !== undefined) this.#responder = new ProbeResponder(env, new HostPrograms(), libc)
-    this.#probes = new PeerProbes(env, probeNode, (silent) => {
+    this.#probes = new PeerProbes(env, probeWith(libc), (silent) => {
       dataPath.setSilentPeers(silent).catch((error: unknown) => {
         env.log.warn(
           { err: errorText(error) },

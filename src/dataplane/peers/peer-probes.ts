@@ -1,21 +1,29 @@
-import { withAnySignal } from '../../env/any-signal.js'
-import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import type { NetworkTables } from '../../model/data-path.js'
 
-/** Asks a node on the data path for a sign of life. Resolves with its answer; `signal` ends the wait. */
-export type Probe = (nodeIndex: number, signal: AbortSignal) => Promise<void>
+export type ProbeState = 'pending' | 'answered' | 'failed'
+
+/** Asks a node on the data path for a sign of life. The caller reads the outcome later, so that an answer wakes nobody. */
+export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void }
 
 const intervalMs = 500
-const timeoutMs = 1000
+/** Intervals that a probe waits for its answer. */
+const timeoutTicks = 2
 /** Probes in a row that a peer must leave unanswered. */
 const misses = 3
-/** With many peers each is asked more rarely, so that all together cost little. */
-const perPeerMs = 5
+/** With more peers, they take turns, so that all together cost little. */
+const probesPerTick = 100
 
 interface Peer {
   readonly index: number
   missed: number
+}
+
+interface OpenProbe {
+  readonly peer: Peer
+  readonly probe: ReturnType<Probe>
+  /** Ticks are counted, not timed, so that a pause of skepd itself does not count against a peer. */
+  ticks: number
 }
 
 /**
@@ -26,7 +34,9 @@ export class PeerProbes {
   readonly #env: Env
   readonly #probe: Probe
   readonly #onChange: (silent: ReadonlySet<string>) => void
-  readonly #closing = new AbortController()
+  #open: OpenProbe[] = []
+  /** Peers that have not had their turn in this round. */
+  #waiting: Peer[] = []
   /** By node ID. */
   #peers = new Map<string, Peer>()
   #silent: ReadonlySet<string> = new Set()
@@ -52,7 +62,7 @@ export class PeerProbes {
       }
     }
     this.#publish()
-    this.#cancel ??= this.#askLater()
+    this.#cancel ??= this.#tickLater()
   }
 
   /** IDs of the nodes that are asked. */
@@ -65,33 +75,34 @@ export class PeerProbes {
   }
 
   close(): void {
-    this.#closing.abort(new Error('the data path is closed'))
     this.#cancel?.()
+    for (const { probe } of this.#open.splice(0)) probe.close()
   }
 
-  #askLater(): () => void {
-    return this.#env.after(Math.max(intervalMs, this.#peers.size * perPeerMs), () => {
-      this.#cancel = this.#peers.size === 0 ? undefined : this.#askLater()
-      for (const peer of this.#peers.values()) void this.#ask(peer)
+  #tickLater(): () => void {
+    return this.#env.after(intervalMs, () => {
+      this.#open = this.#open.filter((open) => this.#isPending(open))
+      if (this.#waiting.length === 0) this.#waiting = [...this.#peers.values()]
+      for (const peer of this.#waiting.splice(0, probesPerTick))
+        this.#open.push({ peer, probe: this.#probe(peer.index), ticks: 0 })
+      this.#cancel = this.#open.length === 0 ? undefined : this.#tickLater()
+      this.#publish()
     })
   }
 
-  async #ask(peer: Peer): Promise<void> {
-    const closed = this.#closing.signal
-    try {
-      await withDeadline(this.#env, timeoutMs, (late) =>
-        withAnySignal([closed, late], (signal) => this.#probe(peer.index, signal)),
-      )
-      peer.missed = 0
-    } catch {
-      // The same fault keeps containers' packets from arriving.
-      peer.missed++
-    }
-    if (!closed.aborted) this.#publish()
+  /** Counts and closes a probe that has ended. */
+  #isPending(open: OpenProbe): boolean {
+    const state = open.probe.state()
+    if (state === 'pending' && ++open.ticks < timeoutTicks) return true
+    open.probe.close()
+    // The fault that stops a probe also keeps containers' packets from arriving.
+    open.peer.missed = state === 'answered' ? 0 : open.peer.missed + 1
+    return false
   }
 
   #publish(): void {
-    const silent = new Set([...this.#peers].filter(([, { missed }]) => missed >= misses).map(([id]) => id))
+    const silent = new Set<string>()
+    for (const [id, { missed }] of this.#peers) if (missed >= misses) silent.add(id)
     if (silent.size === this.#silent.size && [...silent].every((id) => this.#silent.has(id))) return
     const lost = [...silent].filter((id) => !this.#silent.has(id))
     if (lost.length > 0)

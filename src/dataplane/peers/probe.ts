@@ -1,27 +1,52 @@
+import { closeSync } from 'node:fs'
 import { connect } from 'node:net'
+import { constants } from 'node:os'
 import { nodeAddress, probePort } from '../addresses.js'
+import { SystemCallError, type Libc } from '../netlink/libc.js'
+import type { Probe, ProbeState } from './peer-probes.js'
+
+const { EINPROGRESS, EALREADY, ECONNREFUSED } = constants.errno
+const AF_INET = 2
+const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 
 /**
- * Opens a connection to a port on which the peer's packet filter refuses all: its kernel answers, whether skepd runs there
- * or not, and unlike ICMP errors these answers are not rationed.
+ * A probe opens a connection to a port on which the peer's packet filter refuses all: its kernel answers, whether skepd
+ * runs there or not, and unlike ICMP errors these answers are not rationed.
+ * @param libc undefined: sockets of Node.js do it, at several times the cost.
  */
-export function probeNode(index: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ host: nodeAddress(index), port: probePort })
-    const onAbort = () => {
-      socket.destroy()
-      reject(signal.reason as Error)
+export function probeWith(libc: Libc | undefined): Probe {
+  if (libc === undefined) return probeWithNode
+  const socket = libc.bind('int', 'socket', 'int, int, int')
+  const connect = libc.bind('int', 'connect', 'int, void *, int', EINPROGRESS, EALREADY, ECONNREFUSED)
+  return (index) => {
+    // `sockaddr_in`
+    const address = Buffer.alloc(16)
+    address.set([AF_INET, 0, probePort >> 8, probePort, ...nodeAddress(index).split('.').map(Number)])
+    let fd: number | undefined
+    /** The first call starts the connection, and later ones return its outcome. */
+    const advance = (): ProbeState => {
+      try {
+        fd ??= socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0)
+        const result = connect(fd, address, address.length)
+        return result === 0 || result === -ECONNREFUSED ? 'answered' : 'pending'
+      } catch (error) {
+        if (error instanceof SystemCallError) return 'failed'
+        throw error
+      }
     }
-    signal.addEventListener('abort', onAbort, { once: true })
-    socket.once('connect', () => socket.destroy())
-    socket.once('error', (error: NodeJS.ErrnoException) => {
-      signal.removeEventListener('abort', onAbort)
-      if (error.code === 'ECONNREFUSED') resolve()
-      else reject(error)
-    })
-    socket.once('close', () => {
-      signal.removeEventListener('abort', onAbort)
-      resolve()
-    })
+    let state = advance()
+    return {
+      state: () => (state = state === 'pending' ? advance() : state),
+      close: () => fd !== undefined && closeSync(fd),
+    }
+  }
+}
+
+const probeWithNode: Probe = (index) => {
+  let state: ProbeState = 'pending'
+  const socket = connect({ host: nodeAddress(index), port: probePort }, () => (state = 'answered'))
+  socket.on('error', ({ code }: NodeJS.ErrnoException) => {
+    if (state === 'pending') state = code === 'ECONNREFUSED' ? 'answered' : 'failed'
   })
+  return { state: () => state, close: () => socket.destroy() }
 }

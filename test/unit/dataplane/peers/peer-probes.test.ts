@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { PeerProbes } from '../../../../src/dataplane/peers/peer-probes.js'
+import { PeerProbes, type Probe } from '../../../../src/dataplane/peers/peer-probes.js'
 import type { NetworkTables } from '../../../../src/model/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -21,12 +21,10 @@ function start(t: TestContext) {
   const dead = new Set<number>()
   const asked: number[] = []
   const changes: string[][] = []
-  const probe = (index: number, signal: AbortSignal) => {
+  const probe: Probe = (index) => {
     asked.push(index)
-    if (!dead.has(index)) return Promise.resolve()
-    return new Promise<void>((_, reject) => {
-      signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
-    })
+    const state = dead.has(index) ? 'pending' : 'answered'
+    return { state: () => state, close: () => undefined }
   }
   const probes = new PeerProbes(env, probe, (silent) => changes.push([...silent]))
   t.after(() => probes.close())
