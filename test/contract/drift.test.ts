@@ -203,7 +203,7 @@ test('the rule for probes of the host returns, once', { skip }, async () => {
 test('a rare comparison visits the host and the networks', { skip }, async () => {
   for (const round of [1, 2]) {
     const pid = lastPid()
-    timers.fire(120_000)
+    timers.fire(300_000)
     await eventually(`comparison ${round}`, () => lastPid() > pid)
     await timers.quiet()
   }

@@ -16,7 +16,7 @@ import { Paced, type Pace } from './paced.js'
 const sweepMs = 5_000
 const legacyIptablesMs = 400
 /** One part is compared in full each time, in case a change has escaped the notifications. */
-const fullComparisonMs = 120_000
+const fullComparisonMs = 300_000
 /** Parts that one sweep compares because they have failed, or lack notifications or tables. More take turns. */
 const partsAtOnce = 20
 

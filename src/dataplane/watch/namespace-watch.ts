@@ -7,7 +7,7 @@ import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
 import { ifinfomsgBytes, routeEventOf, routeGroups, RTM_NEWLINK, type LinkEvent } from './route-events.js'
-import { changedSysctl, deviceOfSysctl, isNotified } from './sysctls.js'
+import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
 /** `own`: Skep's objects, which `findDrift` judges. The others occur only on the host, and belong to other programs. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
@@ -32,6 +32,7 @@ export class NamespaceWatch {
   readonly #links = new Map<number, LinkEvent>()
   readonly #routing = new HostRouting()
   readonly #transactions = new TransactionCounter(['inet skep', 'ip skep'])
+  readonly #sysctls: Sysctls
   /** Devices whose sysctls have changed. */
   #settings = new Set<string>()
   #entries: EntryChanges
@@ -52,6 +53,7 @@ export class NamespaceWatch {
     this.#path = path
     this.#inode = inodeOf(path)
     this.#onChange = onChange
+    this.#sysctls = new Sysctls((open) => libc.inNamespace(path, open))
     this.#ownTransactions = ownTransactions
     this.#entries = new EntryChanges(this.#isHost)
     try {
@@ -98,6 +100,7 @@ export class NamespaceWatch {
 
   close(): void {
     for (const socket of this.#sockets.keys()) socket.close()
+    this.#sysctls.close()
   }
 
   get #isHost(): boolean {
@@ -105,7 +108,7 @@ export class NamespaceWatch {
   }
 
   #check({ sysctls }: NonNullable<Applied['entries']>, isChecked: (key: string) => boolean) {
-    const reason = this.#libc.inNamespace(this.#path, () => changedSysctl(sysctls, isChecked))
+    const reason = this.#sysctls.firstDifference(sysctls, isChecked)
     return reason === undefined ? undefined : { reason }
   }
 

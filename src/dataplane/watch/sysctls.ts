@@ -9,26 +9,51 @@ export const deviceOfSysctl = (key: string): string => key.split('.')[3] ?? 'all
 
 const buffer = Buffer.alloc(64)
 
-/**
- * Names a sysctl of this thread's network namespace that differs from `applied`, if there is one.
- * @param isChecked selects the keys to read.
- */
-export function changedSysctl(applied: KernelEntry, isChecked: (key: string) => boolean): string | undefined {
-  for (const [key, value] of applied) if (isChecked(key) && read(key) !== value) return `sysctl ${key}`
-  return undefined
-}
+/** Reads the sysctls of one network namespace. The files stay open, because to open one costs far more than to read it. */
+export class Sysctls {
+  readonly #inNamespace: (open: () => number) => number
+  readonly #files = new Map<string, number>()
 
-/** Undefined if the device is gone. */
-function read(key: string): string | undefined {
-  try {
-    const fd = openSync(`/proc/sys/${key.replaceAll('.', '/')}`, 'r')
-    try {
-      return buffer.toString('latin1', 0, readSync(fd, buffer)).trim()
-    } finally {
-      closeSync(fd)
+  /** @param inNamespace runs its argument in the namespace. */
+  constructor(inNamespace: (open: () => number) => number) {
+    this.#inNamespace = inNamespace
+  }
+
+  /**
+   * Names a sysctl that differs from `applied`, if there is one.
+   * @param isChecked selects the keys to read.
+   */
+  firstDifference(applied: KernelEntry, isChecked: (key: string) => boolean): string | undefined {
+    for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
+    for (const [key, value] of applied) {
+      // An open file is dead if its device was made again.
+      if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) return `sysctl ${key}`
     }
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
+    return undefined
+  }
+
+  close(): void {
+    for (const key of this.#files.keys()) this.#close(key)
+  }
+
+  /** Undefined if the device is gone. */
+  #read(key: string): string | undefined {
+    try {
+      const fd =
+        this.#files.get(key) ??
+        this.#inNamespace(() => openSync(`/proc/sys/${key.replaceAll('.', '/')}`, 'r'))
+      this.#files.set(key, fd)
+      return buffer.toString('latin1', 0, readSync(fd, buffer, 0, buffer.length, 0)).trim()
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+      this.#close(key)
+      return undefined
+    }
+  }
+
+  #close(key: string): void {
+    const fd = this.#files.get(key)
+    if (fd !== undefined) closeSync(fd)
+    this.#files.delete(key)
   }
 }
