@@ -27,6 +27,9 @@ import { Saves } from './saves.js'
 import { Snapshots } from './snapshots.js'
 import { bestSuccessor, statusOf } from './status.js'
 
+/** A leader without other members has no heartbeats to send and no election to fear, so it ticks this much more rarely. */
+const restingTicks = 50
+
 /** The numbers of reads fit into 53 bits forever. */
 const maxFirstContext = 2 ** 47
 
@@ -59,6 +62,8 @@ export class RaftDriver {
   #deferred = false
   #compacting: Promise<void> | undefined
   #cancelTick: (() => void) | undefined
+  /** The next tick was scheduled while this member was the only one. */
+  #isResting = false
   #stopped = false
 
   /**
@@ -307,7 +312,8 @@ export class RaftDriver {
   // ---- The turn
 
   #scheduleTick(): void {
-    this.#cancelTick = this.#env.after(this.#tickMs, () => {
+    this.#isResting = this.#isSoleLeader()
+    this.#cancelTick = this.#env.after(this.#tickMs * (this.#isResting ? restingTicks : 1), () => {
       // A late timer is one tick: the messages that came meanwhile have not been seen yet.
       this.#scheduleTick()
       this.#guard(() => this.#core.tick())
@@ -327,6 +333,10 @@ export class RaftDriver {
 
   #process(): void {
     if (this.#stopped || this.#installing) return
+    if (this.#isResting && !this.#isSoleLeader()) {
+      this.#cancelTick?.()
+      this.#scheduleTick()
+    }
     this.#guard(() => {
       this.#reads.ask(this.#core)
       const ready = this.#core.ready()

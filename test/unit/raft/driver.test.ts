@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import {
   MemoryLog,
   NoLeaderError,
@@ -11,6 +11,7 @@ import {
   type RaftDriverOptions,
   type SnapshotMetadata,
   type StateMachine,
+  type Transport,
 } from '../../../src/raft/index.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
@@ -375,4 +376,19 @@ test('a received snapshot is installed, acknowledged, and followed by entries', 
   assert.deepEqual(machine.texts(), ['x'])
   assert.deepEqual(log.state.snapshot, snapshot)
   assert.deepEqual(driver.leadership, { isLeader: false, leaderId: 'l', term: 3 })
+})
+
+test('a sole member ticks rarely, and sends heartbeats at once when it gets company', async () => {
+  let heartbeats = 0
+  const send: Transport['send'] = (_to, messages) => {
+    heartbeats += messages.filter(({ type }) => type === 'heartbeat').length
+  }
+  const { env, driver } = await start(new MemoryLog(), { transport: { ...noTransport, send } })
+  await turns()
+  const timers = mock.method(env, 'after')
+  await env.advanceAsync(10_000)
+  assert.ok(timers.mock.callCount() <= 3, `${timers.mock.callCount()} ticks`)
+  await driver.addMember('b', '127.0.0.2:2377')
+  await env.advanceAsync(1000)
+  assert.ok(heartbeats >= 9, `${heartbeats} heartbeats`)
 })
