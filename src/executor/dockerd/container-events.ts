@@ -21,10 +21,16 @@ export class ContainerEvents {
   readonly #onRunning = new Set<(taskId: string) => void>()
   readonly #closed = new AbortController()
   #running = false
+  #received = 0
 
   constructor(env: Env, api: EngineApi) {
     this.#env = env
     this.#api = api
+  }
+
+  /** Number of events so far, of any container. */
+  get received(): number {
+    return this.#received
   }
 
   /** Calls `listener` after events of the container, and each time that events may have been missed. */
@@ -90,6 +96,7 @@ export class ContainerEvents {
 
   #onEvent(text: string): void {
     if (text.trim() === '') return
+    this.#received++
     const { id, Action, Actor } = readAnswer(eventShape, 'GET /events', text)
     // Each health check causes three of these, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return

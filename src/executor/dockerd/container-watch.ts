@@ -11,14 +11,16 @@ import type { HealthRunner } from './health-runner.js'
 
 /** Events should report every change. This covers the ones that were lost. */
 const lookAgainMs = 60_000
+/** dockerd drops events only if many come at once. While it sends none, so many looks in a row are left out. */
+const maxSkippedLooks = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000
 
 interface WatchHost {
   readonly env: Env
-  readonly api: EngineApi
-  readonly events: ContainerEvents
-  readonly health: HealthRunner
+  readonly api: { readonly engine: Pick<EngineApi['engine'], 'kind'> }
+  readonly events: Pick<ContainerEvents, 'listen' | 'received'>
+  readonly health: Pick<HealthRunner, 'watch'>
 }
 
 /** Watches one container until a condition holds. */
@@ -69,6 +71,7 @@ export class ContainerWatch {
         signal.throwIfAborted()
         changed = false
         let waitMs = lookAgainMs
+        const { received } = this.#host.events
         try {
           const container = await this.#inspect(signal)
           if (!hasEnded(container)) this.#isInSight = true
@@ -87,9 +90,13 @@ export class ContainerWatch {
           waitMs = engineRetryMs
         }
         if (changed && waitMs !== engineRetryMs) continue
-        await this.#pause(waitMs, signal, (resolve) => {
-          wake = resolve
-        })
+        const maySkip = waitMs === lookAgainMs && this.#host.api.engine.kind === 'docker'
+        for (let skipped = 0; skipped <= (maySkip ? maxSkippedLooks : 0); skipped++) {
+          await this.#pause(waitMs, signal, (resolve) => {
+            wake = resolve
+          })
+          if (changed || this.#host.events.received !== received) break
+        }
       }
     } finally {
       off?.()
