@@ -33,7 +33,7 @@ export class SharedExports {
   /** The image's archive. The stream fails with the engine's error, or with `FellBehind`. */
   open(digest: string, signal: AbortSignal): Readable {
     const joined = this.#starting.get(digest)
-    if (joined !== undefined && !joined.signal.aborted) return joined.addReader(signal)
+    if (joined?.isJoinable === true) return joined.addReader(signal)
     const shared = new SharedExport(this.#env)
     this.#starting.set(digest, shared)
     void this.#save(digest, shared.signal)
@@ -47,6 +47,8 @@ export class SharedExports {
 }
 
 class SharedExport {
+  /** False after a reader has given up, because the engine may hang. */
+  isJoinable = true
   readonly #env: Pick<Env, 'after'>
   readonly #unread = new AbortController()
   /** With the number of times that others waited for each. */
@@ -69,6 +71,7 @@ class SharedExport {
     const reader = new Readable({ signal, highWaterMark: bufferBytes, read })
     this.#readers.set(reader, 0)
     finished(reader, () => {
+      this.isJoinable = false
       this.#readers.delete(reader)
       if (this.#readers.size > 0) return this.#setPace()
       this.#cancelCheck()

@@ -38,7 +38,7 @@ test('a reader that holds up another is dropped, and its buffer stays small', as
   for (let second = 0; second < 20 && !stuck.destroyed; second++) {
     await setImmediate()
     assert.ok(stuck.readableLength < image.length / 4)
-    await env.advance(1000)
+    env.advance(1000)
   }
   assert.ok(stuck.errored instanceof FellBehind)
   assert.ok((await copy).equals(image))
@@ -48,7 +48,7 @@ test('readers that are equally slow are not dropped', async () => {
   const { env, open } = setUp()
   const readers = [open(), open()]
   await setImmediate()
-  await env.advance(60_000)
+  env.advance(60_000)
   for (const copy of await Promise.all(readers.map((reader) => buffer(reader)))) assert.ok(copy.equals(image))
 })
 
@@ -65,6 +65,15 @@ test('the export ends with its last reader', async () => {
     aborted.push(saves[0]?.aborted)
   }
   assert.deepEqual(aborted, [false, true])
+})
+
+test('a retry does not join an export that another reader has given up', async () => {
+  const saves: string[] = []
+  const exports = new SharedExports(new SimulatedEnv(), (digest) => new Promise(() => saves.push(digest)))
+  exports.open('a', never)
+  await once(exports.open('a', never).destroy(), 'close')
+  exports.open('a', never)
+  assert.deepEqual(saves, ['a', 'a'])
 })
 
 test("all readers get the engine's error", async () => {
