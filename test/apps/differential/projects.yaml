@@ -180,6 +180,15 @@ projects:
           'touch /tmp/x || touch /scratch/x; ls /scratch; grep -o size=32768k /proc/mounts',
           "x\nsize=32768k",
         ]
+  tmpfs-options:
+    compose: { services: { a: { tmpfs: ['/scratch:rw,nosuid,uid=1000,mode=0750,size=10%'] } } }
+    sees: [[a, stat -c %u:%a /scratch, '1000:750']]
+  health-check-by-own-name:
+    compose:
+      services:
+        a: { healthcheck: { test: wget -Y off -qO- a/hostname, interval: 1s, retries: 30 }, deploy: *node2 }
+        b: { depends_on: { a: { condition: service_healthy } }, deploy: *node3 }
+    sees: [[b, get a | grep -cv nothing, '1']]
 
   # Files
   secrets:

@@ -111,16 +111,6 @@ test('a single container that names itself with a port has that name as its host
   )
 })
 
-test('a health check that connects to its own service reaches its own container', () => {
-  const check = (test: string) => `healthcheck: { test: "${test}" }, environment: [HOST=a], scale: 2`
-  const own = ['wget http://a/up', 'mongo a:27017', 'pg_isready -h $$HOST', 'x --host=a', 'nc -z a 1']
-  const others = ['pg_isready -U a', 'a ping', 'wget http://a:1@localhost/a', 'ping -h a.example']
-  for (const test of own) assert.equal(containerWith(check(test)).Hostname, 'a', test)
-  for (const test of others) assert.equal(containerWith(check(test)).Hostname, undefined, test)
-  const [note] = stackWith(`${check('nc -z a 1')}, hostname: other`).unused
-  assert.match(`${note?.key} ${note?.text}`, /^a.healthcheck cannot reach a, .* use 127.0.0.1/)
-})
-
 test('a service without a network gets an internal one for itself', () => {
   const { networks, services } = stackWith('network_mode: none')
   assert.deepEqual(

@@ -1,4 +1,3 @@
-import { lookupIn } from '../../env-file.js'
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from './report.js'
 
@@ -78,13 +77,6 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
 function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
   const { hostname, domainname: domain = '', uts } = service
   if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
-  const checked = nameInHealthCheck(service, key)
-  if (checked !== undefined && domain === '' && hostname === undefined)
-    return { ...service, hostname: checked }
-  if (checked !== undefined && checked !== (hostname ?? key)) {
-    const text = `cannot reach ${checked}, because that name leads only to healthy containers: use 127.0.0.1`
-    report.note(['services', key, 'healthcheck'], text)
-  }
   if (domain === '') return { ...service, ...ownAddress(service, key) }
   const full = `${hostname ?? key}.${domain}`
   report.note(['services', key, 'domainname'], `becomes part of the host name: ${full}`)
@@ -102,24 +94,4 @@ function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hos
   const hosts = settings.match(/(?<![\w.-])[\w.-]+(?=:\d)/g)
   const own = [key, name].find((one) => hosts?.includes(one))
   return hostname === undefined && isSingle && own !== undefined ? { hostname: own } : {}
-}
-
-/** A host in a command: `http://web/`, `user@db`, `-h db`, `--host=db`, `nc -z db 5432`, `db:5432`. */
-const hostInCommand =
-  /(?:\/\/|@|\s-h\s*|\s--host(?:name)?[\s=]+|\s-\w*z\w*\s+)([\w.-]+)(?![\w.:-]*@)|(?<![\w.-])([\w.-]+):\d+(?![^\s/]*@)/g
-
-/**
- * The name of its own service that a health check connects to. The virtual IP leads only to healthy containers, so
- * the check passes only if this is also the host name.
- */
-function nameInHealthCheck(service: ServiceModel, key: string): string | undefined {
-  const { healthcheck, environment = {}, container_name: name = key, networks = {} } = service
-  const variable = lookupIn(environment)
-  const command = (healthcheck?.disable === true ? [] : (healthcheck?.test ?? []))
-    .join(' ')
-    .replace(/\$\{?(\w+)\}?/g, (_, one: string) => variable(one) ?? '')
-    .replace(/["']/g, '')
-  const hosts = [...command.matchAll(hostInCommand)].map(([, marked, withPort]) => marked ?? withPort)
-  const aliases = Object.values(networks).flatMap((settings) => settings?.aliases ?? [])
-  return [key, name, ...aliases].find((one) => hosts.includes(one))
 }

@@ -10,6 +10,16 @@ export interface Directory {
   readonly pointers: ReadonlyMap<string, string>
   /** By task ID, the names of its own `dnsrr` service. A task uses them to find its peers, not to balance load. */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
+  /**
+   * By task ID, the names that lead a task to itself while no task of its service is healthy. Its health check may
+   * connect to them, as in Compose.
+   */
+  readonly ownNames: ReadonlyMap<string, OwnNames>
+}
+
+interface OwnNames {
+  readonly names: ReadonlySet<string>
+  readonly addresses: readonly string[]
 }
 
 const directories = new WeakMap<Zone, Directory>()
@@ -33,6 +43,7 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
 
   const addresses = new Map<string, string[]>()
   const peerNames = new Map<string, ReadonlySet<string>>()
+  const ownNames = new Map<string, OwnNames>()
   for (const service of services) {
     const tasks = ofServices.get(service.id) ?? []
     const started = tasks.filter(({ serving, phase }) => serving || phase === 'started')
@@ -42,13 +53,15 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
       push(addresses, name, ...serviceAddresses(service, tasks, started))
     }
     if (service.virtualIps.length === 0) for (const { id } of started) peerNames.set(id, names)
+    for (const task of started.length === 0 ? tasks : [])
+      if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
   }
   // A service's name wins over the same hostname of its containers: that one would lead past the virtual IP, to
   // containers that drain.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }
-  return { addresses, peerNames }
+  return { addresses, peerNames, ownNames }
 }
 
 /**

@@ -55,7 +55,9 @@ function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
   for (const [host, networkName] of readings(name)) {
     for (const zone of zones) {
       if (networkName !== undefined && networkName !== zone.name.toLowerCase()) continue
-      const { addresses, peerNames } = directoryOf(zone)
+      const { addresses, peerNames, ownNames } = directoryOf(zone)
+      const own = ownNames.get(taskId)
+      if (own?.names.has(host) === true) return own.addresses
       const found = addresses.get(peerNames.get(taskId)?.has(host) ? `tasks.${host}` : host)
       if (found === undefined) continue
       if (found.length > 0) return found

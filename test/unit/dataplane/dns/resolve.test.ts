@@ -62,6 +62,16 @@ test('a task that does not listen yet is found by its peers, but gets no load', 
   assert.deepEqual(ask([networkTable({ id: 'n' }, [started], [service('db', [])])], 'db'), ['10.0.1.4'])
 })
 
+test("a task's health check reaches it by its service's name, until a task of the service is healthy", () => {
+  const starting = endpoint('new', ['10.0.1.4'], { serviceId: 'web', serving: false, phase: 'starting' })
+  const healthy = endpoint('old', ['10.0.1.3'], { serviceId: 'web' })
+  const askWith = (tasks: readonly (typeof starting)[], taskId: string) =>
+    ask([networkTable({ id: 'n' }, tasks, [service('web', ['10.0.1.2'])])], 'web', 'A', { taskId })
+  assert.deepEqual(askWith([starting], 'new'), ['10.0.1.4'])
+  assert.deepEqual(askWith([starting], 'other'), ['10.0.1.2'])
+  assert.deepEqual(askWith([starting, healthy], 'new'), ['10.0.1.2'])
+})
+
 test('an alias does not hide the other records of a public domain', () => {
   const table = networkTable({ id: 'n' }, [
     endpoint('proxy', ['10.0.1.3'], { names: ['proxy', 'example.com'] }),
