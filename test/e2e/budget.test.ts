@@ -22,7 +22,8 @@ type Budget = Readonly<Record<keyof Work, number>>
 const budgets = {
   start: { programs: 3, engineCalls: 10 },
   stop: { programs: 4, engineCalls: 6 },
-  idleMinute: { programs: 99, engineCalls: 99 },
+  // No program runs, unless the data plane's full comparison falls into the minute.
+  idleMinute: { programs: 20, engineCalls: 25 },
 } satisfies Record<string, Budget>
 
 /** Periodic work falls into some rounds, so the cheapest round counts. */
