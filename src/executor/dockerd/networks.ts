@@ -26,6 +26,7 @@ import type { Attacher } from './attacher.js'
 import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
 import { GatewayNetwork } from './gateway-network.js'
 import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
+import { NetworkCreations } from './network-creations.js'
 import { NetworkUsers } from './network-users.js'
 import { SharedCall } from './shared-call.js'
 
@@ -74,8 +75,9 @@ export class EngineNetworks implements Attacher {
   readonly #listing = new SharedCall(async () => (this.#lastListed = await this.#api.listNetworks()))
   #lastListed: readonly NetworkSummary[] = []
   #removal: Promise<void> | undefined
-  /** Networks are made and removed one after the other. */
+  /** Decisions to create or remove networks, one after the other. */
   readonly #changes = new SerialQueue()
+  readonly #creations = new NetworkCreations()
   /** The `tidy` that has not begun yet. */
   #tidying: Promise<void> | undefined
   #isTidying = false
@@ -158,6 +160,7 @@ export class EngineNetworks implements Attacher {
   clear(): Promise<void> {
     this.#planned.clear()
     return this.#changes.run(async () => {
+      await this.#creations.idle()
       const networks = await this.#api.listNetworks()
       await this.#disconnectAll(networks.filter(isCarrier))
       for (const network of networks.filter(
@@ -216,7 +219,7 @@ export class EngineNetworks implements Attacher {
     await this.#removal
     const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
     const found = known ?? this.#find(networks, await this.#listing.run(signal))
-    return found ?? this.#changes.run(() => this.#create(networks, signal))
+    return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
   }
 
   /** Whether these networks and the gateway network have running containers. Then nobody can have removed them. */
@@ -235,13 +238,31 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
   }
 
-  async #create(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
+  /** Begins to create the missing networks. The queue does not wait for `outcome`, so the engine creates many at once. */
+  async #beginCreation(
+    networks: readonly AssignedNetwork[],
+    signal: AbortSignal,
+  ): Promise<{ readonly outcome: Promise<Carriage> }> {
     signal.throwIfAborted()
-    // A task ahead in the queue may have created them.
-    const found = this.#find(networks, this.#lastListed)
-    if (found !== undefined) return found
+    const rival = this.#creations.rivalOf(networks.map(({ network }) => network))
+    if (rival !== undefined) return { outcome: rival.then(() => this.#ensure(networks, signal)) }
     const all = await this.#listing.run(signal)
     const driver = await this.#chooseDriver(all)
+    const missing = networks.filter((place) => carrierOf(place, driver, all).current === undefined)
+    const outcome = this.#create(networks, driver, all, signal)
+    this.#creations.add(
+      missing.map(({ network }) => network),
+      outcome,
+    )
+    return { outcome }
+  }
+
+  async #create(
+    networks: readonly AssignedNetwork[],
+    driver: OverlayDriver,
+    all: readonly NetworkSummary[],
+    signal: AbortSignal,
+  ): Promise<Carriage> {
     const carriers: Carrier[] = []
     const earlier: string[] = []
     for (const place of networks) {
@@ -331,6 +352,7 @@ export class EngineNetworks implements Attacher {
   }
 
   async #removeUnused(): Promise<void> {
+    await this.#creations.idle()
     const networks = await this.#api.listNetworks(swarmNetworkIdLabel)
     const containers = networks.length === 0 ? [] : await this.#api.listContainers()
     const standalone = new Set<string>()

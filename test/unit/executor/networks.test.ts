@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { setMaxListeners } from 'node:events'
 import { afterEach, beforeEach, describe, it } from 'node:test'
 import { gatewayNetworkId } from '../../../src/dataplane/local-endpoint.js'
 import { DockerEngine, SimulatedEngine, SimWorld } from '../../../src/engine/index.js'
@@ -17,6 +18,8 @@ import { eventually } from '../../lib/eventually.js'
 import { MemoryDataPath } from '../../lib/memory-data-path.js'
 
 const never = new AbortController().signal
+// Many tasks share it.
+setMaxListeners(0, never)
 
 /** The simulated engine has no plugins. */
 class ApiWithPlugin extends EngineApi {
@@ -95,12 +98,26 @@ describe('networks of the swarm on an engine', () => {
     assert.deepEqual(custom(), [])
   })
 
-  it('that exist are ready while the engine creates another one', async (t) => {
+  it('are created and found while the engine creates another one', async (t) => {
     await networks.plan(taskIn(['web', 60, 2]), never)
     const creation = t.mock.method(api, 'createNetwork', () => new Promise<void>(() => undefined))
     void networks.plan(taskIn(['slow', 61, 2]), never)
     await eventually('the creation to begin', () => creation.mock.callCount() > 0)
+    creation.mock.restore()
     assert.equal((await networks.plan(taskIn(['web', 60, 3]), never)).NetworkMode, 'web')
+    assert.equal((await networks.plan(taskIn(['back', 62, 3]), never)).NetworkMode, 'back')
+  })
+
+  it('with the same subnet are not created at the same time', async () => {
+    const first = networks.plan(taskIn(['web', 60, 2]), never)
+    await assert.rejects(
+      networks.plan(taskIn(['other', 60, 3]), never),
+      refused(
+        'cannot create network other on this node: its subnet 10.60.0.0/24 overlaps with 10.60.0.0/24 of network web',
+        true,
+      ),
+    )
+    await first
   })
 
   it('are removed after the last task of an earlier daemon, and after a standalone container', async () => {
