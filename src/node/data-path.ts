@@ -1,3 +1,4 @@
+import { isIP } from 'node:net'
 import type { NetworkConsumer } from '../agent/index.js'
 import { SwarmError } from '../model/errors.js'
 import { dataPathAddress, type NetworkInterface } from './addresses.js'
@@ -18,7 +19,8 @@ export function addressedDataPath(
       const { warnings = [], ...description } = dataPath.description
       const problems: string[] = []
       try {
-        addr = dataPathAddress(wanted, interfaces())
+        // The agent asks after each change of the tables, and the list has an interface for each container.
+        addr = dataPathAddress(wanted, wanted === '' || isIP(wanted) !== 0 ? [] : interfaces())
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error
         problems.push(`data path address ${wanted}: ${error.message}`)

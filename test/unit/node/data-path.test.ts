@@ -12,6 +12,13 @@ test('without a setting, the managers find out the address', () => {
   })
 })
 
+test('an address, or none, needs no list of interfaces', () => {
+  for (const wanted of ['', '10.1.0.5']) {
+    const path = addressedDataPath(dataPath({ addr: 'x' }), wanted, () => assert.fail('listed'))
+    assert.equal(path.description.addr, wanted)
+  }
+})
+
 test('an interface stands for its current address', () => {
   let interfaces = eth1('10.1.0.5')
   const path = addressedDataPath(dataPath({ addr: '', warnings: ['one'] }), 'eth1', () => interfaces)
