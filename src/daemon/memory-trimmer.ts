@@ -1,9 +1,9 @@
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 
-const checkEveryMs = 3000
+const checkEveryMs = 2000
 /** A process whose event loop works for less time between two checks is at rest. */
-const restingWorkMs = 300
+const restingWorkMs = 200
 const minGrowthBytes = 6 * 1024 * 1024
 /** The first collection empties pages, and the second one gives them back. */
 const collections = 2

@@ -1,6 +1,7 @@
 // The database thread. Its counterpart is `DatabaseThread`; the messages are in `messages.ts`.
 import { MessageChannel, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
-import { systemAfter } from '../env/system-timer.js'
+import { silentLog } from '../env/log.js'
+import { systemEnv } from '../env/system.js'
 import { DatabaseConnection, toFailure } from './connection.js'
 import { decodeGroup, type DatabaseReply, type DatabaseRequest } from './messages.js'
 
@@ -17,6 +18,8 @@ const pageBytes = 4096
 
 /** The checkpointing thread ends after so long without work. */
 const checkpointerRestMs = 2000
+
+const env = systemEnv(silentLog)
 
 interface WorkerStart {
   readonly path: string
@@ -73,7 +76,7 @@ class Checkpointer {
     })
     port1.on('message', (message: { failure?: { code: string; message: string } }) => {
       this.#busy = false
-      if (this.#worker === worker) this.#cancelRest = systemAfter(checkpointerRestMs, () => void this.stop())
+      if (this.#worker === worker) this.#cancelRest = env.after(checkpointerRestMs, () => void this.stop())
       if (message.failure !== undefined) this.#onFailure(message.failure)
     })
     worker.on('error', (error) => {

@@ -1,9 +1,10 @@
-import { randomInt } from 'node:crypto'
 import type { Env } from './env.js'
 import type { Logger } from './log.js'
 import type { Measure } from './measure.js'
-import { pooledRandomBytes } from './random.js'
-import { systemAfter } from './system-timer.js'
+import { pooledRandomBytes, systemRandomInt } from './random.js'
+
+/** Longest timer of Node.js, 24 days. Longer ones would fire at once. */
+const maxTimerMs = 2 ** 31 - 1
 
 /**
  * The real clock, timers and randomness of this process.
@@ -13,8 +14,15 @@ export function systemEnv(log: Logger, measure: Measure = () => undefined): Env 
   return {
     nowMs: () => Date.now(),
     monotonicMs: () => performance.now(),
-    after: systemAfter,
-    randomInt: (bound) => randomInt(bound),
+    after(delayMs, fn) {
+      const begin = (leftMs: number): NodeJS.Timeout => {
+        if (leftMs <= maxTimerMs) return setTimeout(fn, leftMs)
+        return setTimeout(() => (timer = begin(leftMs - maxTimerMs)), maxTimerMs)
+      }
+      let timer = begin(delayMs)
+      return () => clearTimeout(timer)
+    },
+    randomInt: systemRandomInt,
     randomBytes: pooledRandomBytes,
     log,
     measure,

@@ -6,6 +6,7 @@ import { silentLog } from '../../env/log.js'
 import { systemEnv } from '../../env/system.js'
 import { loadLibc } from '../netlink/libc.js'
 import { Channel } from './channel.js'
+import { trimMalloc } from './libc.js'
 import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
@@ -50,6 +51,7 @@ process.on('SIGTERM', () => {
 
 async function sweep(): Promise<void> {
   await monitor.reconcile()
+  trimMalloc()
   // Without skepd, no new container can come.
   if (monitor.isIdle && !process.connected) process.exit(0)
   env.after(sweepEveryMs, () => void sweep())

@@ -19,3 +19,17 @@ const setns = systemCall('setns', ['int', 'int'])
 export const enterNetworkNamespace = (fd: number): void => setns(fd, CLONE_NEWNET)
 
 export const chroot: (path: string) => void = systemCall('chroot', ['str'])
+
+function bindTrim(): ((keepBytes: number) => unknown) | undefined {
+  try {
+    return libc.func('int malloc_trim(size_t)')
+  } catch {
+    // Only glibc has it.
+    return undefined
+  }
+}
+
+const trim = bindTrim()
+
+/** Gives the free pages of `malloc` back to the kernel. V8's compiler and each flood of queries leave megabytes of them. */
+export const trimMalloc = (): void => void trim?.(0)
