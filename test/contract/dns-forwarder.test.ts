@@ -3,10 +3,16 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { test, type TestContext } from 'node:test'
 import { decode, encode } from 'dns-packet'
+import { takeDatagrams } from '../../src/dataplane/dns/server/datagrams.js'
 import { DnsForwarder } from '../../src/dataplane/dns/server/forwarder.js'
 import { codeOf, rcode, readQuery } from '../../src/dataplane/dns/server/messages.js'
 import { eventually } from '../lib/eventually.js'
+import { needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
+
+// No other test must take a port that these tests have closed.
+if (needs('netns') === false) enterOwnNetwork(import.meta.url)
 
 async function bound(): Promise<Socket> {
   const socket = createSocket('udp4').bind(0, '127.0.0.1')
@@ -90,4 +96,41 @@ test('a query without a response fails in time, and the next one has a new socke
   assert.equal(await eventually('the failure', () => result), 'failed')
   await ask(4, 'b')
   assert.equal(upstream.dials, 2)
+})
+
+test('this Node.js lets the server read a socket itself, and reading goes on after an error', async (t) => {
+  const [socket, closed] = [await bound(), await bound()]
+  const [own, peer] = [socket.address(), closed.address()]
+  socket.connect(peer.port, peer.address)
+  await once(socket, 'connect')
+  closed.close()
+  const seen: string[] = []
+  const datagrams = takeDatagrams(socket, {
+    message: (message) => seen.push(message.toString()),
+    error: () => seen.push('error'),
+  })
+  t.after(() => datagrams.close())
+  assert.throws(() => socket.address(), { code: 'ERR_SOCKET_DGRAM_NOT_RUNNING' })
+
+  datagrams.send(Buffer.from('lost'))
+  await eventually('the error', () => seen.length === 1)
+  const reopened = createSocket('udp4').bind(peer.port, peer.address)
+  t.after(() => reopened.close())
+  reopened.send('hello', own.port, own.address)
+  await eventually('the message', () => seen.length === 2)
+  assert.deepEqual(seen, ['error', 'hello'])
+})
+
+test('a socket whose descriptor is hidden is read through Node.js', async (t) => {
+  const [socket, client] = [await bound(), await bound()]
+  const datagrams = takeDatagrams(Object.create(socket) as Socket, {
+    message: (message, reply) => reply(message),
+    error: () => assert.fail('no error was expected'),
+  })
+  t.after(() => {
+    datagrams.close()
+    client.close()
+  })
+  client.send('echo', socket.address().port, '127.0.0.1')
+  assert.equal(String((await once(client, 'message'))[0]), 'echo')
 })

@@ -1,6 +1,7 @@
 import type { Socket as UdpSocket } from 'node:dgram'
 import type { Server, Socket } from 'node:net'
 import type { Env } from '../../../env/env.js'
+import { takeDatagrams } from './datagrams.js'
 import { maxQueryLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
@@ -19,22 +20,15 @@ const ignore = () => undefined
 
 /** @returns a function that closes the socket. */
 export function serveUdp(socket: UdpSocket, handle: DnsHandler): () => void {
-  let isOpen = true
-  const send = (response: Buffer, port: number, address: string) => {
-    // A container that throttles its own loopback device must not fill our memory.
-    if (isOpen && socket.getSendQueueCount() === 0) socket.send(response, port, address)
-  }
-  socket.on('error', ignore).on('message', (message, { address, port }) => {
-    // A raw socket can send from port 0, which cannot get a response.
-    if (port === 0) return
-    const response = handle(message)
-    if (response instanceof Promise) void response.then((later) => send(later, port, address))
-    else if (response !== undefined) send(response, port, address)
+  const datagrams = takeDatagrams(socket, {
+    message(message, reply) {
+      const response = handle(message)
+      if (response instanceof Promise) void response.then(reply)
+      else if (response !== undefined) reply(response)
+    },
+    error: ignore,
   })
-  return () => {
-    isOpen = false
-    socket.close()
-  }
+  return () => datagrams.close()
 }
 
 /** @returns a function that closes the socket and its connections. */

@@ -1,5 +1,6 @@
 import type { Socket as UdpSocket } from 'node:dgram'
 import type { Env } from '../../../env/env.js'
+import { takeDatagrams, type Datagrams } from './datagrams.js'
 import { isResponseTo } from './messages.js'
 
 /** `closed`: the socket has failed or was closed, so another socket may still get a response. */
@@ -17,7 +18,7 @@ interface PendingQuery {
  */
 export class SharedUpstream {
   readonly #env: Env
-  readonly #socket: UdpSocket
+  readonly #socket: Datagrams
   readonly #timeoutMs: number
   /** By ID, oldest first. */
   readonly #pending = new Map<number, PendingQuery>()
@@ -27,9 +28,11 @@ export class SharedUpstream {
 
   constructor(env: Env, socket: UdpSocket, timeoutMs: number) {
     this.#env = env
-    this.#socket = socket
     this.#timeoutMs = timeoutMs
-    socket.on('error', () => this.close()).on('message', (message) => this.#receive(message))
+    this.#socket = takeDatagrams(socket, {
+      message: (message) => this.#receive(message),
+      error: () => this.close(),
+    })
   }
 
   get isOpen(): boolean {
@@ -45,8 +48,10 @@ export class SharedUpstream {
   exchange(query: Buffer): Promise<Outcome> {
     const deadlineMs = this.#env.monotonicMs() + this.#timeoutMs
     this.#cancelTimer ??= this.#env.after(this.#timeoutMs, () => this.#expire())
-    this.#socket.send(query)
-    return new Promise((settle) => this.#pending.set(query.readUInt16BE(0), { query, deadlineMs, settle }))
+    return new Promise((settle) => {
+      this.#pending.set(query.readUInt16BE(0), { query, deadlineMs, settle })
+      this.#socket.send(query)
+    })
   }
 
   close(): void {

@@ -1,0 +1,109 @@
+import type { Socket as UdpSocket } from 'node:dgram'
+import { closeSync } from 'node:fs'
+import { constants } from 'node:os'
+import koffi from 'koffi'
+
+/**
+ * Reads and writes an IPv4 UDP socket with system calls. `node:dgram` allocates 64 KB for each datagram that it reads, and
+ * several objects and a tick for each that it sends. That was almost half of the server's time.
+ */
+
+export interface DatagramListener {
+  /** @param reply sends to the source of the message, now or later. */
+  message(message: Buffer, reply: (response: Buffer) => void): void
+  /** The kernel has reported an error, such as a closed port of the peer. Reading goes on. */
+  error(): void
+}
+
+/** Datagrams that the kernel does not take at once are dropped, and so are those after `close`. */
+export interface Datagrams {
+  /** Only for a connected socket. */
+  send(message: Buffer): void
+  close(): void
+}
+
+const libc = koffi.load(null)
+const dup = libc.func('int dup(int)')
+const recvfrom = libc.func('long recvfrom(int, void *, size_t, int, void *, void *)')
+const sendto = libc.func('long sendto(int, void *, size_t, int, void *, int)')
+
+/** `sockaddr_in` */
+const addressBytes = 16
+/** Then other containers get their turn. */
+const maxReadsPerTurn = 32
+const scratch = Buffer.allocUnsafeSlow(addressBytes + 65_536)
+const scratchData = scratch.subarray(addressBytes)
+const addressLength = Int32Array.of(addressBytes)
+
+/** Takes over a bound socket. The caller must not use it afterwards. */
+export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Datagrams {
+  let fd = Number(dup(descriptorOf(socket)))
+  if (fd === -1) return throughNode(socket, listener)
+  socket.close()
+
+  const onFailedCall = () => {
+    if (koffi.errno() === constants.errno.EAGAIN) return
+    // An error of the socket makes libuv stop. The kernel reports it to the next call, whichever that is.
+    poll.start(wake)
+    listener.error()
+  }
+  const send = (message: Buffer, to: Buffer | null) => {
+    if (fd !== -1 && sendto(fd, message, message.length, 0, to, to?.length ?? 0) === -1) onFailedCall()
+  }
+  const read = () => {
+    for (let count = 0; count < maxReadsPerTurn && fd !== -1; count++) {
+      const length = Number(recvfrom(fd, scratchData, scratchData.length, 0, scratch, addressLength))
+      if (length === -1) {
+        onFailedCall()
+        return
+      }
+      const copy = Buffer.allocUnsafe(addressBytes + length)
+      scratch.copy(copy)
+      listener.message(copy.subarray(addressBytes), (response) =>
+        send(response, copy.subarray(0, addressBytes)),
+      )
+    }
+  }
+  // Node.js runs no promise callbacks after a callback of koffi.
+  const wake = () => void setImmediate(read)
+  const poll = koffi.node.poll(fd, wake)
+  return {
+    send: (message) => send(message, null),
+    close() {
+      if (fd === -1) return
+      poll.close()
+      closeSync(fd)
+      fd = -1
+    },
+  }
+}
+
+/** Node.js has no public way to it. -1 if a later version keeps it elsewhere. */
+function descriptorOf(socket: UdpSocket): number {
+  const states = Object.getOwnPropertySymbols(socket).map(
+    (key) => Reflect.get(socket, key) as { readonly handle?: { readonly fd?: number } } | null | undefined,
+  )
+  return states.find((state) => state?.handle?.fd !== undefined)?.handle?.fd ?? -1
+}
+
+function throughNode(socket: UdpSocket, listener: DatagramListener): Datagrams {
+  let isOpen = true
+  // A container that throttles its own loopback device must not fill our memory.
+  const maySend = () => isOpen && socket.getSendQueueCount() === 0
+  socket.on('error', () => listener.error())
+  socket.on('message', (message, { address, port }) => {
+    listener.message(message, (response) => {
+      // A raw socket can send from port 0, which cannot get a response.
+      if (maySend() && port !== 0) socket.send(response, port, address)
+    })
+  })
+  return {
+    send(message) {
+      if (maySend()) socket.send(message)
+    },
+    close() {
+      if (isOpen) socket.close()
+      isOpen = false
+    },
+  }
+}
