@@ -106,10 +106,18 @@ export class Parts {
     return found.flat()
   }
 
-  /** Calls `look` between two changes of a part, unless the part is gone. */
-  async inspect(id: string, look: (namespace: Namespace) => void): Promise<void> {
+  /** Runs `work` between two changes of a part. @returns undefined if the part is gone. */
+  async between<T>(id: string, work: (namespace: Namespace) => T | Promise<T>): Promise<T | undefined> {
     const part = this.#parts.get(id)
-    await part?.work.alone(async () => look(part.namespace))
+    return part?.work.alone(async () => work(part.namespace))
+  }
+
+  /** Counts and logs differences that were repaired. */
+  noteRepairs(id: string, differences: readonly string[]): readonly Drift[] {
+    const drifts = differences.map((what) => ({ networkId: id, what }))
+    this.#repaired += drifts.length
+    for (const drift of drifts) this.#env.log.warn(drift, 'dataplane: repaired the network')
+    return drifts
   }
 
   /** Deletes a container's interface between two changes of a part. Later plans must not name it. */
@@ -196,9 +204,6 @@ export class Parts {
       await namespace.apply(wanted)
       return []
     }
-    const drifts = (await namespace.repair(wanted)).map((what) => ({ networkId: id, what }))
-    this.#repaired += drifts.length
-    for (const drift of drifts) this.#env.log.warn(drift, 'dataplane: repaired the network')
-    return drifts
+    return this.noteRepairs(id, await namespace.repair(wanted))
   }
 }

@@ -14,6 +14,7 @@ import { eventually } from '../lib/eventually.js'
 import { HeldTimers } from '../lib/held-timers.js'
 import { findProgram, needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
+import { isSoak } from '../sim/seeds.js'
 
 /** Only timers of less than half a second fire by themselves here, so a repair that needs a longer one never happens. */
 
@@ -36,7 +37,7 @@ let dataPath: DataPath
 const sh = (line: string) => execSync(line, { encoding: 'utf8' })
 /** Counts processes and threads, because this file has a PID namespace of its own. */
 const lastPid = () => Number(readFileSync('/proc/sys/kernel/ns_last_pid', 'utf8'))
-const comparisons = () => timers.logged.filter((line) => line.includes('comparing'))
+const suspicions = () => timers.logged.filter((line) => line.includes('suspecting drift'))
 
 function tables(...local: readonly number[]): NetworkTables {
   const endpoints = [endpoint(2, 13), ...local.map((last) => endpoint(1, last))]
@@ -89,7 +90,7 @@ after(async () => {
 })
 
 test("skepd's own changes cause no comparison", { skip }, async () => {
-  const earlier = comparisons()
+  const earlier = suspicions()
   await startContainer(12)
   await dataPath.setTables(tables(11, 12))
   await dataPath.setSilentPeers(new Set(['node2']))
@@ -99,11 +100,11 @@ test("skepd's own changes cause no comparison", { skip }, async () => {
   await Promise.all([dataPath.detach('o12'), dataPath.detach('g12')])
   sh(`ip link del skg12; ${inside} ip link del sko12`)
   await timers.quiet()
-  assert.deepEqual(comparisons(), earlier)
+  assert.deepEqual(suspicions(), earlier)
 })
 
 test('an interface that skepd deletes leaves no difference, and causes no comparison', { skip }, async () => {
-  const earlier = comparisons()
+  const earlier = suspicions()
   await startContainer(14)
   await dataPath.setTables(tables(11, 14))
   await timers.quiet()
@@ -111,7 +112,7 @@ test('an interface that skepd deletes leaves no difference, and causes no compar
   await dataPath.detach('o14', async () => void sh(`${inside} ip link del sko14`))
   await dataPath.setTables(tables(11))
   await timers.quiet()
-  assert.deepEqual(comparisons(), earlier)
+  assert.deepEqual(suspicions(), earlier)
   assert.deepEqual(await dataPath.diff(), [])
 })
 
@@ -169,11 +170,15 @@ test('a foreign change amid our own is repaired', { skip }, async () => {
   await dataPath.setTables(tables(11))
 })
 
-test('a change whose notification was lost is repaired', { skip }, async () => {
-  const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
-  await assertRepaired(`${routes} | ip -batch -; ip route del 242.0.0.11; ip link del docker0`)
-  assert.match(comparisons().join('\n'), /lost notifications/)
-})
+test(
+  'a change whose notification was lost is repaired',
+  { skip: skip || (!isSoak && 'only in npm run soak') },
+  async () => {
+    const routes = `seq 12000 | awk '{ print "route add 11.0." int($1 / 250) "." $1 % 250 " dev docker0" }'`
+    await assertRepaired(`${routes} | ip -batch -; ip route del 242.0.0.11; ip link del docker0`)
+    assert.match(suspicions().join('\n'), /lost notifications/)
+  },
+)
 
 test("the plans follow the host's MTU, addresses and firewall", { skip }, async () => {
   timers.skip(60_000)

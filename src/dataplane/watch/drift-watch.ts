@@ -9,7 +9,7 @@ import type { Libc } from '../netlink/libc.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
 import type { WantedNamespace } from '../plan/wanted.js'
 import { LegacyIptables } from './legacy-iptables.js'
-import { NamespaceWatch, type ChangeTopic, type Suspicion } from './namespace-watch.js'
+import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Paced, type Pace } from './paced.js'
 
 /** Time between two checks of what the kernel does not report, and between two retries. */
@@ -29,7 +29,7 @@ const lookingAtHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs 
 
 /** The work that `DriftWatch` asks for. It logs failures. */
 export interface DriftTarget {
-  parts(): Pick<Parts, 'inspect' | 'repair' | 'failures' | 'refused'>
+  parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
   /** IDs of the parts that should exist. */
   partIds(): readonly string[]
   /** Reads the host's addresses and firewalls again, and applies the plans that depend on them. */
@@ -38,10 +38,15 @@ export interface DriftTarget {
   tend(): Promise<void>
 }
 
+/** Rules have repairs of their own, because a comparison of a large host takes longer than they may be missing. */
+type Damage = 'nftables' | 'iptables' | 'anything'
+
 interface WatchedPart {
   readonly watch: NamespaceWatch
   readonly judge: Paced
   readonly repair: Paced
+  /** For the next repair. */
+  readonly damage: Set<Damage>
   /** Of the latest plan. */
   wanted: Pick<WantedNamespace, 'iptables' | 'isIncomplete'>
 }
@@ -125,8 +130,9 @@ export class DriftWatch implements PartObserver {
   #open(libc: Libc, id: string, path: string | undefined, transactions: number): void {
     this.#watched.set(id, {
       watch: new NamespaceWatch(libc, path, transactions, (topic) => this.#onChange(id, topic)),
-      judge: this.#paced(judging, () => this.#inspect(id, (watch, applied) => watch.findDrift(applied))),
-      repair: this.#paced(repairing, () => this.#target.parts().repair([id])),
+      judge: this.#paced(judging, () => this.#judge(id, (watch, applied) => watch.findDrift(applied))),
+      repair: this.#paced(repairing, () => this.#repair(id)),
+      damage: new Set(),
       wanted: {},
     })
     if (id !== hostPart) return
@@ -140,28 +146,50 @@ export class DriftWatch implements PartObserver {
     else this.doubtHost()
   }
 
-  /** Repairs a part if `find` suspects drift, or cannot tell. */
-  #inspect(
+  /** @param find returns the reason to compare the part, if there is one. */
+  async #judge(
     id: string,
-    find: (watch: NamespaceWatch, applied: Applied) => Suspicion | undefined,
+    find: (watch: NamespaceWatch, applied: Applied) => string | undefined,
   ): Promise<void> {
-    return this.#target.parts().inspect(id, (namespace) => {
-      const part = this.#watched.get(id)
-      if (part === undefined) return
-      let suspicion: Suspicion | undefined
+    await this.#target.parts().between(id, ({ applied }) => {
+      const watch = this.#watched.get(id)?.watch
+      if (watch === undefined) return
       try {
-        suspicion = find(part.watch, namespace.applied)
+        if (watch.hasForeignRules(applied)) this.#doubt(id, 'nftables')
+        const reason = find(watch, applied)
+        if (reason !== undefined) this.#doubt(id, 'anything', reason)
       } catch (error) {
-        suspicion = { reason: errorText(error) }
+        this.#doubt(id, 'anything', errorText(error))
       }
-      if (suspicion === undefined) return
-      this.#env.log.debug(
-        { networkId: id, reason: suspicion.reason },
-        'dataplane: the kernel has changed; comparing',
-      )
-      if (suspicion.isOfRules) namespace.doubtRules()
-      part.repair.request()
     })
+  }
+
+  #doubt(id: string, damage: Damage, reason: string = damage): void {
+    this.#env.log.debug({ networkId: id, reason }, 'dataplane: suspecting drift')
+    const part = this.#watched.get(id)
+    part?.damage.add(damage)
+    part?.repair.request()
+  }
+
+  async #repair(id: string): Promise<void> {
+    const part = this.#watched.get(id)
+    if (part === undefined) return
+    const parts = this.#target.parts()
+    if (part.damage.delete('nftables')) {
+      await parts.between(id, (namespace) => namespace.doubtRules())
+      await parts.apply([id])
+      parts.noteRepairs(id, ['changed nftables rules'])
+    }
+    if (part.damage.delete('iptables')) {
+      try {
+        const found = await parts.between(id, () => this.#iptables.repair(part.wanted.iptables ?? []))
+        parts.noteRepairs(id, found ?? [])
+      } catch {
+        // The comparison reports the failure, and the sweeps retry it.
+        part.damage.add('anything')
+      }
+    }
+    if (part.damage.delete('anything')) await parts.repair([id])
   }
 
   async #checkIptables(): Promise<void> {
@@ -171,7 +199,7 @@ export class DriftWatch implements PartObserver {
     const differences = await this.#iptables
       .differences(host.wanted.iptables)
       .catch((error: unknown) => [error])
-    if (differences.length > 0) host.repair.request()
+    if (differences.length > 0) this.#doubt(hostPart, 'iptables')
   }
 
   #findLegacyTables(): void {
@@ -195,7 +223,7 @@ export class DriftWatch implements PartObserver {
     if (this.#watched.has(hostPart)) this.#findLegacyTables()
     else if (ids.length > 0) this.doubtHost()
     for (const id of this.#watched.keys())
-      void this.#inspect(id, (watch, applied) => watch.findSilentDrift(applied))
+      void this.#judge(id, (watch, applied) => watch.findSilentDrift(applied))
     const networks = polled.filter((id) => id !== hostPart)
     const from = this.#polledTurn < networks.length ? this.#polledTurn : 0
     this.#polledTurn = from + partsAtOnce

@@ -9,19 +9,15 @@ import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './
 import { ifinfomsgBytes, routeEventOf, routeGroups, RTM_NEWLINK, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/** `own`: Skep's objects, which `findDrift` judges. The others occur only on the host, and belong to other programs. */
+/** `own`: Skep's objects, which the methods judge. The others occur only on the host, and belong to other programs. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
-
-export interface Suspicion {
-  /** For the log. */
-  readonly reason: string
-  /** Another program has changed Skep's nftables tables, or may have. */
-  readonly isOfRules?: true
-}
 
 const RTM_GETLINK = RTM_NEWLINK + 2
 
-/** Collects the kernel's notifications about one network namespace. Methods throw errors of system calls. */
+/**
+ * Collects the kernel's notifications about one network namespace. Call the methods that take `Applied` only while skepd
+ * does not change the namespace. Methods throw errors of system calls.
+ */
 export class NamespaceWatch {
   readonly #libc: Libc
   readonly #path: string | undefined
@@ -71,31 +67,35 @@ export class NamespaceWatch {
     return inodeOf(this.#path) === this.#inode
   }
 
-  /** Judges the changes since the last call. Call it only while skepd does not change the namespace. */
-  findDrift({ entries: applied, transactions }: Applied): Suspicion | undefined {
-    for (const socket of this.#sockets.keys()) this.#read(socket)
+  /** Whether another program has changed Skep's nftables tables since the last call. */
+  hasForeignRules({ transactions }: Applied): boolean {
+    this.#readAll()
+    const own = transactions - this.#ownTransactions
+    this.#ownTransactions = transactions
+    return this.#transactions.take() > own
+  }
+
+  /** Judges all other changes since the last call. @returns the reason to compare the namespace, if there is one. */
+  findDrift({ entries: applied }: Applied): string | undefined {
+    this.#readAll()
     const [entries, settings, isOverrun] = [this.#entries, this.#settings, this.#isOverrun]
-    const foreignTransactions = this.#transactions.take() - (transactions - this.#ownTransactions)
     this.#entries = new EntryChanges(this.#isHost)
     this.#settings = new Set()
-    this.#ownTransactions = transactions
     this.#isOverrun = false
     if (isOverrun) {
       this.#listLinks()
-      return { reason: 'lost notifications' }
+      return 'lost notifications'
     }
-    if (foreignTransactions > 0) return { reason: 'nftables', isOfRules: true }
-    if (applied === undefined)
-      return entries.isEmpty && settings.size === 0 ? undefined : { reason: 'a change' }
-    const reason = entries.firstDifference(applied)
-    if (reason !== undefined) return { reason }
-    return settings.size === 0 ? undefined : this.#check(applied, (key) => settings.has(deviceOfSysctl(key)))
+    if (applied === undefined) return entries.isEmpty && settings.size === 0 ? undefined : 'a change'
+    const entry = entries.firstDifference(applied)
+    if (entry !== undefined || settings.size === 0) return entry
+    return this.#sysctls.firstDifference(applied.sysctls, (key) => settings.has(deviceOfSysctl(key)))
   }
 
-  /** Checks what the kernel sends no notifications for. Call it only while skepd does not change the namespace. */
-  findSilentDrift({ entries: applied }: Applied): Suspicion | undefined {
-    if (!this.isCurrent) return { reason: 'the name of the namespace' }
-    return applied && this.#check(applied, (key) => !isNotified(key))
+  /** As `findDrift`, for changes that the kernel does not report. */
+  findSilentDrift({ entries: applied }: Applied): string | undefined {
+    if (!this.isCurrent) return 'the name of the namespace'
+    return applied && this.#sysctls.firstDifference(applied.sysctls, (key) => !isNotified(key))
   }
 
   close(): void {
@@ -107,9 +107,8 @@ export class NamespaceWatch {
     return this.#path === undefined
   }
 
-  #check({ sysctls }: NonNullable<Applied['entries']>, isChecked: (key: string) => boolean) {
-    const reason = this.#sysctls.firstDifference(sysctls, isChecked)
-    return reason === undefined ? undefined : { reason }
+  #readAll(): void {
+    for (const socket of this.#sockets.keys()) this.#read(socket)
   }
 
   #subscribe(options: NetlinkOptions, add: (message: NetlinkMessage) => void): void {

@@ -13,7 +13,14 @@ test('without notifications, each sweep compares the host, and the networks take
     return []
   }
   const watch = new DriftWatch(env, { run: async () => '' }, undefined, {
-    parts: () => ({ repair, inspect: async () => undefined, failures: new Map(), refused: [] }),
+    parts: () => ({
+      repair,
+      apply: async () => [],
+      between: async () => undefined,
+      noteRepairs: () => [],
+      failures: new Map(),
+      refused: [],
+    }),
     partIds: () => [...networks, 'host'],
     refreshHost: async () => void hostLooks++,
     tend: async () => undefined,
