@@ -8,6 +8,7 @@ import { Hosts } from '../lib/hosts.js'
 import { needs } from '../lib/needs.js'
 import { ProcessAccounting } from '../lib/process-accounting.js'
 import { Skepd } from '../lib/skepd.js'
+import type { TrafficClient } from '../lib/traffic.js'
 import { isSoak } from '../sim/seeds.js'
 
 /** What Skep's processes did, by name. */
@@ -16,12 +17,19 @@ interface Work {
   readonly engineCalls: readonly string[]
 }
 
+interface ServiceAnswer {
+  readonly Endpoint: { readonly VirtualIPs: readonly { readonly Addr: string }[] }
+}
+
 type Budget = Readonly<Record<keyof Work, number>>
 
-/** For a task in an overlay network that has another task on the node. Lower these numbers when you can. */
+/**
+ * For a task in an overlay network that has another task on the node. A start runs 4 programs and makes 9 calls; a stop, 3
+ * and 5. The rest allows for work that ends after its step. Lower these numbers when you can.
+ */
 const budgets = {
-  start: { programs: 3, engineCalls: 10 },
-  stop: { programs: 4, engineCalls: 6 },
+  start: { programs: 5, engineCalls: 10 },
+  stop: { programs: 5, engineCalls: 6 },
   // No program runs, unless the data plane's full comparison falls into the minute.
   idleMinute: { programs: 20, engineCalls: 25 },
 } satisfies Record<string, Budget>
@@ -31,11 +39,12 @@ const rounds = 3
 /** On a slow machine, these fall into every round. */
 const periodicCall = /^GET \/(_ping|info|version)$/
 
-suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') }, () => {
+suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounting') }, () => {
   let hosts: Hosts
   let host: Host
   let accounting: ProcessAccounting
   let skepd: Skepd
+  let client: TrafficClient
   const starts: Work[] = []
   const stops: Work[] = []
 
@@ -47,7 +56,8 @@ suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') },
     skepd = await Skepd.start({ engine: `unix://${host.socketPath}`, wrap: accounting.wrap })
     await call('POST', '/swarm/init', { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: host.address })
     await call('POST', '/networks/create', { Name: 'app', Driver: 'overlay' })
-    await start('first')
+    await run('first')
+    client = await host.clientIn((await host.docker.ok('ps --quiet')).trim())
     assert.ok(accounting.ended().includes('nft'), 'the kernel counts the programs of skepd')
     for (let round = 0; round < rounds; round++) {
       starts.push(await workOf(() => start('next')))
@@ -56,6 +66,7 @@ suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') },
   })
 
   after(async () => {
+    await client.stop()
     await skepd.kill()
     await skepd.stop()
     await hosts.stop()
@@ -81,8 +92,8 @@ suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') },
     return text
   }
 
-  /** Until the managers know that the task accepts connections. */
-  async function start(Name: string): Promise<void> {
+  /** @returns the service's virtual IP, once the managers know that the task runs. */
+  async function run(Name: string): Promise<string> {
     const ContainerSpec = { Image: 'whoami:latest', StopSignal: 'SIGKILL' }
     await call('POST', '/services/create', {
       Name,
@@ -92,6 +103,14 @@ suite('the work of a node', { skip: needs('engine', 'nftables', 'accounting') },
     await eventually(`${Name} to run`, async () =>
       (await call('GET', `/tasks?filters=${filters}`)).includes('"State":"running"'),
     )
+    const { Endpoint } = JSON.parse(await call('GET', `/services/${Name}`)) as ServiceAnswer
+    return Endpoint.VirtualIPs[0]?.Addr.split('/')[0] ?? ''
+  }
+
+  /** Until the virtual IP leads to the task. Otherwise, the last change of the kernel would count for the stop. */
+  async function start(name: string): Promise<void> {
+    const address = await run(name)
+    await eventually(`${name} to answer`, () => client.ask(address, 80))
   }
 
   /** Until the container is gone. */
