@@ -51,7 +51,9 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
     if (fd !== -1 && sendto(fd, message, message.length, 0, to, to?.length ?? 0) === -1) onFailedCall()
   }
   const read = () => {
-    for (let count = 0; count < maxReadsPerTurn && fd !== -1; count++) {
+    for (let count = 0; count < maxReadsPerTurn; count++) {
+      // The listener may have closed the socket.
+      if (fd === -1) return
       const length = Number(recvfrom(fd, scratchData, scratchData.length, 0, scratch, addressLength))
       if (length === -1) {
         onFailedCall()
