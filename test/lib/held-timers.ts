@@ -52,7 +52,8 @@ export class HeldTimers {
   /** Skips `ms`, and fires the held timers whose delay is not longer. */
   fire(ms: number): void {
     this.skip(ms)
-    for (const timer of [...this.#held]) if (timer.delayMs <= ms && this.#held.delete(timer)) timer.fn()
+    const due = [...this.#held].filter(({ delayMs }) => delayMs <= ms)
+    for (const timer of due) if (this.#held.delete(timer)) timer.fn()
   }
 
   /** Resolves when no short timer is pending and this process has no child, some turns in a row. */
