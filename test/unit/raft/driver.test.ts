@@ -386,7 +386,7 @@ test('a sole member ticks rarely, and sends heartbeats at once when it gets comp
   const { env, driver } = await start(new MemoryLog(), { transport: { ...noTransport, send } })
   await turns()
   const timers = mock.method(env, 'after')
-  await env.advanceAsync(10_000)
+  await env.advanceAsync(11_000)
   assert.ok(timers.mock.callCount() <= 3, `${timers.mock.callCount()} ticks`)
   await driver.addMember('b', '127.0.0.2:2377')
   await env.advanceAsync(1000)
