@@ -78,15 +78,16 @@ interface Edit {
 }
 
 /**
- * Deletes as little as possible, because `nft` then waits until no packet can use the deleted object: 10 ms or more.
+ * Only adds if that is enough. If a script deletes something or declares a chain again, `nft` waits until no packet can
+ * use the old object: 10 ms or more.
  * @param address `set inet skep sk_self`
  */
 function editOf(address: string, before: string, wanted: string): Edit {
   if (address.startsWith('chain ')) {
     const kept = before.slice(0, -'}\n'.length)
     if (!wanted.startsWith(kept)) return { first: `flush ${address}\n`, declared: wanted }
-    const rules = wanted.slice(kept.length)
-    return { declared: `${wanted.slice(0, wanted.indexOf('\n') + 1)}${rules}` }
+    const rules = wanted.slice(kept.length, -'}\n'.length)
+    return { last: rules.replace(/^(?=.)/gm, `add ${address.replace('chain', 'rule')} `) }
   }
   const [old, next] = [elementsOf(before), elementsOf(wanted)]
   const command = (verb: string, elements: readonly string[]) =>

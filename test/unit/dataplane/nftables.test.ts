@@ -52,11 +52,9 @@ test('a new service and a rule at the end of a chain delete nothing', () => {
     `table inet skep {
 chain sk_svc-b {
 }
-chain sk_svc-a {
-drop
-}
 }
 add element inet skep sk_vips { ${b} }
+add rule inet skep sk_svc-a drop
 `,
   )
 })

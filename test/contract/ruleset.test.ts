@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { HostPrograms } from '../../src/dataplane/apply/programs.js'
+import { Ruleset } from '../../src/dataplane/apply/ruleset.js'
+import { broadcastRules } from '../../src/dataplane/plan/broadcast.js'
+import { nftSet } from '../../src/dataplane/plan/nft.js'
+import { sampleRules } from '../../src/dataplane/plan/sample-rules.js'
+import { silentLog } from '../../src/env/log.js'
+import { needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
+
+const skip = needs('nftables')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+const programs = new HostPrograms()
+const log = { ...silentLog, warn: (fields: object) => assert.fail(JSON.stringify(fields)) }
+
+/** skepd would hide a change that `nft` refuses, because it then loads the whole table. */
+async function loadEach(ruleset: Ruleset, bodies: readonly string[]): Promise<void> {
+  for (const body of bodies) {
+    await ruleset.load(body)
+    assert.deepEqual(await ruleset.differences(), [])
+  }
+  await ruleset.remove()
+}
+
+test('nft deletes and adds elements of every type, on a host with its own timeouts', { skip }, async () => {
+  await programs.run('sysctl', ['-w', 'net.netfilter.nf_conntrack_tcp_timeout_close_wait=7'])
+  for (const sample of sampleRules({ ipv6: true, idleTimeouts: true })) {
+    const full = `${sample}${nftSet('sk_names', 'ifname', ['"skg1"', '"skg2"'])}`
+    await loadEach(new Ruleset(undefined, programs, log), [
+      full,
+      full.replace(/^ *elements = .*\n/gm, ''),
+      full,
+    ])
+  }
+})
+
+test('the broadcast rules follow the containers', { skip }, async () => {
+  const rules = (...lasts: readonly number[]) =>
+    broadcastRules(lasts.map((last) => ({ device: `sko${last}`, addresses: [`10.0.2.${last}`] })))
+  const ruleset = new Ruleset(undefined, programs, log, 'ip skep')
+  ruleset.assumeEmpty()
+  await loadEach(ruleset, ['', rules(1, 2), rules(1, 2, 3), rules(1, 3), '', rules(1, 4)])
+})
