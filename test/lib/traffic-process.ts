@@ -84,11 +84,13 @@ const calls = {
   },
   /** Opens a connection that stays; `say` uses it. */
   keep(address: string, port: number): Promise<string> {
-    kept = connect(port, address)
+    // A delayed acknowledgement can cause a reset between two calls. `say` reports it.
+    kept = connect(port, address).on('error', () => undefined)
     return nextLine(kept).catch(codeOf)
   },
   say(): Promise<string> {
     if (kept === undefined) throw new Error('no connection is kept')
+    if (kept.errored !== null) return Promise.resolve(codeOf(kept.errored))
     const answer = nextLine(kept).catch(codeOf)
     kept.write('hello\n')
     return answer
