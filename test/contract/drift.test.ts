@@ -37,7 +37,7 @@ let dataPath: DataPath
 const sh = (line: string) => execSync(line, { encoding: 'utf8' })
 /** Counts processes and threads, because this file has a PID namespace of its own. */
 const lastPid = () => Number(readFileSync('/proc/sys/kernel/ns_last_pid', 'utf8'))
-const suspicions = () => timers.logged.filter((line) => line.includes('suspecting drift'))
+const suspicions = () => timers.logged.filter((line) => /suspecting drift|reading it again/.test(line))
 
 function tables(...local: readonly number[]): NetworkTables {
   const endpoints = [endpoint(2, 13), ...local.map((last) => endpoint(1, last))]

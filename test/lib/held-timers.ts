@@ -1,8 +1,8 @@
+import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Env } from '../../src/env/env.js'
 import type { Logger } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { childrenOf } from './daemon-process.js'
 
 /** `quiet` ignores longer timers, because those repeat forever. */
 const settleMs = 200
@@ -58,11 +58,20 @@ export class HeldTimers {
 
   /** Resolves when no short timer is pending and this process has no child, some turns in a row. */
   async quiet(): Promise<void> {
-    for (
-      let calm = 0;
-      calm < 5;
-      calm = this.#running.size + childrenOf(process.pid).length > 0 ? 0 : calm + 1
-    )
+    for (let calm = 0; calm < 5; calm = this.#running.size + workInProgress() > 0 ? 0 : calm + 1)
       await sleep(5)
   }
+}
+
+/** Programs, which threads of libuv's pool start, and requests that those threads send to the kernel. */
+function workInProgress(): number {
+  const parents = readdirSync('/proc/self/task').filter((thread) => {
+    try {
+      return readFileSync(`/proc/self/task/${thread}/children`, 'utf8') !== ''
+    } catch (error) {
+      if (/^(ENOENT|ESRCH)$/.test((error as NodeJS.ErrnoException).code ?? '')) return false
+      throw error
+    }
+  })
+  return parents.length + process.getActiveResourcesInfo().filter((type) => type.startsWith('FSReq')).length
 }
