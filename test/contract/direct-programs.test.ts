@@ -100,7 +100,7 @@ test('a line that fails is named, and keeps no other out', { skip }, async () =>
     (error) => {
       assert.ok(error instanceof ProgramError)
       assert.deepEqual(
-        [...error.stderr.matchAll(/^in "(.*)"$/gm)].map(([, line]) => line).sort(),
+        [...error.stderr.matchAll(/^in "(.*)"$/gm)].map(([, line = '']) => line).sort(),
         bad.toSorted(),
       )
       return true

@@ -86,6 +86,7 @@ export class Spawner {
       }
       const stop = () => ours.forEach((socket) => socket.destroy())
       // It repeats, because nothing else keeps Node.js running until the program has ended.
+      // oxlint-disable-next-line no-restricted-globals -- a real program runs in real time
       const timer = setInterval(() => {
         if (this.#children.has(pid)) process.kill(pid, 'SIGKILL')
         else stop()

@@ -42,7 +42,7 @@ function bindAll(koffi: typeof Koffi) {
   return {
     bind,
     /** Binds a function that runs in a thread of libuv's pool. It resolves with the result, whatever that means. */
-    bindAsync(result: string, name: string, parameters: string) {
+    bindAsync(this: void, result: string, name: string, parameters: string) {
       const call = libc.func(`${result} ${name}(${parameters})`)
       return (...args: readonly unknown[]) =>
         new Promise<number>((resolve, reject) => {
