@@ -171,9 +171,18 @@ export class Worker implements TaskManagerHost {
       const listed = new Set(tasks.map(({ id }) => id))
       gone.push(...[...this.#managers.keys()].filter((id) => !listed.has(id)))
     }
-    await this.#assign(tasks)
-    if (kind === 'complete') this.#onSynced()
-    await this.#unassign(gone)
+    try {
+      await this.#assign(tasks)
+      if (kind === 'complete') this.#onSynced()
+      await this.#db.unassign(gone)
+    } catch (error) {
+      // Tasks must stop even if the disk is full, because one of them may have filled it.
+      for (const task of tasks)
+        if (task.desiredState > TaskState.Running) this.#managers.get(task.id)?.update(task)
+      throw error
+    } finally {
+      this.#unassign(gone)
+    }
     for (const change of changes) {
       if (change.op === 'remove' && change.kind !== 'task') this.#dependencies.remove(change.kind, change.id)
     }
@@ -201,8 +210,7 @@ export class Worker implements TaskManagerHost {
     this.#listener.onTaskStarted(manager)
   }
 
-  async #unassign(taskIds: readonly string[]): Promise<void> {
-    await this.#db.unassign(taskIds)
+  #unassign(taskIds: readonly string[]): void {
     for (const id of taskIds) {
       const manager = this.#managers.get(id)
       if (manager === undefined) continue

@@ -794,3 +794,18 @@ test('a task with a volume waits until the abandoned container of its slot is go
   assert.equal(manager.reported.at(-1), running)
   await node.stop()
 })
+
+test('tasks stop and go while the disk is full', async () => {
+  const node = new Fixture()
+  const manager = await node.open([assignment('stopped'), assignment('gone')])
+  node.disk.putTasks = node.disk.unassign = () => Promise.reject(new Error('disk full'))
+  manager.assign('incremental', 1, 2, [
+    assignment('new'),
+    assignment('stopped', { desiredState: TaskState.Shutdown }),
+    { op: 'remove', kind: 'task', id: 'gone' },
+  ])
+  await node.run(500)
+  assert.equal(manager.reported.at(-1), `stopped ${TaskState.Shutdown}`)
+  assert.deepEqual([...node.engine.containers.keys()], ['stopped'])
+  await node.stop()
+})
