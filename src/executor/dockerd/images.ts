@@ -46,7 +46,8 @@ export class Images {
       return awaitCopy(this.#env, () => this.#api.hasImage(image, signal), signal)
     const { registryAuth } = task
     const key = `${image} ${registryAuth ?? ''}`
-    const fetch = this.#fetches.get(key) ?? new SharedCall((all) => this.#fetch(image, registryAuth, all))
+    const fetch =
+      this.#fetches.get(key) ?? new SharedCall(this.#env, (all) => this.#fetch(image, registryAuth, all))
     this.#fetches.set(key, fetch)
     try {
       await fetch.run(signal)

@@ -72,7 +72,7 @@ export class EngineNetworks implements Attacher {
   readonly #seen = new NetworkUsers()
   /** The engine may have a network that no task uses, so the end of any task is a reason to look. */
   #hasStrays = true
-  readonly #listing = new SharedCall(async () => (this.#lastListed = await this.#api.listNetworks()))
+  readonly #listing: SharedCall<readonly NetworkSummary[]>
   #lastListed: readonly NetworkSummary[] = []
   #removal: Promise<void> | undefined
   /** Decisions to create or remove networks, one after the other. */
@@ -85,6 +85,7 @@ export class EngineNetworks implements Attacher {
   constructor(env: Env, api: EngineApi, options: EngineNetworksOptions = {}) {
     this.#env = env
     this.#api = api
+    this.#listing = new SharedCall(env, async () => (this.#lastListed = await api.listNetworks()))
     this.#dataPath = options.dataPath
     this.#gateway = options.gateway ?? new GatewayNetwork(env, api)
     this.#hostSubnets = options.hostSubnets ?? subnetsOfHost

@@ -1,5 +1,9 @@
-import { SerialQueue } from '../../env/serial-queue.js'
+import { inTime } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
 import { abortable } from '../abort.js'
+
+/** A call may hang forever, as a pull from a stalled registry does. The next one waits only this long for it. */
+const patienceMs = 10_000
 
 interface Round<T> {
   readonly result: Promise<T>
@@ -8,17 +12,20 @@ interface Round<T> {
 }
 
 /**
- * A call to the engine that many tasks need at the same time. One call runs at a time, and all who ask meanwhile share
+ * A call to the engine that many tasks need at the same time. All who ask during a call share
  * the next one. So no result is older than the request for it.
  */
 export class SharedCall<T> {
+  readonly #env: Env
   readonly #call: (signal: AbortSignal) => Promise<T>
-  readonly #rounds = new SerialQueue()
+  /** Resolves when the call that began last has ended. */
+  #running: Promise<unknown> = Promise.resolve()
   #next: Round<T> | undefined
   #callers = 0
 
   /** @param call its signal aborts when all its callers have given up. */
-  constructor(call: (signal: AbortSignal) => Promise<T>) {
+  constructor(env: Env, call: (signal: AbortSignal) => Promise<T>) {
+    this.#env = env
     this.#call = call
   }
 
@@ -43,10 +50,12 @@ export class SharedCall<T> {
 
   #newRound(): Round<T> {
     const abort = new AbortController()
-    const result = this.#rounds.run(() => {
+    const result = inTime(this.#env, patienceMs, this.#running).then(() => {
       abort.signal.throwIfAborted()
       this.#next = undefined
-      return abortable(abort.signal, this.#call(abort.signal))
+      const call = abortable(abort.signal, this.#call(abort.signal))
+      this.#running = Promise.allSettled([call])
+      return call
     })
     return { result, abort, callers: 0 }
   }

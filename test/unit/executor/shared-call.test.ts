@@ -2,13 +2,18 @@ import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { SharedCall } from '../../../src/executor/dockerd/shared-call.js'
+import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 const never = new AbortController().signal
 
 function setup() {
   const calls: { readonly signal: AbortSignal; readonly answer: (text: string) => void }[] = []
-  const shared = new SharedCall((signal) => new Promise<string>((answer) => calls.push({ signal, answer })))
-  return { calls, shared }
+  const env = new SimulatedEnv()
+  const shared = new SharedCall(
+    env,
+    (signal) => new Promise<string>((answer) => calls.push({ signal, answer })),
+  )
+  return { env, calls, shared }
 }
 
 describe('a shared call', () => {
@@ -23,6 +28,20 @@ describe('a shared call', () => {
     assert.equal(calls.length, 2)
     assert.deepEqual(await Promise.all([early, ...late]), ['old', 'new', 'new'])
     assert.equal(shared.hasCallers, false)
+  })
+
+  it('lets later callers pass a call that hangs', async () => {
+    const { env, calls, shared } = setup()
+    void shared.run(never)
+    await setImmediate()
+    const late = [shared.run(never), shared.run(never)]
+    await env.advanceAsync(10_000)
+    assert.equal(calls.length, 2)
+    calls[1]?.answer('new')
+    assert.deepEqual(await Promise.all(late), ['new', 'new'])
+    void shared.run(never)
+    await setImmediate()
+    assert.equal(calls.length, 3)
   })
 
   it('goes on until its last caller gives up, and then holds up nobody', async () => {
