@@ -17,6 +17,8 @@ export class DnsConfigFile {
   readonly #file: BootFile<DnsConfig>
   /** How much may be appended. Zero if the end of the file is unknown. */
   #roomBytes = 0
+  /** The file has lines of changes, or lacks a change. */
+  #needsRewrite = false
 
   constructor(path: string) {
     this.#path = path
@@ -26,6 +28,7 @@ export class DnsConfigFile {
   async read(): Promise<DnsConfig> {
     const [whole, ...changes] = (await this.#file.readText())?.split('\n') ?? []
     if (whole === undefined) return emptyDnsConfig
+    this.#needsRewrite = changes.length > 0
     const state = new DnsState()
     state.apply(diffDns(emptyDnsConfig, JSON.parse(whole) as DnsConfig))
     for (const line of changes) {
@@ -40,17 +43,26 @@ export class DnsConfigFile {
     const line = `\n${JSON.stringify(change)}${endOfLine}`
     const roomBytes = this.#roomBytes - line.length
     this.#roomBytes = 0
-    if (roomBytes < 0) {
-      await this.#file.write(config)
-      this.#roomBytes = JSON.stringify(config).length + slackBytes
-    } else {
-      await appendFile(this.#path, line, { mode: 0o600 })
-      this.#roomBytes = roomBytes
-    }
+    this.#needsRewrite = true
+    if (roomBytes < 0) return this.compact(config)
+    await appendFile(this.#path, line, { mode: 0o600 })
+    this.#roomBytes = roomBytes
+  }
+
+  /**
+   * Leaves only a whole configuration in the file. An older skepd cannot read lines of changes.
+   * @param config that of the previous call.
+   */
+  async compact(config: DnsConfig): Promise<void> {
+    if (!this.#needsRewrite) return
+    await this.#file.write(config)
+    this.#needsRewrite = false
+    this.#roomBytes = JSON.stringify(config).length + slackBytes
   }
 
   remove(): Promise<void> {
     this.#roomBytes = 0
+    this.#needsRewrite = false
     return this.#file.remove()
   }
 }

@@ -16,7 +16,7 @@ export class DnsSupervisor {
   readonly #file: DnsConfigFile
   readonly #work = new Merging(() => this.#sync())
   #input: DnsInput | undefined
-  /** The content of the file. */
+  /** What the monitor serves. */
   #config: DnsConfig | undefined
   #monitor: MonitorProcess | undefined
   /** Why no monitor runs. */
@@ -59,7 +59,20 @@ export class DnsSupervisor {
 
   /** Leaves the processes running. */
   close(): Promise<void> {
-    return this.#work.alone(async () => this.#release())
+    return this.#work.alone(async () => {
+      this.#release()
+      if (this.#config !== undefined) await this.#store(this.#file.compact(this.#config))
+    })
+  }
+
+  /** Only the next skepd reads the file, so a full disk must not keep changes from the server. */
+  async #store(written: Promise<void>): Promise<void> {
+    await written.catch((error: unknown) => {
+      this.#env.log.warn(
+        { err: errorText(error) },
+        'dns: cannot store the names; retrying with the next change',
+      )
+    })
   }
 
   #release(): void {
@@ -89,7 +102,7 @@ export class DnsSupervisor {
     const config = planDns(input, this.#config)
     const change = diffDns(this.#config, config)
     const hasChanged = !changesNothing(change)
-    if (hasChanged) await this.#file.write(config, change)
+    if (hasChanged) await this.#store(this.#file.write(config, change))
     this.#config = config
     if (hasChanged) await this.#monitor?.change(change)
     if (this.#monitor?.isAlive === true || config.sandboxes.length === 0) return

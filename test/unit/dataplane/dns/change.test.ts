@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { BootFile } from '../../../../src/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../src/dataplane/dns/change.js'
 import { DnsConfigFile } from '../../../../src/dataplane/dns/config-file.js'
 import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../src/dataplane/dns/config.js'
+import { DnsSupervisor } from '../../../../src/dataplane/dns/supervisor.js'
 import { endpoint, networkTable, networkTables, service } from '../../../lib/network-tables.js'
-import { seededRandom } from '../../../lib/simulated-env.js'
+import { seededRandom, SimulatedEnv } from '../../../lib/simulated-env.js'
 
 /** A host with these containers, which take turns among the networks. */
 function hostWith(numbers: readonly number[], networkCount: number, version = ''): DnsConfig {
@@ -90,5 +92,27 @@ test(
     for (let round = 0; round < 20; round++) await write(hostWith(upTo(round % 2 === 0 ? 1 : 60), 2))
     assert.ok(statSync(path).size < 150_000)
     await assertHolds(last)
+  },
+)
+
+test(
+  'a file that cannot be written fails no container, and a stop leaves a file that an older skepd can read',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
+    t.after(() => rmSync(folder, { recursive: true }))
+    const path = join(folder, 'dns.json')
+    const file = new DnsConfigFile(path)
+    const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
+    await file.write(first, diffDns(emptyDnsConfig, first))
+    await file.write(second, diffDns(first, second))
+
+    const supervisor = new DnsSupervisor(new SimulatedEnv(), folder)
+    mkdirSync(`${path}.new`)
+    await supervisor.update({ tables: undefined, networks: new Map(), endpoints: [], announced: new Set() })
+    assert.equal(supervisor.problem('/ns/1'), undefined)
+    rmSync(`${path}.new`, { recursive: true })
+    await supervisor.close()
+    assert.deepEqual(await new BootFile(path).read(), emptyDnsConfig)
   },
 )
