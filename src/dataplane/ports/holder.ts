@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { isDeepStrictEqual } from 'node:util'
-import type { Env } from '../../env/env.js'
+import { sleep, type Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { isIpv6 } from '../addresses.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type HostPortClaim } from '../plan/published.js'
@@ -24,6 +24,14 @@ interface Holding {
 }
 
 /**
+ * A program that another thread is starting has copies of all sockets until its `exec`. So a port that skepd has just
+ * released may stay in use for a moment.
+ */
+const release = { waitMs: 1000, pauseMs: 5 }
+
+const portOf = ({ protocol, port }: HostPortClaim) => `${port}/${protocol}`
+
+/**
  * Holds the ports of this host that lead to containers, so that no other program can take them, and finds those that
  * another program has: `--publish 22:22` must not cut off ssh.
  */
@@ -32,6 +40,8 @@ export class PortHolder {
   readonly #interfaces: () => Interfaces
   readonly #holdings = new Map<string, Holding>()
   readonly #calls = new SerialQueue()
+  /** Until when a port that the current call has released may still be in use, by `portOf`. */
+  readonly #releasedUntilMs = new Map<string, number>()
 
   constructor({ env, interfaces = networkInterfaces }: PortHolderOptions) {
     this.#env = env
@@ -55,9 +65,11 @@ export class PortHolder {
 
   async #holdAll(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
     const wanted = new Map(claims.map((claim) => [claimKey(claim), claim]))
+    this.#releasedUntilMs.clear()
     for (const [key, { claim, sockets }] of this.#holdings) {
       if (wanted.has(key) && isDeepStrictEqual(wanted.get(key)?.container, claim.container)) continue
       for (const socket of sockets.values()) socket.close()
+      if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
     }
     // With hundreds of containers, the list takes many milliseconds. Most calls do not need it.
@@ -126,7 +138,8 @@ export class PortHolder {
    * same socket.
    * @returns why it failed.
    */
-  async #open({ claim, sockets }: Holding, address: string, target: string): Promise<string | undefined> {
+  async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
+    const { claim, sockets } = holding
     try {
       const socket = await openForwarding(this.#env, {
         protocol: claim.protocol === 'udp' ? 'udp' : 'tcp',
@@ -140,7 +153,11 @@ export class PortHolder {
       return undefined
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
-      return code === 'EADDRINUSE' ? 'another program has it' : message
+      if (code !== 'EADDRINUSE') return message
+      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portOf(claim)) ?? -Infinity))
+        return 'another program has it'
+      await sleep(this.#env, release.pauseMs)
+      return this.#open(holding, address, target)
     }
   }
 }

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readdirSync, readlinkSync } from 'node:fs'
+import { test } from 'node:test'
+import { PortHolder } from '../../src/dataplane/ports/holder.js'
+import { SimulatedEnv } from '../lib/simulated-env.js'
+import { eventually } from '../lib/eventually.js'
+import { needs } from '../lib/needs.js'
+import { enterOwnNetwork } from '../lib/own-network.js'
+
+const skip = needs('netns')
+if (skip === false) enterOwnNetwork(import.meta.url)
+
+function openSockets(): readonly number[] {
+  const isSocket = (fd: string) => {
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`).startsWith('socket:')
+    } catch (error) {
+      // The listing's own descriptor.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
+      throw error
+    }
+  }
+  return readdirSync('/proc/self/fd').filter(isSocket).map(Number)
+}
+
+test('a port moves to other addresses while a starting program still has its socket', { skip }, async () => {
+  const env = new SimulatedEnv()
+  const holder = new PortHolder({ env })
+  const others = openSockets()
+  await holder.hold([{ protocol: 'tcp', port: 8080, at: [] }])
+  const sockets = openSockets().filter((fd) => !others.includes(fd))
+  const program = spawn('sleep', ['600'], { stdio: ['ignore', 'ignore', 'ignore', ...sockets] })
+  let isDone = false
+  const held = holder
+    .hold([{ protocol: 'tcp', port: 8080, at: ['127.0.0.1'] }])
+    .finally(() => (isDone = true))
+  await eventually('the first attempt', () => isDone || env.nextDueMs() !== undefined)
+  program.kill()
+  await once(program, 'exit')
+  await env.advanceAsync(100)
+  const addresses = [...(await held).values()]
+  holder.close()
+  assert.deepEqual(addresses, [['127.0.0.1']])
+})
