@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execSync } from 'node:child_process'
-import { readFileSync, realpathSync } from 'node:fs'
+import { readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { HostPrograms } from '../../src/dataplane/apply/programs.js'
 import { namespaceOf, type DataPath } from '../../src/dataplane/interface.js'
@@ -22,6 +22,7 @@ const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
 const sweepMs = 5000
+const forwarding = '/proc/sys/net/ipv4/ip_forward'
 const namespace = namespaceOf(network.id)
 const inside = `nsenter --net=/run/netns/${namespace}`
 const ingress = {
@@ -42,7 +43,11 @@ const suspicions = () => timers.logged.filter((line) => /suspecting drift|readin
 function tables(...local: readonly number[]): NetworkTables {
   const endpoints = [endpoint(2, 13), ...local.map((last) => endpoint(1, last))]
   const inIngress = endpoints.map((one, at) => ({ ...one, addresses: [`10.0.0.${at + 10}`] }))
-  const published = { ...service, ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080 } as const] }
+  const published = {
+    ...service,
+    ports: [8080, 8081].map((PublishedPort) => ({ Protocol: 'tcp', TargetPort: 80, PublishedPort }) as const),
+    options: { ...service.options, publishAddr: ['8081=lan0'] },
+  }
   const byId = <T extends { id: string }>(all: readonly T[]) => new Map(all.map((one) => [one.id, one]))
   return {
     nodeId: 'node1',
@@ -160,6 +165,27 @@ const silent = {
 for (const [what, damage] of Object.entries(silent))
   test(`the next sweep repairs ${what}`, { skip }, () => assertRepaired(damage, sweepMs))
 
+test('forwarding returns without a comparison', { skip }, async () => {
+  const pid = lastPid()
+  writeFileSync(forwarding, '0')
+  await eventually('forwarding', () => readFileSync(forwarding, 'utf8') === '1\n')
+  await timers.quiet()
+  assert.equal(lastPid(), pid)
+})
+
+test('a fight over a route does not delay the repair of rules', { skip }, async () => {
+  const route = () => sh('ip route show 242.0.0.11')
+  do {
+    sh('ip route del 242.0.0.11')
+    await timers.quiet()
+  } while (route() !== '')
+  sh('nft delete table inet skep')
+  await eventually('the table', () => sh('nft list tables').includes('inet skep'))
+  timers.fire(sweepMs)
+  await eventually('the route', () => route() !== '')
+  await timers.quiet()
+})
+
 test('those repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
 
 test('a foreign change amid our own is repaired', { skip }, async () => {
@@ -194,6 +220,15 @@ test("the plans follow the host's MTU, addresses and firewall", { skip }, async 
   await eventually('the end of the warning', () => dataPath.description.warnings === undefined)
 })
 
+test('a port is published at an interface when its cable is plugged in', { skip }, async () => {
+  timers.skip(60_000)
+  sh('ip link add lan0 up type veth peer name vethcable; ip addr add 10.201.0.1/24 dev lan0')
+  await timers.quiet()
+  timers.skip(60_000)
+  sh('ip link set vethcable up')
+  await eventually('the rule', () => sh('nft list table inet skep').includes('10.201.0.1'))
+})
+
 test('the rule for probes of the host returns, once', { skip }, async () => {
   const responder = new ProbeResponder(timers.env, new HostPrograms(), await loadLibc())
   await responder.respondAs({ nodeId: 'node1', port: 4789 })
@@ -222,7 +257,7 @@ test(
     sh(`mount --bind ${legacy} ${realpathSync(findProgram('iptables') ?? '')}`)
     await dataPath.reconcile()
     timers.fire(sweepMs)
-    for (const damage of ['iptables -F', 'ip6tables -R FORWARD 1 -i other -j ACCEPT'])
+    for (const damage of ['iptables -F', 'iptables -F', 'ip6tables -R FORWARD 1 -i other -j ACCEPT'])
       await assertRepaired(damage)
   },
 )

@@ -118,6 +118,12 @@ export class Namespace {
     this.#stale.addGone(addresses)
   }
 
+  /** @param settings such as `net.ipv4.ip_forward=1`. */
+  async setSysctls(settings: readonly string[]): Promise<void> {
+    if (settings.length === 0) return
+    await this.#programs.run(...enter(this.#name, 'sysctl', ['-q', '-w', ...settings]))
+  }
+
   async apply(wanted: WantedNamespace): Promise<void> {
     // Somebody may have deleted the name since, and a container's interface is made by it.
     if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
@@ -262,14 +268,14 @@ export class Namespace {
       work.catch((error: unknown) => {
         errors.push(asError(error))
       })
-    await step(this.#sysctl(changes.sysctls))
+    await step(this.setSysctls(changes.sysctls))
     await step(this.#ip(changes.deletedLinks.map((name) => `link del ${name}`)))
     for (const [name, words] of changes.newLinks) await step(this.#addLink(name, words))
     await Promise.all([
       step(this.#batches({ ...changes.add, bridge: [] })),
       step(addPeers(changes.add.bridge)),
     ])
-    await step(this.#sysctl(changes.deviceSysctls))
+    await step(this.setSysctls(changes.deviceSysctls))
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
     await step(this.#batches(changes.remove))
     await step(this.#stale.forget())
@@ -296,11 +302,6 @@ export class Namespace {
     if (lines.length === 0) return
     const args = [...inNamespace(this.#name), ...options, '-force', '-batch', '-']
     await this.#programs.run(program, args, `${lines.join('\n')}\n`)
-  }
-
-  async #sysctl(settings: readonly string[]): Promise<void> {
-    if (settings.length === 0) return
-    await this.#programs.run(...enter(this.#name, 'sysctl', ['-q', '-w', ...settings]))
   }
 
   /** A device is made from the host's namespace, where a VXLAN device then has its socket. */

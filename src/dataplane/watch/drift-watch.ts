@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { Iptables } from '../apply/iptables.js'
 import { namespacePath } from '../apply/kernel.js'
-import type { Applied } from '../apply/namespace.js'
+import type { Applied, Namespace } from '../apply/namespace.js'
 import type { Programs } from '../apply/programs.js'
 import type { Libc } from '../netlink/libc.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
@@ -24,6 +24,8 @@ const partsAtOnce = 20
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
 /** A fight with another program ends up at one round for each sweep. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
+/** Costs no program. On some hosts, udev changes the sysctls of each new container's interface. */
+const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const lookingAtHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 
@@ -38,15 +40,16 @@ export interface DriftTarget {
   tend(): Promise<void>
 }
 
-/** Rules have repairs of their own, because a comparison of a large host takes longer than they may be missing. */
-type Damage = 'nftables' | 'iptables' | 'anything'
+/**
+ * Rules and sysctls have repairs of their own, because a comparison of a large host takes longer than they may be wrong.
+ * Each kind has its own pace, so that a fight over one does not delay the others.
+ */
+type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
 interface WatchedPart {
   readonly watch: NamespaceWatch
   readonly judge: Paced
-  readonly repair: Paced
-  /** For the next repair. */
-  readonly damage: Set<Damage>
+  readonly repairs: Readonly<Record<Damage, Paced>>
   /** Of the latest plan. */
   wanted: Pick<WantedNamespace, 'iptables' | 'isIncomplete'>
 }
@@ -114,7 +117,7 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     part?.watch.close()
     part?.judge.stop()
-    part?.repair.stop()
+    for (const repair of Object.values(part?.repairs ?? {})) repair.stop()
     this.#watched.delete(id)
     this.#unwatchable.delete(id)
   }
@@ -130,9 +133,15 @@ export class DriftWatch implements PartObserver {
   #open(libc: Libc, id: string, path: string | undefined, transactions: number): void {
     this.#watched.set(id, {
       watch: new NamespaceWatch(libc, path, transactions, (topic) => this.#onChange(id, topic)),
-      judge: this.#paced(judging, () => this.#judge(id, (watch, applied) => watch.findDrift(applied))),
-      repair: this.#paced(repairing, () => this.#repair(id)),
-      damage: new Set(),
+      judge: this.#paced(judging, () => this.#judge(id, 'notified')),
+      repairs: {
+        nftables: this.#paced(repairing, () => this.#reloadRules(id)),
+        iptables: this.#paced(repairing, () => this.#restore(id, () => this.#restoreIptables(id))),
+        sysctls: this.#paced(restoringSysctls, () =>
+          this.#restore(id, (namespace) => this.#restoreSysctls(id, namespace)),
+        ),
+        anything: this.#paced(repairing, () => this.#target.parts().repair([id])),
+      },
       wanted: {},
     })
     if (id !== hostPart) return
@@ -146,17 +155,19 @@ export class DriftWatch implements PartObserver {
     else this.doubtHost()
   }
 
-  /** @param find returns the reason to compare the part, if there is one. */
-  async #judge(
-    id: string,
-    find: (watch: NamespaceWatch, applied: Applied) => string | undefined,
-  ): Promise<void> {
+  /** @param changes `silent`: also those that the kernel does not report. */
+  async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
     await this.#target.parts().between(id, ({ applied }) => {
       const watch = this.#watched.get(id)?.watch
       if (watch === undefined) return
       try {
+        if (changes === 'silent' && !watch.isCurrent) {
+          this.#doubt(id, 'anything', 'the name of the namespace')
+          return
+        }
         if (watch.hasForeignRules(applied)) this.#doubt(id, 'nftables')
-        const reason = find(watch, applied)
+        const reason = watch.findDrift(applied)
+        if (watch.hasForeignSysctls(applied, changes)) this.#doubt(id, 'sysctls')
         if (reason !== undefined) this.#doubt(id, 'anything', reason)
       } catch (error) {
         this.#doubt(id, 'anything', errorText(error))
@@ -166,30 +177,41 @@ export class DriftWatch implements PartObserver {
 
   #doubt(id: string, damage: Damage, reason: string = damage): void {
     this.#env.log.debug({ networkId: id, reason }, 'dataplane: suspecting drift')
-    const part = this.#watched.get(id)
-    part?.damage.add(damage)
-    part?.repair.request()
+    this.#watched.get(id)?.repairs[damage].request()
   }
 
-  async #repair(id: string): Promise<void> {
-    const part = this.#watched.get(id)
-    if (part === undefined) return
+  async #reloadRules(id: string): Promise<void> {
     const parts = this.#target.parts()
-    if (part.damage.delete('nftables')) {
-      await parts.between(id, (namespace) => namespace.doubtRules())
-      await parts.apply([id])
-      parts.noteRepairs(id, ['changed nftables rules'])
+    await parts.between(id, (namespace) => namespace.doubtRules())
+    await parts.apply([id])
+    parts.noteRepairs(id, ['changed nftables rules'])
+  }
+
+  /** @param work returns what it has repaired. */
+  async #restore(id: string, work: (namespace: Namespace) => Promise<readonly string[]>): Promise<void> {
+    const parts = this.#target.parts()
+    try {
+      parts.noteRepairs(id, (await parts.between(id, work)) ?? [])
+    } catch (error) {
+      // The comparison reports the failure, and the sweeps retry it.
+      this.#doubt(id, 'anything', errorText(error))
     }
-    if (part.damage.delete('iptables')) {
-      try {
-        const found = await parts.between(id, () => this.#iptables.repair(part.wanted.iptables ?? []))
-        parts.noteRepairs(id, found ?? [])
-      } catch {
-        // The comparison reports the failure, and the sweeps retry it.
-        part.damage.add('anything')
-      }
-    }
-    if (part.damage.delete('anything')) await parts.repair([id])
+  }
+
+  async #restoreIptables(id: string): Promise<readonly string[]> {
+    // The part may have been removed while this waited for its turn.
+    const wanted = this.#watched.get(id)?.wanted.iptables
+    if (wanted === undefined) return []
+    const found = await this.#iptables.repair(wanted)
+    // The same damage again would look like no change.
+    this.#legacy?.doubt()
+    return found
+  }
+
+  async #restoreSysctls(id: string, namespace: Namespace): Promise<readonly string[]> {
+    const changed = this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? []
+    await namespace.setSysctls(changed)
+    return changed.map((setting) => `changed sysctl ${setting.replace('=', ' ')}`)
   }
 
   async #checkIptables(): Promise<void> {
@@ -222,8 +244,7 @@ export class DriftWatch implements PartObserver {
     )
     if (this.#watched.has(hostPart)) this.#findLegacyTables()
     else if (ids.length > 0) this.doubtHost()
-    for (const id of this.#watched.keys())
-      void this.#judge(id, (watch, applied) => watch.findSilentDrift(applied))
+    for (const id of this.#watched.keys()) void this.#judge(id, 'silent')
     const networks = polled.filter((id) => id !== hostPart)
     const from = this.#polledTurn < networks.length ? this.#polledTurn : 0
     this.#polledTurn = from + partsAtOnce

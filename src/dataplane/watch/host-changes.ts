@@ -10,6 +10,8 @@ const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHos
 /** A new link matters only when it gets an address or a route. */
 export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
   if (before === undefined || isOfContainer(link.name)) return false
+  // Node.js lists the addresses of a link only while it has a carrier.
+  if (link.isRunning && !before.isRunning) return true
   return link.name !== before.name || link.mtu !== before.mtu || link.isUp !== before.isUp
 }
 

@@ -47,6 +47,11 @@ export class LegacyIptables {
     })
   }
 
+  /** Makes the next `hasChanged` return true. */
+  doubt(): void {
+    this.#fingerprint = ''
+  }
+
   /** Whether the rules differ from those of the last call. */
   hasChanged(): boolean {
     const before = this.#fingerprint

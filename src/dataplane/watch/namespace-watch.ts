@@ -75,27 +75,36 @@ export class NamespaceWatch {
     return this.#transactions.take() > own
   }
 
-  /** Judges all other changes since the last call. @returns the reason to compare the namespace, if there is one. */
+  /** Judges the changes of links and entries since the last call. @returns the reason to compare the namespace, if any. */
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()
-    const [entries, settings, isOverrun] = [this.#entries, this.#settings, this.#isOverrun]
+    const [entries, isOverrun] = [this.#entries, this.#isOverrun]
     this.#entries = new EntryChanges(this.#isHost)
-    this.#settings = new Set()
     this.#isOverrun = false
     if (isOverrun) {
       this.#listLinks()
       return 'lost notifications'
     }
-    if (applied === undefined) return entries.isEmpty && settings.size === 0 ? undefined : 'a change'
-    const entry = entries.firstDifference(applied)
-    if (entry !== undefined || settings.size === 0) return entry
-    return this.#sysctls.firstDifference(applied.sysctls, (key) => settings.has(deviceOfSysctl(key)))
+    if (applied !== undefined) return entries.firstDifference(applied)
+    return entries.isEmpty && this.#settings.size === 0 ? undefined : 'a change'
   }
 
-  /** As `findDrift`, for changes that the kernel does not report. */
-  findSilentDrift({ entries: applied }: Applied): string | undefined {
-    if (!this.isCurrent) return 'the name of the namespace'
-    return applied && this.#sysctls.firstDifference(applied.sysctls, (key) => !isNotified(key))
+  /**
+   * Judges the sysctls that the kernel has reported since the last call. Call it after `findDrift`.
+   * @param changes `silent`: also reads those that the kernel never reports.
+   */
+  hasForeignSysctls({ entries }: Applied, changes: 'notified' | 'silent'): boolean {
+    const settings = this.#settings
+    this.#settings = new Set()
+    if (entries === undefined || (changes === 'notified' && settings.size === 0)) return false
+    const isChecked = (key: string) =>
+      (changes === 'silent' && !isNotified(key)) || (settings.size > 0 && settings.has(deviceOfSysctl(key)))
+    return this.#sysctls.differences(entries.sysctls, isChecked).length > 0
+  }
+
+  /** The applied sysctls that have another value now, as `net.ipv4.ip_forward=1`. */
+  changedSysctls({ entries }: Applied): readonly string[] {
+    return entries === undefined ? [] : this.#sysctls.differences(entries.sysctls, () => true)
   }
 
   close(): void {

@@ -12,6 +12,8 @@ export interface LinkEvent {
   readonly name: string
   readonly isDeleted: boolean
   readonly isUp: boolean
+  /** It is up and has a carrier. */
+  readonly isRunning: boolean
   readonly mtu: string
   /** As `linkWords`. Undefined for kinds of links that no plan has. */
   readonly words: string | undefined
@@ -73,6 +75,7 @@ const IFLA = { address: 1, name: 3, mtu: 4, info: 18 }
 const IFLA_INFO = { kind: 1, data: 2 }
 const IFLA_VXLAN = { id: 1, local: 4, learning: 7, port: 15, local6: 17 }
 const IFF_UP = 1
+const IFF_RUNNING = 0x40
 
 function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
   // Bridges report their ports with the same types.
@@ -85,6 +88,7 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
     name,
     isDeleted,
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
+    isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
     mtu: String(u32(attributes.get(IFLA.mtu))),
     words: wordsOf(name, attributes),
   }

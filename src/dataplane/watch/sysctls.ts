@@ -20,16 +20,17 @@ export class Sysctls {
   }
 
   /**
-   * Names a sysctl that differs from `applied`, if there is one.
+   * The sysctls of `applied` that have another value now, as `net.ipv4.ip_forward=1`.
    * @param isChecked selects the keys to read.
    */
-  firstDifference(applied: KernelEntry, isChecked: (key: string) => boolean): string | undefined {
+  differences(applied: KernelEntry, isChecked: (key: string) => boolean): readonly string[] {
     for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
+    const settings: string[] = []
     for (const [key, value] of applied) {
       // An open file is dead if its device was made again.
-      if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) return `sysctl ${key}`
+      if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) settings.push(`${key}=${value}`)
     }
-    return undefined
+    return settings
   }
 
   close(): void {
