@@ -5,22 +5,29 @@ interface Definition {
   readonly name: string
   readonly unit: string
   readonly moreIsBetter?: true
+  /** It means nothing for the other contenders. */
+  readonly isSkepOnly?: true
   /** Skep's goal, from the figures of Docker's swarm and of `docker run`. They are NaN if they were not measured. */
   readonly goal?: (swarm: number, run: number) => number
 }
 
 const definitions = {
   first: { name: 'first task in a new network', unit: 'ms', goal: (swarm) => 0.5 * swarm },
+  firstShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
   scale: { name: 'scale from 1 to 31 replicas', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  scaleShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
   networks: { name: '30 networks with one service each', unit: 'ms', goal: (swarm) => 0.7 * swarm },
+  networksShare: { name: "  Skep's share of the CPU time", unit: '%', isSkepOnly: true },
   remove: { name: 'remove 31 replicas', unit: 'ms', goal: (swarm) => 0.6 * swarm },
   update: { name: 'rolling update of 30 replicas', unit: 'ms', goal: (swarm) => swarm },
   reboot: { name: 'reboot until 30 tasks serve', unit: 'ms', goal: (swarm) => swarm },
   idleCpu: { name: 'idle CPU, all processes', unit: '%', goal: (swarm) => swarm + 1 },
   idleStarts: { name: 'idle: new processes and threads', unit: '/min', goal: (_, run) => run + 30 },
   allMemory: { name: 'memory of all daemons', unit: 'MB' },
-  managerMemory: { name: "Skep's memory on a manager", unit: 'MB', goal: () => 120 },
+  managerMemory: { name: "Skep's memory on a manager", unit: 'MB', goal: () => 120, isSkepOnly: true },
+  managerAnonymous: { name: '  without the pages of programs', unit: 'MB', isSkepOnly: true },
   workerMemory: { name: "Skep's memory on a worker", unit: 'MB', goal: () => 80 },
+  workerAnonymous: { name: '  without the pages of programs', unit: 'MB' },
   dnsLatency: { name: 'DNS, a service: latency', unit: 'µs', goal: (swarm) => swarm },
   dnsRate: { name: 'DNS, a service: queries', unit: '/s', moreIsBetter: true, goal: (swarm) => swarm },
   forwardedLatency: { name: 'DNS, another name: latency', unit: 'µs', goal: (swarm) => swarm },
@@ -35,6 +42,8 @@ const definitions = {
   taskGrowth: { name: 'large by empty host: time', unit: '×', goal: () => 1.5 },
   taskCpuGrowth: { name: 'large by empty host: CPU', unit: '×', goal: () => 1.5 },
   largeIdleCpu: { name: 'idle CPU of the large host', unit: '%', goal: () => 3 },
+  largeIdleSkepCpu: { name: "  Skep's processes", unit: '%' },
+  largeRepair: { name: "repair of the large host's rules", unit: 'ms', goal: () => 1000 },
 } satisfies Record<string, Definition>
 
 export type Figures = Partial<Record<keyof typeof definitions, number>>
@@ -42,8 +51,9 @@ export type Figures = Partial<Record<keyof typeof definitions, number>>
 /** One row for each figure that a contender has. @param engine the version of Docker. */
 export function rowsOf(engine: string, measured: Readonly<Record<Contender, Figures>>): readonly Row[] {
   return (Object.keys(definitions) as (keyof Figures)[]).flatMap((key) => {
-    const { name, unit, moreIsBetter, goal }: Definition = definitions[key]
-    const [skepd = NaN, swarm = NaN, run = NaN] = [measured.skep[key], measured.swarm[key], measured.run[key]]
+    const { name, unit, moreIsBetter, isSkepOnly, goal }: Definition = definitions[key]
+    const skepd = measured.skep[key] ?? NaN
+    const [swarm = NaN, run = NaN] = isSkepOnly === true ? [] : [measured.swarm[key], measured.run[key]]
     if ([skepd, swarm, run].every(Number.isNaN)) return []
     return {
       name: `${engine}: ${name}`,

@@ -1,4 +1,5 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { basename } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Host } from '../../test/lib/host.js'
 
@@ -6,55 +7,63 @@ import type { Host } from '../../test/lib/host.js'
 
 const ticksPerSecond = 100
 
-/** A process can end while it is read. Its parent then has its CPU time. */
-function readOfAll(host: Host, file: string): readonly { name: string; text: string }[] {
+/** The programs of each group of processes. */
+const groups = { skep: /^node$/, daemons: /^(node|dockerd|containerd)$/, all: /./ }
+type Group = keyof typeof groups
+
+/** Adds up a figure of a file in `/proc/PID`. */
+function sumOf(host: Host, group: Group, file: string, figureOf: (text: string) => number): number {
   const proc = host.path('/proc')
-  return readdirSync(proc)
-    .filter((entry) => /^\d+$/.test(entry))
-    .flatMap((pid) => {
-      try {
-        const name = readFileSync(`${proc}/${pid}/comm`, 'utf8').trim()
-        return [{ name, text: readFileSync(`${proc}/${pid}/${file}`, 'utf8') }]
-      } catch {
-        return []
-      }
-    })
+  let sum = 0
+  for (const pid of readdirSync(proc).filter((entry) => /^\d+$/.test(entry))) {
+    try {
+      if (groups[group].test(basename(readlinkSync(`${proc}/${pid}/exe`))))
+        sum += figureOf(readFileSync(`${proc}/${pid}/${file}`, 'utf8'))
+    } catch {
+      // The process has ended. Its parent gets its CPU time.
+    }
+  }
+  return sum
 }
 
-const sum = (figures: readonly number[]) => figures.reduce((total, figure) => total + figure, 0)
+/** CPU time of the processes, and of their children that have ended. */
+export function cpuMs(host: Host, group: Group = 'all'): number {
+  const ticks = sumOf(host, group, 'stat', (text) => {
+    const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
+    return fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0)
+  })
+  return (ticks * 1000) / ticksPerSecond
+}
 
-/** CPU time of all processes of the host, and of their children that have ended. */
-export function cpuMs(host: Host): number {
-  const fields = readOfAll(host, 'stat').map(({ text }) => text.slice(text.lastIndexOf(')') + 2).split(' '))
-  return (sum(fields.flatMap((one) => one.slice(11, 15).map(Number))) * 1000) / ticksPerSecond
+/** @returns the result of `work`, and Skep's share in percent of the CPU time that the host used meanwhile. */
+export async function withSkepShare<T>(host: Host, work: () => Promise<T>): Promise<readonly [T, number]> {
+  const [skepMs, allMs] = [cpuMs(host, 'skep'), cpuMs(host)]
+  const result = await work()
+  return [result, (100 * (cpuMs(host, 'skep') - skepMs)) / (cpuMs(host) - allMs)]
 }
 
 export interface IdleUse {
   readonly percentOfCore: number
+  /** Of `percentOfCore`, what Skep's processes use. */
+  readonly skepPercentOfCore: number
   /** Processes and threads. */
   readonly startedPerMinute: number
 }
 
 export async function measureIdle(host: Host, durationMs: number): Promise<IdleUse> {
   const lastPid = async () => Number(await host.exec('cat', '/proc/sys/kernel/ns_last_pid'))
-  const [firstPid, startMs] = [await lastPid(), cpuMs(host)]
+  const [firstPid, allMs, skepMs] = [await lastPid(), cpuMs(host), cpuMs(host, 'skep')]
   await setTimeout(durationMs)
-  const percentOfCore = (100 * (cpuMs(host) - startMs)) / durationMs
-  // The second `cat` takes a PID, too.
-  return { percentOfCore, startedPerMinute: (((await lastPid()) - firstPid - 1) * 60_000) / durationMs }
+  return {
+    percentOfCore: (100 * (cpuMs(host) - allMs)) / durationMs,
+    skepPercentOfCore: (100 * (cpuMs(host, 'skep') - skepMs)) / durationMs,
+    // The second `cat` takes a PID, too.
+    startedPerMinute: (((await lastPid()) - firstPid - 1) * 60_000) / durationMs,
+  }
 }
 
-/** Proportional set sizes in MB. Containers and their shims do not count. */
-export function memoryMb(host: Host): { readonly engine: number; readonly skep: number } {
-  const processes = readOfAll(host, 'smaps_rollup')
-    // The first entry is the host's init.
-    .slice(1)
-    .filter(({ name }) => !/^(sleep|httpd|containerd-shim)/.test(name))
-    .map(({ name, text }) => ({
-      isEngine: /^(dockerd|containerd)/.test(name),
-      mb: Number(/^Pss: +(\d+)/m.exec(text)?.[1] ?? 0) / 1024,
-    }))
-  const of = (isEngine: boolean) =>
-    sum(processes.filter((one) => one.isEngine === isEngine).map(({ mb }) => mb))
-  return { engine: of(true), skep: of(false) }
+/** Proportional set size in MB. `Pss_Anon` leaves out the pages of programs, which the kernel can drop. */
+export function memoryMb(host: Host, group: Group, field: 'Pss' | 'Pss_Anon' = 'Pss'): number {
+  const pattern = new RegExp(`^${field}: +(\\d+)`, 'm')
+  return sumOf(host, group, 'smaps_rollup', (text) => Number(pattern.exec(text)?.[1] ?? 0)) / 1024
 }

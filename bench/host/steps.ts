@@ -5,7 +5,7 @@ import { eventually } from '../../test/lib/eventually.js'
 import { measureDns, resolveOwnService } from './dns.js'
 import type { Figures } from './figures.js'
 import type { Lab } from './lab.js'
-import { measureIdle, memoryMb } from './processes.js'
+import { measureIdle, memoryMb, withSkepShare } from './processes.js'
 
 export const stepNames = ['first', 'scale', 'update', 'remove', 'networks', 'idle', 'dns', 'reboot'] as const
 
@@ -41,24 +41,28 @@ export async function measureSteps(lab: Lab, { steps, idleMs }: StepOptions): Pr
   const { workloads, host } = lab
   const hasAny = (...names: (typeof stepNames)[number][]) => names.some((name) => steps.has(name))
   const figures: Figures = {}
+  async function record(step: 'scale' | 'networks', work: () => Promise<number>): Promise<void> {
+    const [tookMs, share] = await withSkepShare(host, work)
+    figures[step] = tookMs
+    figures[`${step}Share`] = share
+  }
 
-  const firstMs = []
+  const firsts = []
   for (let round = 0; round < (hasAny('first') ? 7 : 1); round++) {
     const name = `first-${round}`
-    firstMs.push(await timeStarts(lab, () => workloads.create(name), 1, 1, name))
+    firsts.push(await withSkepShare(host, () => timeStarts(lab, () => workloads.create(name), 1, 1, name)))
     await lab.time(() => workloads.remove(name), ['destroy', 1])
     await setTimeout(restMs)
   }
-  if (hasAny('first')) figures.first = median(firstMs)
+  if (hasAny('first')) {
+    figures.first = median(firsts.map(([tookMs]) => tookMs))
+    figures.firstShare = median(firsts.map(([, share]) => share))
+  }
 
   if (hasAny('scale', 'update', 'remove')) {
     await timeStarts(lab, () => workloads.create('many'), 1, 1, 'many')
-    figures.scale = await timeStarts(
-      lab,
-      () => workloads.scale('many', replicas),
-      replicas - 1,
-      replicas,
-      'many',
+    await record('scale', () =>
+      timeStarts(lab, () => workloads.scale('many', replicas), replicas - 1, replicas, 'many'),
     )
     await setTimeout(restMs)
     figures.remove = await lab.time(() => workloads.remove('many'), ['destroy', replicas])
@@ -69,13 +73,15 @@ export async function measureSteps(lab: Lab, { steps, idleMs }: StepOptions): Pr
   if (!hasAny('networks', 'idle', 'dns', 'reboot')) return figures
   const names = Array.from({ length: networks }, (_, index) => `service-${index}`)
   const createAll = () => Promise.all(names.map((name) => workloads.create(name)))
-  figures.networks = await timeStarts(lab, createAll, networks, networks)
+  await record('networks', () => timeStarts(lab, createAll, networks, networks))
   if (hasAny('idle')) {
-    await setTimeout(idleMs / 4)
-    const { percentOfCore, startedPerMinute } = await measureIdle(host, idleMs)
-    const { engine, skep } = memoryMb(host)
-    Object.assign(figures, { idleCpu: percentOfCore, idleStarts: startedPerMinute, allMemory: engine + skep })
-    if (skep > 0) figures.managerMemory = skep
+    await setTimeout(idleMs / 2)
+    const idle = await measureIdle(host, idleMs)
+    figures.idleCpu = idle.percentOfCore
+    figures.idleStarts = idle.startedPerMinute
+    figures.allMemory = memoryMb(host, 'daemons')
+    figures.managerMemory = memoryMb(host, 'skep')
+    figures.managerAnonymous = memoryMb(host, 'skep', 'Pss_Anon')
   }
   if (hasAny('dns')) Object.assign(figures, await measureResolver(lab))
   if (hasAny('reboot')) figures.reboot = await measureReboot(lab)

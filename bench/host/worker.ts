@@ -16,12 +16,16 @@ export async function measureWorkerMemory(lab: Lab, idleMs: number): Promise<Fig
   const names = Array.from({ length: 30 }, (_, index) => `service-${index}`)
   await timeStarts(lab, () => Promise.all(names.map((name) => lab.workloads.create(name))), 30, 30)
   await setTimeout(idleMs)
-  return { workerMemory: memoryMb(lab.host).skep }
+  return { workerMemory: memoryMb(lab.host, 'skep'), workerAnonymous: memoryMb(lab.host, 'skep', 'Pss_Anon') }
 }
 
 /** Compares one more task on an empty host and on a large one. */
 export async function measureGrowth(lab: Lab, idleMs: number): Promise<Figures> {
   const services = new Services(lab.manager, lab.host.name)
+  // The default subnet is too small for so many services and tasks.
+  await lab.manager('DELETE', '/networks/ingress')
+  const IPAM = { Config: [{ Subnet: '10.99.0.0/20' }] }
+  await lab.manager('POST', '/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true, IPAM })
   await timeStarts(lab, () => services.create('probe', [8000]), 1, 1)
   const empty = await measureOneMoreTask(lab)
 
@@ -38,7 +42,7 @@ export async function measureGrowth(lab: Lab, idleMs: number): Promise<Figures> 
   const containers = large.networks * large.replicas
   await timeStarts(lab, fill, containers, containers + 1)
   await setTimeout(idleMs / 2)
-  const { percentOfCore } = await measureIdle(lab.host, idleMs)
+  const { percentOfCore, skepPercentOfCore } = await measureIdle(lab.host, idleMs)
   const full = await measureOneMoreTask(lab)
   crowd.assertRunning()
   return {
@@ -47,6 +51,8 @@ export async function measureGrowth(lab: Lab, idleMs: number): Promise<Figures> 
     taskGrowth: full.tookMs / empty.tookMs,
     taskCpuGrowth: full.cpuMs / empty.cpuMs,
     largeIdleCpu: percentOfCore,
+    largeIdleSkepCpu: skepPercentOfCore,
+    largeRepair: await measureRepair(lab),
   }
 }
 
@@ -63,4 +69,14 @@ async function measureOneMoreTask(lab: Lab): Promise<{ tookMs: number; cpuMs: nu
     await lab.time(() => workloads.scale('probe', 1), ['destroy', 1])
   }
   return { tookMs: median(times), cpuMs: median(cpuTimes) }
+}
+
+/** The time in ms until Skep's table is back after someone has deleted it. */
+async function measureRepair({ host }: Lab): Promise<number> {
+  await host.exec('nft', 'delete', 'table', 'inet', 'skep')
+  const startMs = performance.now()
+  await eventually("Skep's table", async () =>
+    /^table inet skep$/m.test(await host.exec('nft', 'list', 'tables')),
+  )
+  return performance.now() - startMs
 }
