@@ -34,6 +34,17 @@ test('a socket makes requests in another namespace, and the thread stays in its 
   socket.close()
 })
 
+test('work in a namespace returns to the one that the thread was in before', { skip }, async () => {
+  ip('netns add outer', 'netns add inner')
+  const libc = await loadLibc()
+  const current = () => readlinkSync('/proc/thread-self/ns/net')
+  libc.inNamespace('/run/netns/outer', () => {
+    const outer = current()
+    assert.notEqual(libc.inNamespace('/run/netns/inner', current), outer)
+    assert.equal(current(), outer)
+  })
+})
+
 test('a listener learns of an overrun, and gets notifications after it', { skip }, async () => {
   const socket = new NetlinkSocket(await loadLibc(), {
     protocol: 'route',

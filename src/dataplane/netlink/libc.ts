@@ -38,7 +38,14 @@ function bindAll(koffi: typeof Koffi) {
     }
   }
   const setns = bind('int', 'setns', 'int, int')
-  const home = openSync('/proc/thread-self/ns/net', 'r')
+  const enter = (path: string) => {
+    const fd = openSync(path, 'r')
+    try {
+      setns(fd, CLONE_NEWNET)
+    } finally {
+      closeSync(fd)
+    }
+  }
   return {
     bind,
     /** Binds a function that runs in a thread of libuv's pool. It resolves with the result, whatever that means. */
@@ -60,16 +67,14 @@ function bindAll(koffi: typeof Koffi) {
      */
     inNamespace<T>(path: string | undefined, work: () => T): T {
       if (path === undefined) return work()
-      const fd = openSync(path, 'r')
+      // Not always the host's: the DNS monitor stays in a container's namespace until Node.js has created a socket.
+      const previous = openSync('/proc/thread-self/ns/net', 'r')
       try {
-        setns(fd, CLONE_NEWNET)
-      } finally {
-        closeSync(fd)
-      }
-      try {
+        enter(path)
         return work()
       } finally {
-        setns(home, CLONE_NEWNET)
+        setns(previous, CLONE_NEWNET)
+        closeSync(previous)
       }
     },
   }
