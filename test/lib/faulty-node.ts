@@ -42,7 +42,10 @@ export class FaultyNode {
   static async start(dockerd: Dockerd, options: SkepdOptions = {}): Promise<FaultyNode> {
     const proxy = await EngineProxy.start(dockerd.socketPath)
     // In a network of its own: the proxy's socket is here, but the engine is not, which skepd would have to find out.
-    const enter = ['--net', 'sh', '-c', 'ip link set lo up; exec "$@"', 'sh']
+    // With its own folder of plugins, because several nodes would race for one socket.
+    const plugins = '/run/docker/plugins'
+    const script = `ip link set lo up; mkdir -p ${plugins}; mount -t tmpfs tmpfs ${plugins}; exec "$@"`
+    const enter = ['--net', '--mount', '--propagation', 'slave', 'sh', '-ec', script, 'sh']
     const wrap = (...line: string[]): [string, string[]] => ['unshare', [...enter, ...line]]
     const skepd = await Skepd.start({ engine: proxy.host, wrap, ...options })
     const node = new FaultyNode(dockerd, proxy, skepd)
