@@ -81,15 +81,13 @@ suite(
         return true
       })
     }
-    /** Repeats a fault until `skep net diff` shows it, because the daemon may repair it before. */
-    const breakOn = (host: Host, script: string, expected: RegExp) =>
-      eventually(`a difference on ${host.name}`, async () => {
-        await host.exec('sh', '-euc', script)
-        const { code, stdout } = await diff(host)
-        if (code === 0) return false
-        assert.match(stdout, expected)
-        return code === 1
-      })
+    /** Runs a script that does damage, and waits until skepd logs the repair. */
+    const breakOn = async (host: Host, script: string, expected: RegExp) => {
+      const { skepd } = cluster.node(host.number)
+      const from = skepd.log().length
+      await host.exec('sh', '-euc', script)
+      await eventually(`a repair on ${host.name}`, () => expected.test(skepd.log().slice(from)))
+    }
     const breakAll = async (script: string, expected: RegExp) => {
       await Promise.all(hosts.all.map((host) => breakOn(host, script, expected)))
       await allIsWell()
@@ -112,21 +110,26 @@ suite(
 
     test('`skep net diff` prints what docs/networks.md shows', async () => {
       const [example] = commandsOf('docs/networks.md', 'skep net diff')
-      await eventually('the difference to show before it is repaired', async () => {
-        await hosts.host(1).exec('nft', 'add table inet skep; delete table inet skep')
+      // skepd repairs at once, and slows down only in a fight.
+      const host = hosts.host(1)
+      const fight = 'while [ -e /run/fight ]; do nft delete table inet skep; sleep 0.02; done; true'
+      await host.exec('touch', '/run/fight')
+      const fought = host.exec('sh', '-c', fight)
+      await eventually('the difference to show', async () => {
         const { stdout } = await skep(cluster.node(1), example.text.split(' ').slice(1))
         assertShows(example, stdout, (text) => text.replace(/started: \d+/, 'started: N'))
         return true
       })
-      // The next test deletes the table, too, and waits for the repair.
+      await Promise.all([host.exec('rm', '/run/fight'), fought])
+      await eventually('the repair', () => host.exec('nft', 'list', 'table', 'inet', 'skep'))
     })
 
     test('packet filters and routes that somebody deletes are restored', async () => {
-      await breakAll('nft flush ruleset', /table inet skep/)
+      await breakAll('nft flush ruleset', /changed nftables rules/)
       await breakAll('iptables -F; ip6tables -F', /missing iptables rule/)
       await breakAll(
         'for name in $(ip netns list | grep -o "^sk-[^ ]*" | grep -v ^sk-t-); do ip -n $name route flush proto 83; done; ip route flush proto 83 table all',
-        /missing/,
+        /missing route/,
       )
     })
 
