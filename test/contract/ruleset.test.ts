@@ -25,7 +25,11 @@ async function loadEach(ruleset: Ruleset, bodies: readonly string[]): Promise<vo
 }
 
 test('nft deletes and adds elements of every type, on a host with its own timeouts', { skip }, async () => {
-  await programs.run('sysctl', ['-w', 'net.netfilter.nf_conntrack_tcp_timeout_close_wait=7'])
+  // The setting exists only once the module is loaded.
+  await programs.run('sh', [
+    '-c',
+    'modprobe -q nf_conntrack; sysctl -w net.netfilter.nf_conntrack_tcp_timeout_close_wait=7',
+  ])
   for (const sample of sampleRules({ ipv6: true, idleTimeouts: true })) {
     const full = `${sample}${nftSet('sk_names', 'ifname', ['"skg1"', '"skg2"'])}`
     await loadEach(new Ruleset(undefined, programs, log), [
