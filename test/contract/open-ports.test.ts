@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { after, before, mock, suite, test } from 'node:test'
+import { HostPrograms } from '../../src/dataplane/apply/programs.js'
 import { loadLibc } from '../../src/dataplane/netlink/libc.js'
-import { openPorts } from '../../src/dataplane/ports/open-ports.js'
+import { isOnLoopback, listeningSockets } from '../../src/dataplane/ports/listening-sockets.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { untilListening } from '../../src/executor/dockerd/listening.js'
@@ -44,13 +45,16 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
   test('are those of both families, without the ones on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))
-    assert.deepEqual(
-      openPorts(await loadLibc(), `/proc/${machine.initPid}/ns/net`, new Set(['tcp', 'udp'])),
-      [
-        { protocol: 'tcp', port: 80 },
-        { protocol: 'tcp', port: 443 },
-        { protocol: 'udp', port: 53 },
-      ],
-    )
+    for (const libc of [await loadLibc(), undefined]) {
+      const sockets = await listeningSockets(libc, new HostPrograms(), `/proc/${machine.initPid}/ns/net`)
+      const ports = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
+      assert.deepEqual(ports.sort(), ['tcp/443', 'tcp/80', 'udp/53'])
+    }
+  })
+
+  test('are not awaited once the namespace is gone', async () => {
+    const env = { ...systemEnv(silentLog), after: mock.fn(() => assert.fail('it waits')) }
+    await untilListening(env, '/run/netns/gone', [{ TargetPort: 80 }], new AbortController().signal)
+    assert.equal(env.after.mock.callCount(), 0)
   })
 })

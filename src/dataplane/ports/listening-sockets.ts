@@ -10,8 +10,13 @@ export interface ListeningSocket {
   readonly address: string
 }
 
+/** Whether only the namespace itself can reach the socket, such as the one of the engine's DNS server. */
+export const isOnLoopback = ({ address }: ListeningSocket): boolean =>
+  /^(127\.|\[::1\]|\[::ffff:127\.)/.test(address)
+
 /**
- * Lists the TCP and UDP sockets that wait for clients in a network namespace.
+ * Lists the TCP and UDP sockets that wait for clients in a network namespace. The kernel searches only its listening
+ * sockets for this. For `/proc/net/tcp`, it would search the connections of the whole host.
  * @param libc undefined: `ss` does it.
  * @throws {ProgramError} if `ss` fails.
  */
