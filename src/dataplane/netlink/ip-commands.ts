@@ -1,11 +1,26 @@
 import { parseIp } from '../../model/ip.js'
+import {
+  AF_BRIDGE,
+  AF_INET,
+  AF_INET6,
+  IFA,
+  IFF_UP,
+  ifinfomsgBytes,
+  IFLA,
+  IFLA_VXLAN,
+  NDA,
+  NUD,
+  RT_SCOPE,
+  RT_TABLE_MAIN,
+  RTA,
+  RTM_DELLINK,
+  RTM_GETLINK,
+  RTM_NEWLINK,
+} from './constants.js'
 import { encodeAttribute as attribute, type NetlinkRequest } from './messages.js'
 
 /** Translates the commands of `ip` and `bridge` that skepd runs often into the requests that those programs send. */
 
-export const RTM_NEWLINK = 16
-export const RTM_DELLINK = 17
-const RTM_GETLINK = 18
 const types = {
   addr: { replace: 20, del: 21 },
   route: { replace: 24, del: 25 },
@@ -13,25 +28,10 @@ const types = {
 } as const
 const NLM_F_CREATE_REPLACE = 0x400 | 0x100
 const NLM_F_CREATE_EXCL = 0x400 | 0x200
-const AF_INET = 2
-const AF_BRIDGE = 7
-const AF_INET6 = 10
 
-export const IFLA_IFNAME = 3
-/** `ifinfomsg` */
-export const linkHeaderBytes = 16
-const IFLA = { ADDRESS: 1, MTU: 4, LINKINFO: 18, NET_NS_FD: 28, INFO_KIND: 1, INFO_DATA: 2 }
-const IFLA_VXLAN = { ID: 1, LOCAL: 4, LEARNING: 7, PORT: 15, LOCAL6: 17 }
 const VETH_INFO_PEER = 1
-const IFF_UP = 1
-const IFA = { ADDRESS: 1, LOCAL: 2, F_NODAD: 2 }
-const RTA = { DST: 1, OIF: 4, GATEWAY: 5, TABLE: 15 }
-const RT_SCOPE = { UNIVERSE: 0, LINK: 253, NOWHERE: 255 }
-const RT_TABLE_MAIN = 254
 const RTN_UNICAST = 1
 const RTNH_F_ONLINK = 4
-const NDA = { DST: 1, LLADDR: 2 }
-const NUD = { NOARP: 0x40, PERMANENT: 0x80 }
 const NTF_SELF = 2
 
 /** Numbers that a request needs, but that only the kernel knows. */
@@ -108,12 +108,12 @@ export const getLink = (name: string): NetlinkRequest => ({
 export const deleteLink = (name: string): NetlinkRequest => ({ ...getLink(name), type: RTM_DELLINK })
 
 function link({ name = '', up, mtu, mac }: Words, namespaceFd?: number): Buffer {
-  const header = Buffer.alloc(linkHeaderBytes)
+  const header = Buffer.alloc(ifinfomsgBytes)
   // The flags, and the mask of those that change.
   if (up !== undefined) for (const at of [8, 12]) header.writeUInt32LE(IFF_UP, at)
   return Buffer.concat([
     header,
-    attribute(IFLA_IFNAME, name),
+    attribute(IFLA.IFNAME, name),
     ...(mtu === undefined ? [] : [attribute(IFLA.MTU, Number(mtu))]),
     ...(mac === undefined ? [] : [attribute(IFLA.ADDRESS, macBytes(mac))]),
     ...(namespaceFd === undefined ? [] : [attribute(IFLA.NET_NS_FD, namespaceFd)]),

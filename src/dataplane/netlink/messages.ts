@@ -6,8 +6,6 @@ export interface NetlinkMessage {
   readonly type: number
   readonly flags: number
   readonly sequence: number
-  /** In a notification: the socket whose request caused it, or 0 if the kernel does not say. */
-  readonly portId: number
   /** Everything after the netlink header. */
   readonly payload: Buffer
 }
@@ -40,7 +38,6 @@ export function decodeMessages(datagram: Buffer): NetlinkMessage[] {
       type: datagram.readUInt16LE(at + 4),
       flags: datagram.readUInt16LE(at + 6),
       sequence: datagram.readUInt32LE(at + 8),
-      portId: datagram.readUInt32LE(at + 12),
       payload: datagram.subarray(at + headerBytes, at + length),
     })
     at += aligned(length)

@@ -1,15 +1,9 @@
 import { closeSync, openSync } from 'node:fs'
+import { chunksOf } from '../../env/chunks.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { errorText } from '../../model/errors.js'
-import {
-  deleteLink,
-  getLink,
-  IFLA_IFNAME,
-  linkHeaderBytes,
-  RTM_DELLINK,
-  RTM_NEWLINK,
-  type IpCommand,
-} from './ip-commands.js'
+import { ifinfomsgBytes, IFLA, RTM_DELLINK, RTM_NEWLINK } from './constants.js'
+import { deleteLink, getLink, type IpCommand } from './ip-commands.js'
 import { SystemCallError, type Libc } from './libc.js'
 import { attributeText, decodeAttributes, type NetlinkMessage } from './messages.js'
 import { NetlinkSocket } from './socket.js'
@@ -53,7 +47,7 @@ export class RouteChanges {
       try {
         const indexes = await indexesOf(socket, commands)
         const failures = new Map<number, string>()
-        for (const chunk of chunksOf([...commands.entries()])) {
+        for (const chunk of chunksOf([...commands.entries()], requestsAtOnce)) {
           const sent = chunk.flatMap(([at, { device, request }]) => {
             try {
               const index = device === undefined ? 0 : indexes.get(device)
@@ -120,7 +114,10 @@ async function indexesOf(
   commands: readonly IpCommand[],
 ): Promise<ReadonlyMap<string, number>> {
   const indexes = new Map<string, number>()
-  for (const names of chunksOf([...new Set(commands.flatMap(({ device }) => device ?? []))])) {
+  for (const names of chunksOf(
+    [...new Set(commands.flatMap(({ device }) => device ?? []))],
+    requestsAtOnce,
+  )) {
     for (const result of await socket.requestInPool(names.map(getLink))) {
       if (result instanceof SystemCallError || result?.type !== RTM_NEWLINK) continue
       indexes.set(nameOf(result), result.payload.readInt32LE(4))
@@ -130,9 +127,4 @@ async function indexesOf(
 }
 
 const nameOf = ({ payload }: NetlinkMessage) =>
-  attributeText(decodeAttributes(payload, linkHeaderBytes).get(IFLA_IFNAME))
-
-const chunksOf = <T>(all: readonly T[]): readonly T[][] =>
-  Array.from({ length: Math.ceil(all.length / requestsAtOnce) }, (_, at) =>
-    all.slice(at * requestsAtOnce, (at + 1) * requestsAtOnce),
-  )
+  attributeText(decodeAttributes(payload, ifinfomsgBytes).get(IFLA.IFNAME))

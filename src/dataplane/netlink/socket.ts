@@ -1,6 +1,7 @@
 import { closeSync, write } from 'node:fs'
 import { constants } from 'node:os'
 import { promisify } from 'node:util'
+import { NLM_F_REQUEST, NLMSG_ERROR } from './constants.js'
 import { SystemCallError, type Libc } from './libc.js'
 import {
   attributeText,
@@ -21,10 +22,7 @@ const SOL_NETLINK = 270
 const NETLINK_ADD_MEMBERSHIP = 1
 const NETLINK_CAP_ACK = 10
 const NETLINK_EXT_ACK = 11
-const NLM_F_REQUEST = 1
 const NLM_F_REQUEST_ACK = 1 | 4
-export const NLM_F_DUMP = 0x300
-const NLMSG_ERROR = 2
 const NLMSG_DONE = 3
 const NLMSGERR_ATTR_MSG = 1
 /** `nlmsgerr`: the error, and the header of the request. */
@@ -53,7 +51,6 @@ export interface NetlinkBatch {
 const bindCalls = ({ bind }: Libc) => ({
   socket: bind('int', 'socket', 'int, int, int'),
   bind: bind('int', 'bind', 'int, void *, int'),
-  getsockname: bind('int', 'getsockname', 'int, void *, void *'),
   setsockopt: bind('int', 'setsockopt', 'int, int, int, void *, int', EPERM),
   send: bind('long', 'send', 'int, void *, size_t, int'),
   recv: bind('long', 'recv', 'int, void *, size_t, int', EAGAIN, ENOBUFS),
@@ -64,8 +61,6 @@ let bound: ReturnType<typeof bindCalls> | undefined
 
 /** A netlink socket on the event loop. All methods throw {@link SystemCallError}. */
 export class NetlinkSocket {
-  /** Identifies this socket in the notifications that its requests cause. */
-  readonly portId: number
   readonly #libc: Libc
   readonly #calls: ReturnType<typeof bindCalls>
   /** -1 after `close`, because the number may then belong to another file. */
@@ -84,8 +79,6 @@ export class NetlinkSocket {
       const address = Buffer.alloc(addressBytes)
       address.writeUInt16LE(AF_NETLINK)
       calls.bind(this.#fd, address, addressBytes)
-      calls.getsockname(this.#fd, address, Int32Array.of(addressBytes))
-      this.portId = address.readUInt32LE(4)
       this.#set(SOL_NETLINK, NETLINK_CAP_ACK, 1)
       this.#set(SOL_NETLINK, NETLINK_EXT_ACK, 1)
       // Root of a user namespace cannot exceed `net.core.rmem_max`.

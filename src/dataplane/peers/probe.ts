@@ -2,11 +2,11 @@ import { closeSync } from 'node:fs'
 import { connect } from 'node:net'
 import { constants } from 'node:os'
 import { nodeAddress, probePort } from '../addresses.js'
+import { AF_INET } from '../netlink/constants.js'
 import { SystemCallError, type Libc } from '../netlink/libc.js'
 import type { Probe, ProbeState } from './peer-probes.js'
 
 const { EINPROGRESS, EALREADY, ECONNREFUSED } = constants.errno
-const AF_INET = 2
 const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 
 /**

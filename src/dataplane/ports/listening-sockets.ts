@@ -1,7 +1,8 @@
 import type { Programs } from '../apply/programs.js'
+import { AF_INET, AF_INET6, NLM_F_DUMP } from '../netlink/constants.js'
 import { SystemCallError, type Libc } from '../netlink/libc.js'
 import { attributeIp } from '../netlink/messages.js'
-import { NetlinkSocket, NLM_F_DUMP } from '../netlink/socket.js'
+import { NetlinkSocket } from '../netlink/socket.js'
 
 export interface ListeningSocket {
   /** `tcp/80` */
@@ -41,8 +42,6 @@ export async function listeningSockets(
 }
 
 const SOCK_DIAG_BY_FAMILY = 20
-const AF_INET = 2
-const AF_INET6 = 10
 /** The states are `TCP_LISTEN`, and `TCP_CLOSE` for UDP sockets without a peer. */
 const protocols = [
   { name: 'tcp', number: 6, state: 10 },

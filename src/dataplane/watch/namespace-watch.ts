@@ -1,18 +1,17 @@
 import { statSync } from 'node:fs'
 import type { Applied } from '../apply/namespace.js'
+import { ifinfomsgBytes, NLM_F_DUMP, RTM_GETLINK } from '../netlink/constants.js'
 import type { Libc } from '../netlink/libc.js'
 import type { NetlinkMessage } from '../netlink/messages.js'
-import { NetlinkSocket, NLM_F_DUMP, type NetlinkOptions } from '../netlink/socket.js'
+import { NetlinkSocket, type NetlinkOptions } from '../netlink/socket.js'
 import { EntryChanges } from './entry-changes.js'
 import { changesFirewall, changesIptables, changesUplink, HostRouting } from './host-changes.js'
 import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './nft-events.js'
-import { ifinfomsgBytes, routeEventOf, routeGroups, RTM_NEWLINK, type LinkEvent } from './route-events.js'
+import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
 /** `own`: Skep's objects, which the methods judge. The others occur only on the host, and belong to other programs. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
-
-const RTM_GETLINK = RTM_NEWLINK + 2
 
 /**
  * Collects the kernel's notifications about one network namespace. Call the methods that take `Applied` only while skepd

@@ -1,4 +1,20 @@
 import { linkWords, protocol, routeKey, routeWords, ruleWords } from '../apply/entries.js'
+import {
+  AF_BRIDGE,
+  AF_INET,
+  AF_INET6,
+  IFA,
+  IFF_UP,
+  ifinfomsgBytes,
+  IFLA,
+  IFLA_VXLAN,
+  NDA,
+  NUD,
+  RT_SCOPE,
+  RT_TABLE_MAIN,
+  RTA,
+  RTM_NEWLINK,
+} from '../netlink/constants.js'
 import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
 
 /** Translates notifications of rtnetlink (`man 7 rtnetlink`) into the words of `Entries`. */
@@ -41,12 +57,6 @@ export type RouteEvent = LinkEvent | EntryEvent | SettingEvent
 type NameOf = (index: number) => string
 type Decoder = (payload: Buffer, isDeleted: boolean, nameOf: NameOf) => RouteEvent | undefined
 
-const AF_INET = 2
-const AF_BRIDGE = 7
-const AF_INET6 = 10
-export const RTM_NEWLINK = 16
-export const ifinfomsgBytes = 16
-
 /** By `RTM_NEW…`. The type of the matching `RTM_DEL…` is one higher. */
 const decoders: Readonly<Record<number, Decoder>> = {
   [RTM_NEWLINK]: linkOf,
@@ -71,17 +81,13 @@ function familyOf(payload: Buffer): 4 | 6 | undefined {
   return payload[0] === AF_INET6 ? 6 : undefined
 }
 
-const IFLA = { address: 1, name: 3, mtu: 4, info: 18 }
-const IFLA_INFO = { kind: 1, data: 2 }
-const IFLA_VXLAN = { id: 1, local: 4, learning: 7, port: 15, local6: 17 }
-const IFF_UP = 1
 const IFF_RUNNING = 0x40
 
 function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
   // Bridges report their ports with the same types.
   if (payload[0] === AF_BRIDGE) return undefined
   const attributes = decodeAttributes(payload, ifinfomsgBytes)
-  const name = attributeText(attributes.get(IFLA.name))
+  const name = attributeText(attributes.get(IFLA.IFNAME))
   return {
     kind: 'link',
     index: payload.readInt32LE(4),
@@ -89,43 +95,38 @@ function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
     isDeleted,
     isUp: !isDeleted && (payload.readUInt32LE(8) & IFF_UP) !== 0,
     isRunning: (payload.readUInt32LE(8) & IFF_RUNNING) !== 0,
-    mtu: String(u32(attributes.get(IFLA.mtu))),
+    mtu: String(u32(attributes.get(IFLA.MTU))),
     words: wordsOf(name, attributes),
   }
 }
 
 function wordsOf(name: string, attributes: ReadonlyMap<number, Buffer>): string | undefined {
-  const info = nested(attributes.get(IFLA.info))
-  const kind = attributeText(info.get(IFLA_INFO.kind))
+  const info = nested(attributes.get(IFLA.LINKINFO))
+  const kind = attributeText(info.get(IFLA.INFO_KIND))
   if (kind === 'bridge') return linkWords({ kind, name })
   if (kind !== 'vxlan') return undefined
-  const data = nested(info.get(IFLA_INFO.data))
+  const data = nested(info.get(IFLA.INFO_DATA))
   const words = linkWords({
     kind,
     name,
     mtu: 0,
-    mac: macOf(attributes.get(IFLA.address)),
-    vxlanId: u32(data.get(IFLA_VXLAN.id)),
-    port: data.get(IFLA_VXLAN.port)?.readUInt16BE(0) ?? 0,
-    local: attributeIp(data.get(IFLA_VXLAN.local) ?? data.get(IFLA_VXLAN.local6)),
+    mac: macOf(attributes.get(IFLA.ADDRESS)),
+    vxlanId: u32(data.get(IFLA_VXLAN.ID)),
+    port: data.get(IFLA_VXLAN.PORT)?.readUInt16BE(0) ?? 0,
+    local: attributeIp(data.get(IFLA_VXLAN.LOCAL) ?? data.get(IFLA_VXLAN.LOCAL6)),
   })
-  return data.get(IFLA_VXLAN.learning)?.[0] === 0 ? words : `${words} learning`
+  return data.get(IFLA_VXLAN.LEARNING)?.[0] === 0 ? words : `${words} learning`
 }
-
-const IFA = { address: 1, local: 2 }
-const RT_SCOPE_LINK = 253
 
 /** `ifaddrmsg`: family, prefix length, flags, scope, index. */
 function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
-  if (familyOf(payload) === undefined || payload[3] === RT_SCOPE_LINK) return undefined
+  if (familyOf(payload) === undefined || payload[3] === RT_SCOPE.LINK) return undefined
   const attributes = decodeAttributes(payload, 8)
   const device = nameOf(payload.readUInt32LE(4))
-  const key = `${attributeIp(attributes.get(IFA.local) ?? attributes.get(IFA.address))}/${payload[1]} dev ${device}`
+  const key = `${attributeIp(attributes.get(IFA.LOCAL) ?? attributes.get(IFA.ADDRESS))}/${payload[1]} dev ${device}`
   return { kind: 'addresses', key, value: isDeleted ? undefined : '', device }
 }
 
-const RTA = { destination: 1, device: 4, gateway: 5, table: 15 }
-const RT_TABLE_MAIN = 254
 const RT_TABLE_LOCAL = 255
 /** `RTPROT_KERNEL` and `RTPROT_RA`. */
 const automaticProtocols = [2, 9]
@@ -134,18 +135,18 @@ const automaticProtocols = [2, 9]
 function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   const family = familyOf(payload)
   const attributes = decodeAttributes(payload, 12)
-  const table = u32(attributes.get(RTA.table))
-  const destination = attributeIp(attributes.get(RTA.destination))
+  const table = u32(attributes.get(RTA.TABLE))
+  const destination = attributeIp(attributes.get(RTA.DST))
   const origin = originOf(payload.readUInt8(5))
   // Each new device and each address brings such routes.
   const isByProduct = origin === 'automatic' && (table === RT_TABLE_LOCAL || destination === 'fe80::')
   if (family === undefined || isByProduct) return undefined
-  const device = nameOf(u32(attributes.get(RTA.device)))
+  const device = nameOf(u32(attributes.get(RTA.OIF)))
   const prefix = destination === '' ? 'default' : `${destination}/${payload[1]}`
   return {
     kind: 'routes',
     key: routeKey(prefix, family, table === RT_TABLE_MAIN ? 'main' : String(table)),
-    value: isDeleted ? undefined : routeWords(device, attributeIp(attributes.get(RTA.gateway)) || undefined),
+    value: isDeleted ? undefined : routeWords(device, attributeIp(attributes.get(RTA.GATEWAY)) || undefined),
     device,
     origin,
   }
@@ -156,21 +157,18 @@ function originOf(number: number): NonNullable<EntryEvent['origin']> {
   return automaticProtocols.includes(number) ? 'automatic' : 'foreign'
 }
 
-const NDA = { destination: 1, mac: 2 }
-const NUD_PERMANENT = 0x80
-
 /** `ndmsg`: family, padding, index, state, flags, type. */
 function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   const attributes = decodeAttributes(payload, 12)
-  const destination = attributeIp(attributes.get(NDA.destination))
+  const destination = attributeIp(attributes.get(NDA.DST))
   if (destination === '') return undefined
   const device = nameOf(payload.readUInt32LE(4))
-  const mac = macOf(attributes.get(NDA.mac))
+  const mac = macOf(attributes.get(NDA.LLADDR))
   if (payload[0] === AF_BRIDGE) {
     const value = isDeleted ? undefined : `dst ${destination}`
     return { kind: 'forwarding', key: `${mac} dev ${device}`, value, device }
   }
-  const isPermanent = !isDeleted && (payload.readUInt16LE(8) & NUD_PERMANENT) !== 0
+  const isPermanent = !isDeleted && (payload.readUInt16LE(8) & NUD.PERMANENT) !== 0
   const value = isPermanent ? `lladdr ${mac}` : undefined
   return { kind: 'neighbours', key: `${destination} dev ${device}`, value, device }
 }

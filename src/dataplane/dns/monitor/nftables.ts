@@ -1,3 +1,4 @@
+import { NLM_F_REQUEST, NLMSG_ERROR } from '../../netlink/constants.js'
 import { SystemCallError, type Libc } from '../../netlink/libc.js'
 import { encodeAttribute, encodeMessage, type NetlinkRequest } from '../../netlink/messages.js'
 import { NetlinkSocket } from '../../netlink/socket.js'
@@ -9,10 +10,8 @@ import { NetlinkSocket } from '../../netlink/socket.js'
 
 const subsystem = 10
 const familyIp = 2
-const NLM_F_REQUEST = 1
 const NLM_F_CREATE_APPEND = 0x400 | 0x800
 const NLA_F_NESTED = 0x8000
-const NLMSG_ERROR = 2
 const [batchBegin, batchEnd] = [16, 17]
 const outputHook = 3
 

@@ -1,0 +1,24 @@
+/** Numbers of the kernel's headers that several modules need. */
+
+export const AF_INET = 2
+export const AF_BRIDGE = 7
+export const AF_INET6 = 10
+
+export const NLM_F_REQUEST = 1
+export const NLM_F_DUMP = 0x300
+export const NLMSG_ERROR = 2
+
+export const RTM_NEWLINK = 16
+export const RTM_DELLINK = 17
+export const RTM_GETLINK = 18
+
+export const ifinfomsgBytes = 16
+export const IFF_UP = 1
+export const IFLA = { ADDRESS: 1, IFNAME: 3, MTU: 4, LINKINFO: 18, NET_NS_FD: 28, INFO_KIND: 1, INFO_DATA: 2 }
+export const IFLA_VXLAN = { ID: 1, LOCAL: 4, LEARNING: 7, PORT: 15, LOCAL6: 17 }
+export const IFA = { ADDRESS: 1, LOCAL: 2, F_NODAD: 2 }
+export const RTA = { DST: 1, OIF: 4, GATEWAY: 5, TABLE: 15 }
+export const RT_SCOPE = { UNIVERSE: 0, LINK: 253, NOWHERE: 255 }
+export const RT_TABLE_MAIN = 254
+export const NDA = { DST: 1, LLADDR: 2 }
+export const NUD = { NOARP: 0x40, PERMANENT: 0x80 }
