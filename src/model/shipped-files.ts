@@ -91,7 +91,7 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
  * It adds nothing behind a link or a file.
  * @param target where the container has the folder.
  * @param points paths in the container. Those outside `target` do not count.
- * @param files those of `points` that need a file instead of a folder.
+ * @param files more such paths, which need a file instead of a folder.
  */
 export function withMountPoints(
   entries: readonly ShippedEntry[],
@@ -100,7 +100,7 @@ export function withMountPoints(
   files: readonly string[] = [],
 ): readonly ShippedEntry[] {
   const all = new Map(entries.map((entry) => [entry.path, entry]))
-  for (const point of points) {
+  for (const point of [...files, ...points]) {
     const inner = posix.resolve('/', point)
     if (!isWithin(inner, target) || isWithin(target, inner)) continue
     const names = posix.relative(target, inner).split('/')

@@ -18,7 +18,7 @@ export function toArchive(stack: string, bind: ProjectBind, others: readonly Pro
   const { content, name, service, target } = bind
   const own = content.kind === 'entries' ? content.entries : [emptyFolder]
   const files = fileTargets(service, others)
-  const points = [...files, ...mountsOf(service).map(({ Target = '' }) => Target)]
+  const points = mountsOf(service).map(({ Target = '' }) => Target)
   const entries = withMountPoints(own, target, points, files)
   const identity = [name, ...entries.slice(own.length).map(({ path }) => path)].join('\0')
   return {

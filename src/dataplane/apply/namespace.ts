@@ -1,7 +1,7 @@
 import type { Logger } from '../../env/log.js'
 import { asError } from '../../env/as-error.js'
 import { errorText } from '../../model/errors.js'
-import type { WantedNamespace } from '../plan/wanted.js'
+import { emptyNamespace, type WantedNamespace } from '../plan/wanted.js'
 import {
   additionsOf,
   addressOfHostRoute,
@@ -204,7 +204,7 @@ export class Namespace {
       await this.#file.remove()
       return
     }
-    const { rules4, rules6 } = changesBetween(entries, wantedEntries(nothing)).remove
+    const { rules4, rules6 } = changesBetween(entries, wantedEntries(emptyNamespace)).remove
     await this.#batches({ ip: [], bridge: [], rules4, rules6 })
     await this.#ruleset.remove()
     await this.#iptables.repair([])
@@ -219,7 +219,7 @@ export class Namespace {
   #startEmpty(): KernelState {
     this.#ruleset.assumeEmpty()
     this.#broadcast.assumeEmpty()
-    return { entries: wantedEntries(nothing), devices: new Set() }
+    return { entries: wantedEntries(emptyNamespace), devices: new Set() }
   }
 
   async #ruleDifferences(): Promise<readonly string[]> {
@@ -317,16 +317,4 @@ export class Namespace {
       await add()
     }
   }
-}
-
-const nothing: WantedNamespace = {
-  name: undefined,
-  links: [],
-  sysctls: {},
-  addresses: [],
-  routes: [],
-  neighbours: [],
-  forwarding: [],
-  rules: [],
-  nftables: '',
 }

@@ -7,6 +7,7 @@ import type {
   NetworkTables,
 } from '../../model/data-path.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
+import { remember } from '../plan/remember.js'
 
 /** Everything that the DNS server needs to know. */
 export interface DnsConfig {
@@ -107,19 +108,20 @@ function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
 }
 
 /** The zone as the managers see it, and the IDs of its tasks that are starting. */
-const knownZones = new WeakMap<NetworkTable, { readonly zone: Zone; readonly starting: readonly string[] }>()
+const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
+  const endpoints = [...byId.values()]
+  const zone: Zone = {
+    networkId: network.id,
+    name: network.name,
+    endpoints,
+    services: [...services.values()],
+  }
+  return { zone, starting: endpoints.filter(({ phase }) => phase === 'starting').map(({ id }) => id) }
+})
 
 /** @param started IDs of tasks that have started, although the managers may not know it yet. */
 export function zoneOf(table: NetworkTable, started?: ReadonlySet<string>): Zone {
-  let known = knownZones.get(table)
-  if (known === undefined) {
-    const { id: networkId, name } = table.network
-    const endpoints = [...table.endpoints.values()]
-    const starting = endpoints.filter(({ phase }) => phase === 'starting').map(({ id }) => id)
-    known = { zone: { networkId, name, endpoints, services: [...table.services.values()] }, starting }
-    knownZones.set(table, known)
-  }
-  const { zone, starting } = known
+  const { zone, starting } = managersZone(table)
   const ahead = new Set(starting.filter((id) => started?.has(id)))
   if (ahead.size === 0) return zone
   return {

@@ -41,6 +41,18 @@ export interface WantedEntries {
   readonly rules: readonly WantedRule[]
 }
 
+export const emptyNamespace: WantedNamespace = {
+  name: undefined,
+  links: [],
+  sysctls: {},
+  addresses: [],
+  routes: [],
+  neighbours: [],
+  forwarding: [],
+  rules: [],
+  nftables: '',
+}
+
 /** The entries of a plan together with those of its groups. */
 export function allEntries(wanted: WantedNamespace): WantedEntries {
   const all = [wanted, ...(wanted.groups ?? [])]

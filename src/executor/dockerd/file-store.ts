@@ -53,12 +53,7 @@ export class FileStore {
     for (const [index, file] of files.entries()) {
       try {
         const entries = file.isArchive
-          ? withMountPoints(
-              await unpackFiles(file.data),
-              file.target,
-              [...mountPoints.folders, ...mountPoints.files],
-              mountPoints.files,
-            )
+          ? withMountPoints(await unpackFiles(file.data), file.target, mountPoints.folders, mountPoints.files)
           : [{ ...file, path: '.', kind: 'file' } as const]
         const hasPrograms =
           file.isArchive && entries.some(({ kind, mode }) => kind === 'file' && (mode & 0o111) !== 0)

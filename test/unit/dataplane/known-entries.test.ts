@@ -4,7 +4,12 @@ import { changesBetween } from '../../../src/dataplane/apply/compare.js'
 import { wantedEntries } from '../../../src/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../src/dataplane/apply/known-entries.js'
 import { routeTo } from '../../../src/dataplane/plan/mesh-nodes.js'
-import type { WantedEntries, WantedLink, WantedNamespace } from '../../../src/dataplane/plan/wanted.js'
+import {
+  emptyNamespace,
+  type WantedEntries,
+  type WantedLink,
+  type WantedNamespace,
+} from '../../../src/dataplane/plan/wanted.js'
 
 type Group = Partial<WantedEntries>
 
@@ -19,15 +24,8 @@ const vxlan = (vxlanId: number): WantedLink => ({
 })
 
 const plan = (groups: readonly Group[], link = vxlan(1)): WantedNamespace => ({
-  name: undefined,
+  ...emptyNamespace,
   links: [link],
-  sysctls: {},
-  addresses: [],
-  routes: [],
-  neighbours: [],
-  forwarding: [],
-  rules: [],
-  nftables: '',
   groups,
 })
 

@@ -88,7 +88,7 @@ test("a file of the node replaces an empty folder as a mount point, but not the 
   const entries = ['.', './empty', './full', './full/a'].map((path) => ({ ...emptyFolder, path }))
   const files = ['/app/empty', '/app/full']
   assert.deepEqual(
-    withMountPoints(entries, '/app', files, files).map(({ kind }) => kind),
+    withMountPoints(entries, '/app', [], files).map(({ kind }) => kind),
     ['folder', 'file', 'folder', 'folder'],
   )
 })

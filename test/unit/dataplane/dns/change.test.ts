@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { test } from 'node:test'
+import { dirname, join } from 'node:path'
+import { test, type TestContext } from 'node:test'
 import { BootFile } from '../../../../src/dataplane/boot-file.js'
 import { changesNothing, diffDns, DnsState } from '../../../../src/dataplane/dns/change.js'
 import { DnsConfigFile } from '../../../../src/dataplane/dns/config-file.js'
@@ -64,14 +64,18 @@ test('changes lead to the same configuration as the plans', () => {
   }
 })
 
+function newFile(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const path = join(folder, 'dns.json')
+  return { path, file: new DnsConfigFile(path) }
+}
+
 test(
   'the file grows by each change, stays small, and survives a cut line',
   { skip: process.platform !== 'linux' },
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const path = join(folder, 'dns.json')
-    const file = new DnsConfigFile(path)
+    const { path, file } = newFile(t)
     let last = await file.read()
     const write = (config: DnsConfig) => {
       const change = diffDns(last, config)
@@ -99,15 +103,12 @@ test(
   'a file that cannot be written fails no container, and a stop leaves a file that an older skepd can read',
   { skip: process.platform !== 'linux' },
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
-    t.after(() => rmSync(folder, { recursive: true }))
-    const path = join(folder, 'dns.json')
-    const file = new DnsConfigFile(path)
+    const { path, file } = newFile(t)
     const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
     await file.write(first, diffDns(emptyDnsConfig, first))
     await file.write(second, diffDns(first, second))
 
-    const supervisor = new DnsSupervisor(new SimulatedEnv(), folder)
+    const supervisor = new DnsSupervisor(new SimulatedEnv(), dirname(path))
     mkdirSync(`${path}.new`)
     await supervisor.update({ tables: undefined, networks: new Map(), endpoints: [], announced: new Set() })
     assert.equal(supervisor.problem('/ns/1'), undefined)

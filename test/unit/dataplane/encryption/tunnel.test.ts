@@ -4,7 +4,7 @@ import { ProgramError, type Programs } from '../../../../src/dataplane/apply/pro
 import { keyPairOf } from '../../../../src/dataplane/encryption/keys.js'
 import { periodMs, preferredSlot } from '../../../../src/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../src/dataplane/encryption/tunnel.js'
-import type { WantedNamespace } from '../../../../src/dataplane/plan/wanted.js'
+import { emptyNamespace } from '../../../../src/dataplane/plan/wanted.js'
 import type { NetworkTables } from '../../../../src/model/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
@@ -70,18 +70,6 @@ function clamped(key: string): string {
   bytes[0] = (bytes[0] ?? 0) & 0xf8
   bytes[31] = ((bytes[31] ?? 0) & 0x7f) | 0x40
   return bytes.toString('base64')
-}
-
-const emptyHost: WantedNamespace = {
-  name: undefined,
-  links: [],
-  sysctls: {},
-  addresses: [],
-  routes: [],
-  neighbours: [],
-  forwarding: [],
-  rules: [],
-  nftables: '',
 }
 
 const tablesWith = (...publicKeys: readonly string[]) => ({
@@ -185,7 +173,7 @@ test('a key on which a peer depends stays', async () => {
   for (let hour = 0; hour < 12; hour++) {
     peer.handshake = env.nowMs() / 1000
     await tunnel.update(input(tables))
-    const [, stray] = tunnel.plan(emptyHost).routes
+    const [, stray] = tunnel.plan(emptyNamespace).routes
     assert.deepEqual(stray, { destination: '243.0.0.2/32', family: 4, device: 'skwg0' })
     env.advance(hourMs)
   }
@@ -197,7 +185,7 @@ test('a host without WireGuard says what to install, and lets no plain packets o
   assert.equal(tunnel.publicKeys, undefined)
   assert.match(tunnel.problem ?? '', /install wireguard-tools/)
   await tunnel.update(input(tablesWith('a=', 'b=')))
-  const { nftables, routes } = tunnel.plan(emptyHost)
+  const { nftables, routes } = tunnel.plan(emptyNamespace)
   assert.match(nftables, /ip daddr 243\.0\.0\.0\/16 drop/)
   assert.deepEqual(routes, [])
 })
@@ -208,7 +196,7 @@ test('the devices end with the last encrypted network', async () => {
   await tunnel.update(input())
   await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
   assert.deepEqual(host.commands.slice(-2), ['ip link del skwg0', 'ip link del skwg1'])
-  assert.equal(tunnel.plan(emptyHost), emptyHost)
+  assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
 })
 
 test('a peer that wg refuses fails alone', async () => {
