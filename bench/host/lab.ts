@@ -12,7 +12,7 @@ import { Skepd } from '../../test/lib/skepd.js'
 import { apiAt, filters, type Api } from './api.js'
 import { PlainContainers, Services, type Workloads } from './workloads.js'
 
-/** What runs the containers: Skep, Docker's swarm mode, or `docker run`. */
+/** The benchmark compares Skep, Docker's swarm mode and `docker run`. */
 export const contenders = ['skep', 'swarm', 'run'] as const
 export type Contender = (typeof contenders)[number]
 

@@ -3,7 +3,7 @@ import { basename } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Host } from '../../test/lib/host.js'
 
-/** What the processes of a host use. The host has its own PID namespace, so its `/proc` lists exactly these. */
+/** Measures the CPU time and memory of a host's processes. The host has its own PID namespace, so `/proc` lists no others. */
 
 const ticksPerSecond = 100
 
@@ -44,7 +44,7 @@ export async function withSkepShare<T>(host: Host, work: () => Promise<T>): Prom
 
 export interface IdleUse {
   readonly percentOfCore: number
-  /** Of `percentOfCore`, what Skep's processes use. */
+  /** The part of `percentOfCore` that Skep's processes use. */
   readonly skepPercentOfCore: number
   /** Processes and threads. */
   readonly startedPerMinute: number

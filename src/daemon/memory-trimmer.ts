@@ -10,7 +10,7 @@ const collections = 2
 /** The end of a collection stops the event loop, for longer with a larger heap. Such a heap is left to V8. */
 const maxOldHeapBytes = 96 * 1024 * 1024
 
-/** What the trimmer measures and does. */
+/** The trimmer measures and frees memory through these calls. */
 export interface ProcessMemory {
   /** For how long the event loop has worked since the start. */
   workMs(): number

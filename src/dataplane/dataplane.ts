@@ -267,7 +267,7 @@ export class Dataplane implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
-    // Whoever gets the addresses next waits for this, because the changes of a part keep their order.
+    // The next container with these addresses waits for this, because the changes of a part keep their order.
     update().catch((error: unknown) => this.#logRetry(error))
     await this.#save()
   }

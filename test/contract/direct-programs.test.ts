@@ -17,7 +17,7 @@ const batch = (programs: Programs, program: string, namespace: string, lines: re
 
 const sysctls = ['net.ipv4.ip_forward', 'net.ipv4.conf.out.rp_filter']
 
-/** Everything that `ip` shows, except what the kernel chooses anew each time. */
+/** Everything that `ip` shows, except what the kernel chooses differently each time. */
 async function stateOf(namespace: string): Promise<string> {
   const script = `ip -d addr; ip -d route show table all; ip neigh show nud permanent | sort; bridge fdb | grep dst; sysctl ${sysctls.join(' ')}`
   const listed = await real.run('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', script])

@@ -11,7 +11,7 @@ import { Skepd } from '../lib/skepd.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { isSoak } from '../sim/seeds.js'
 
-/** What Skep's processes did, by name. */
+/** Counts the work of Skep's processes, by name. */
 interface Work {
   readonly programs: readonly string[]
   readonly engineCalls: readonly string[]

@@ -10,7 +10,7 @@ import { fillHistories, playRound } from './round.js'
 import { growthOf, type Point } from './trend.js'
 
 const minutes = Number(process.env['SKEP_HEAP_MINUTES'] ?? 60)
-/** Of one core, for the test with all its daemons, engines and containers. */
+/** The share of one core that the test may use, with all its daemons, engines and containers. */
 const cpuShare = Number(process.env['SKEP_HEAP_CPU'] ?? 0.1)
 const snapshotFolder = process.env['SKEP_HEAP_SNAPSHOTS']
 

@@ -86,7 +86,7 @@ export async function applyStack(
   }
 }
 
-/** What the wait expects of each service of a stack. */
+/** Returns the revision that each service must reach, and whether it must complete. */
 export function expectedServices(
   { services, dependencies }: Pick<Stack, 'services' | 'dependencies'>,
   changes: DeployPlan['changes'],

@@ -71,7 +71,7 @@ export function isWritten({ service, mount, content, source, target }: ProjectBi
   return dataFile.test(source) || (!isSettings && (root.data.length === 0 || root.data.includes(0)))
 }
 
-/** What `command` and `entrypoint` visibly write to. Paths in variables and scripts stay unknown. */
+/** Finds the paths that `command` and `entrypoint` visibly write to. Paths in variables and scripts stay unknown. */
 function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonly Write[] {
   const script = [...Command, ...Args].join(' ').replace(/["']/g, '')
   const redirected = [...script.matchAll(/>\s*([^\s;&|<>)]+)/g)].map(([, path = '']) => ({ path }))

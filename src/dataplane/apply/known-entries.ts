@@ -4,7 +4,7 @@ import { wantedEntries, type Entries } from './entries.js'
 
 type Kind = keyof Entries
 
-/** What a namespace holds according to skepd's last commands. It finds the next ones without a look at unchanged groups. */
+/** Remembers the entries that skepd has applied to a namespace. Computes the next changes, and skips unchanged groups. */
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
   /** The plan that the entries follow. Undefined: the next one must be compared in full. */

@@ -28,7 +28,7 @@ import { freeVxlanId } from './vxlan-owner.js'
 /** Runs the lines for `bridge` that add ways to other nodes. */
 type AddPeers = (lines: readonly string[]) => Promise<void>
 
-/** What skepd has done to a namespace. `watch/` tells skepd's own changes from foreign ones by it. */
+/** The state that skepd has applied to a namespace. `watch/` uses it to recognize skepd's own changes. */
 export interface Applied {
   /** Undefined after a failure, and before the first complete plan. */
   readonly entries: Entries | undefined

@@ -92,7 +92,7 @@ export class Spawner {
         else stop()
       }, request.timeoutMs)
       const status = statusOf(await this.#waitFor(pid))
-      // What a killed program started may live on, and would keep the sockets open.
+      // The children of a killed program may keep running, and would keep the sockets open.
       if (typeof status === 'string') stop()
       const [stdout = '', stderr = ''] = await Promise.all(outputs)
       clearInterval(timer)

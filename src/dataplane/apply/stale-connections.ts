@@ -27,7 +27,7 @@ export class StaleConnections {
     for (const address of addresses) if (this.#targets.delete(address)) this.#gone.add(address)
   }
 
-  /** Call it when no rule leads to the containers any more. */
+  /** Call it after the rules that led to the containers are gone. */
   async forget(): Promise<void> {
     await forgetConnections(this.#programs, this.#name, [...this.#gone])
     this.#gone.clear()

@@ -16,7 +16,7 @@ export class DnsSupervisor {
   readonly #file: DnsConfigFile
   readonly #work = new Merging(() => this.#sync())
   #input: DnsInput | undefined
-  /** What the monitor serves. */
+  /** The configuration that the monitor serves. */
   #config: DnsConfig | undefined
   #monitor: MonitorProcess | undefined
   /** Why no monitor runs. */

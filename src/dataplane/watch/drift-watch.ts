@@ -50,7 +50,7 @@ interface WatchedPart {
   readonly watch: NamespaceWatch
   readonly judge: Paced
   readonly repairs: Readonly<Record<Damage, Paced>>
-  /** Of the latest plan. */
+  /** These fields come from the latest plan. */
   wanted: Pick<WantedNamespace, 'iptables' | 'isIncomplete'>
 }
 

@@ -13,8 +13,8 @@ interface Change {
 }
 
 /**
- * The latest state of each entry that the kernel has reported as changed. If these states equal what skepd has applied,
- * the changes were its own or harmless, whoever made them. So the cost depends on the changes, not on the namespace's size.
+ * The latest state of each entry that the kernel has reported as changed. A change is harmless if its state equals the
+ * one that skepd has applied. The check reads only these states, so its cost does not grow with the namespace.
  */
 export class EntryChanges {
   readonly #isHost: boolean

@@ -9,7 +9,7 @@ export class TableWatch {
   #isOverrun = false
 
   /**
-   * @param onChange is called after each change, whoever made it.
+   * @param onChange is called after each change, also after the caller's own.
    * @throws {SystemCallError}
    */
   constructor(libc: Libc, table: string, onChange: () => void) {

@@ -12,8 +12,8 @@ interface Round<T> {
 }
 
 /**
- * A call to the engine that many tasks need at the same time. All who ask during a call share
- * the next one. So no result is older than the request for it.
+ * A call to the engine that many tasks need at the same time. Callers that arrive during a call share the
+ * next one. So no result is older than the request for it.
  */
 export class SharedCall<T> {
   readonly #env: Env
