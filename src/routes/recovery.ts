@@ -62,15 +62,15 @@ export function recoveryRoutes(
           throw new SwarmError('InvalidArgument', `the body must be the backup, as ${archiveType}`)
         }
         const pieces = body.iterator({ destroyOnReturn: false })
-        try {
-          const archive = { [Symbol.asyncIterator]: () => pieces }
-          const manifest = await swarm.restore(archive, { listenAddr, advertiseAddr })
+        const archive = { [Symbol.asyncIterator]: () => pieces }
+        const restoring = swarm.restore(archive, { listenAddr, advertiseAddr }).then((manifest) => {
           events.attach()
-          return await sendJson(reply, manifest)
-        } finally {
-          // A client that is still sending does not read answers.
-          for (let next = await pieces.next(); next.done !== true;) next = await pieces.next()
-        }
+          return manifest
+        })
+        await Promise.allSettled([restoring])
+        // The response closes the connection, and a client that is still sending would get EPIPE instead.
+        for (let next = await pieces.next(); next.done !== true;) next = await pieces.next()
+        return sendJson(reply, await restoring)
       },
     )
   })

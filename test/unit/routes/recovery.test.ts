@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
+import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { SwarmError } from '../../../src/model/errors.js'
+import { eventually } from '../../lib/eventually.js'
 import { manifest, recovered, testApp } from './fake-backend.js'
 
 const json = { 'content-type': 'application/json' }
@@ -51,6 +53,22 @@ test('restore: a refusal comes after the whole body', async () => {
   const payload = 'x'.repeat(100_000)
   const reply = await app.inject({ method: 'POST', url: '/skep/v1/restore', headers, payload })
   assert.deepEqual([reply.statusCode, reply.json()], [503, { message: 'in a swarm already' }])
+})
+
+test('restore: the response waits for the end of the body', async (t) => {
+  const { app, swarm } = testApp()
+  const restore = t.mock.method(swarm, 'restore', () => Promise.resolve(manifest))
+  const payload = new PassThrough()
+  let hasResponded = () => false
+  app.addHook('onRequest', async (_request, reply) => void (hasResponded = () => reply.raw.headersSent))
+  const headers = { 'content-type': 'application/x-tar', 'transfer-encoding': 'chunked' }
+  payload.write('x')
+  const reply = app.inject({ method: 'POST', url: '/skep/v1/restore', headers, payload })
+  await eventually('the restore', () => restore.mock.callCount() === 1)
+  await new Promise(setImmediate)
+  assert.equal(hasResponded(), false)
+  payload.end('padding')
+  assert.equal((await reply).statusCode, 200)
 })
 
 test('restore: a body that is not an archive is refused', async () => {
