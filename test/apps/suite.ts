@@ -97,10 +97,14 @@ async function assertNoLoss(t: TestContext, swarm: AppSwarm, probes: readonly Pr
   t.diagnostic(`${reports.reduce((sum, { attempts }) => sum + attempts, 0)} attempts`)
   const services = (await manager.ok('service ls -q')).trim().replaceAll('\n', ' ')
   const format = '{{.Name}}:{{.Node}}:{{.Error}}'
-  assert.equal(
-    await manager.ok(`service ps --no-trunc --filter desired-state=shutdown --format ${format} ${services}`),
-    '',
+  const ended = await manager.ok(
+    `service ps --no-trunc --filter desired-state=shutdown --format ${format} ${services}`,
   )
+  for (const [service] of ended.matchAll(/^[^.\n]+/gm)) {
+    const { stdout, stderr } = await manager.run(['service', 'logs', '--tail', '20', service])
+    t.diagnostic(stdout + stderr)
+  }
+  assert.equal(ended, '')
   assert.deepEqual(
     reports.flatMap(({ losses }) => losses),
     [],

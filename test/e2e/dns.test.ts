@@ -70,6 +70,18 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
     assert.match(await firstLookUp('slow', ['--health-cmd=false', '--health-start-period=1h']), /NXDOMAIN/)
   })
 
+  await t.test("a task's host name resolves from its start", async () => {
+    const create = 'service create -d --no-resolve-image --endpoint-mode dnsrr --network shop --name own'
+    const flags = '--replicas 3 --restart-condition none'
+    await docker.run([...`${create} ${flags} busybox sh -c`.split(' '), 'echo "self=$(hostname -i)"'])
+    const lines = await eventually('three results', async () => {
+      const found = (await docker.ok('service logs --raw own')).match(/^self=.*/gm) ?? []
+      return found.length === 3 && found
+    })
+    for (const line of lines) assert.match(line, /^self=10\.70\.0\.\d+$/)
+    await docker.ok('service rm own')
+  })
+
   const plain = await run('plain', '--network shop --ip 10.70.0.200')
   await t.test('services resolve despite ndots, and other names go to the engine’s servers', async () => {
     await finds(plain, 'db', inShop)

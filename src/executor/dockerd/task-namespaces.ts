@@ -69,7 +69,18 @@ export class TaskNamespaces implements Attacher {
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
     if (isInNamespace) await this.#build(task, signal)
     else await this.#onNode.join(task, container, signal)
+    if (isInNamespace) await this.#linkShortId(task, container)
     if (!hasHealthCheck(container)) await this.#dataPath.announce(task.id)
+  }
+
+  /**
+   * The short ID is the default host name. `/etc/hosts` cannot have it, because `plan` does not know it yet, and the
+   * managers' tables may get it only after the container has started.
+   */
+  async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
+    const [endpoint] = this.endpoints(task.id)
+    if (endpoint === undefined) return
+    await this.#dataPath.attach({ ...endpoint, links: [`${taskName(task)}:${Id.slice(0, 12)}`] })
   }
 
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
