@@ -1,19 +1,19 @@
 import type { Env } from '../env/env.js'
-import type { Controller } from '../executor/interface.js'
+import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 import { errorText } from '../model/errors.js'
 
-/** A container that has not accepted a connection by then gets them all the same. */
-const listenTimeoutMs = 10_000
+/** `portless`: the container has not listened within the timeout. `listening` may still follow. */
+export type ListeningResult = 'listening' | 'portless'
 
-/** Watches a container that runs until it accepts connections. */
+/** Watches a running container until it accepts connections. */
 export class ListeningWatch {
   readonly #env: Env
-  readonly #onListening: () => void
+  readonly #onResult: (result: ListeningResult) => void
   #stop: (() => void) | undefined
 
-  constructor(env: Env, onListening: () => void) {
+  constructor(env: Env, onResult: (result: ListeningResult) => void) {
     this.#env = env
-    this.#onListening = onListening
+    this.#onResult = onResult
   }
 
   /** The container accepts no connections yet, as far as known. */
@@ -21,7 +21,7 @@ export class ListeningWatch {
     return this.#stop !== undefined
   }
 
-  /** Does nothing where it watches already, or the executor cannot tell. */
+  /** Does nothing if the watch already runs, or if the executor cannot list sockets. */
   start(controller: Controller): void {
     if (this.isWaiting || controller.listening === undefined) return
     const abort = new AbortController()
@@ -33,9 +33,9 @@ export class ListeningWatch {
     const end = () => {
       if (this.#stop !== stop) return
       stop()
-      this.#onListening()
+      this.#onResult('listening')
     }
-    const cancelTimer = this.#env.after(listenTimeoutMs, end)
+    const cancelTimer = this.#env.after(listenTimeoutMs, () => this.#onResult('portless'))
     this.#stop = stop
     controller.listening(abort.signal).then(end, (error: unknown) => {
       if (abort.signal.aborted) return

@@ -7,7 +7,7 @@ import { declaredDataMounts, hasDataMounts } from '../model/local-volumes.js'
 import type { ContainerStatus, TaskStatus } from '../model/objects.js'
 import { TaskState } from '../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../wire/index.js'
-import { ListeningWatch } from './listening.js'
+import { ListeningWatch, type ListeningResult } from './listening.js'
 import { failedState, isPassing, isSameStep, nextStep, type Step } from './next-step.js'
 
 type Act = Extract<Step, { readonly kind: 'act' }>
@@ -57,7 +57,7 @@ export class TaskManager {
     this.#task = task
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
-    this.#listening = new ListeningWatch(env, () => this.#serves())
+    this.#listening = new ListeningWatch(env, (result) => this.#serves(result))
   }
 
   get task(): AssignedTask {
@@ -192,7 +192,8 @@ export class TaskManager {
     const { signal } = this.#abort
     try {
       // After a restart of the agent nobody watches yet.
-      if (step.action === 'wait' && this.#status.serving === false) this.#awaitListening()
+      const mayListenLater = this.#status.serving === false || this.#status.portless === true
+      if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#noteIsolation()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
       if (this.#lacksLocalMounts(step)) await this.#noteLocalMounts(signal)
@@ -253,7 +254,7 @@ export class TaskManager {
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     if (isInNetwork && this.#controller !== undefined) this.#listening.start(this.#controller)
-    else this.#serves()
+    else this.#serves('listening')
   }
 
   /** Tells managers of a container that started before this node had a data path. */
@@ -263,11 +264,12 @@ export class TaskManager {
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
-  /** The container accepts connections now. It is as old as before. */
-  #serves(): void {
-    if (this.#status.state !== TaskState.Running || this.#status.serving === undefined) return
-    const { serving: _not, timestampMs, ...status } = this.#status
-    this.#note(status, timestampMs)
+  /** Reports that the container can get connections. The status keeps its time, from which updates count. */
+  #serves(result: ListeningResult): void {
+    const { serving, portless = false, timestampMs, ...status } = this.#status
+    const isPortless = result === 'portless'
+    if (status.state !== TaskState.Running || (serving === undefined && portless === isPortless)) return
+    this.#note({ ...status, ...(isPortless && { portless: true }) }, timestampMs)
   }
 
   async #fail(error: unknown): Promise<void> {

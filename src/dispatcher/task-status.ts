@@ -16,7 +16,8 @@ export function reportedStatus(
   applied: { readonly atMs: number; readonly by: string },
 ): TaskStatus | undefined {
   if (reported.state < task.status.state) return undefined
-  const { state, timestampMs, message, err, container, ports, localMounts, serving, isolated } = reported
+  const { state, timestampMs, message, err, container, ports, localMounts, serving, portless, isolated } =
+    reported
   const why = err === undefined || err === '' ? task.stopReason : err
   const status: TaskStatus = {
     state,
@@ -27,6 +28,7 @@ export function reportedStatus(
     ...(ports === undefined || ports.length === 0 ? {} : { ports: ports.slice(0, mostPorts(task)) }),
     ...(localMounts === undefined ? {} : { localMounts }),
     ...(serving === undefined ? {} : { serving }),
+    ...(portless === undefined ? {} : { portless }),
     ...(isolated === undefined ? {} : { isolated }),
   }
   const { appliedAtMs, appliedBy, ...known } = task.status

@@ -4,6 +4,9 @@ import type { NetworkPlan } from './container-config.js'
 import type { ContainerStatus, Service } from '../model/objects.js'
 import type { NodeDescription, PortConfig } from '../model/spec/index.js'
 
+/** A container that does not listen within this time gets connections anyway. */
+export const listenTimeoutMs = 10_000
+
 /**
  * The container engine, as the agent uses it. Two implementations, `dockerd/` and `sim/`, pass the same contract suite.
  */
@@ -88,8 +91,8 @@ export interface Controller {
   /** Resolves when the container runs and, with a health check, is healthy. */
   start(signal: AbortSignal): Promise<void>
   /**
-   * Resolves when a container without a health check accepts connections, or cannot be expected to: it may speak UDP
-   * only. Other nodes send it none before. Absent: it accepts them as soon as it runs.
+   * Resolves when the container accepts connections, or at once if it has a health check. For a container that never
+   * listens, it stays pending until `signal` aborts. Absent: containers accept connections as soon as they run.
    */
   listening?(signal: AbortSignal): Promise<void>
   /**

@@ -9,7 +9,7 @@ import type { Node, TableName } from './objects.js'
  */
 
 /** The highest cluster version that this build supports. */
-export const latestClusterVersion: number = 3
+export const latestClusterVersion: number = 4
 
 /** The version of nodes, swarms and requests that state none. */
 const firstClusterVersion = 1

@@ -111,6 +111,8 @@ export interface Task extends Meta {
   readonly jobIteration?: number
   /** Present where the task took the place of one that ended. Never shown. */
   readonly restart?: TaskRestart
+  /** The task replaces one with `status.portless`, so an update does not wait until it listens. Never shown. */
+  readonly replacesPortless?: true
   /** When it was made, cluster time (see `ClusterClock`). Attachments of standalone containers lack it. Never shown. */
   readonly madeAtMs?: number
   /** With desired state READY: the end of the restart delay, cluster time. Never shown. */
@@ -152,6 +154,8 @@ export interface TaskStatus {
   readonly ports?: readonly PortConfig[]
   /** The container runs, but takes no connections yet. Never shown. */
   readonly serving?: false
+  /** The running container has not listened on any port so far, and its node has stopped waiting. Never shown. */
+  readonly portless?: true
   /** From STARTING on: the positions in `Mounts` of those that keep data on the node's own disks. Never shown. */
   readonly localMounts?: readonly number[]
   /** The container's networks end at its node: it started before the node had a data path. Never shown. */

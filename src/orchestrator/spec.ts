@@ -91,9 +91,9 @@ export function isDead(task: Pick<Task, 'status'>): boolean {
   return task.status.state > TaskState.Running
 }
 
-/** Runs, and takes connections as far as its node can tell. */
-export function isServing({ status }: Pick<Task, 'status'>): boolean {
-  return status.state === TaskState.Running && status.serving !== false
+/** The task runs and accepts connections, or its predecessor accepted none either. */
+export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
+  return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)
 }
 
 /** Is meant to run, now or soon. */

@@ -12,6 +12,7 @@ export interface NewTaskOptions {
   readonly jobIteration?: number
   readonly restart?: TaskRestart
   readonly notBeforeMs?: number
+  readonly replacesPortless?: true
   /** A node that was chosen already. */
   readonly nodeId?: string
 }

@@ -40,6 +40,7 @@ const TaskStatusSchema = typed<TaskStatus>(
     container: Type.Optional(Type.Object({ containerId: Id, pid: WholeNumber, exitCode: WholeNumber })),
     ports: Type.Optional(bounded(Type.Array(PortConfigSchema))),
     serving: Type.Optional(Type.Literal(false)),
+    portless: Type.Optional(Type.Literal(true)),
     localMounts: Type.Optional(Type.Array(Type.Integer({ minimum: 0 }), { maxItems: 10_000 })),
     isolated: Type.Optional(Type.Literal(true)),
   }),

@@ -13,7 +13,7 @@ import { systemEnv } from '../../src/env/system.js'
 import { EngineApi } from '../../src/executor/dockerd/api.js'
 import { DockerExecutor, type AssignedTask, type Controller } from '../../src/executor/index.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
-import { eventually } from '../lib/eventually.js'
+import { eventually, patienceMs } from '../lib/eventually.js'
 import { openAnsweringEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
@@ -240,6 +240,13 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
         await inside('test', '-e', '/listens')
         await controller.remove(never)
       }
+    })
+
+    it('count as serving once the container is healthy, even if it listens on no port', async () => {
+      const Healthcheck = { Test: ['CMD', 'true'], Interval: 100_000_000 }
+      const { controller } = await start([place(71, 18)], { Healthcheck })
+      await controller.listening?.(AbortSignal.timeout(patienceMs))
+      await controller.remove(never)
     })
 
     it('come back after a restart of the container and of skepd', async () => {

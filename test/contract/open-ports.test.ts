@@ -42,6 +42,38 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
     await Promise.all(servers.map((server) => server.exit()))
   })
 
+  test('need not all be open near the timeout, but one must', async () => {
+    let nowMs = 0
+    const env = { ...systemEnv(silentLog), monotonicMs: () => nowMs }
+    const pauses: number[] = []
+    const after = (ms: number, then: () => void) => {
+      pauses.push(ms)
+      nowMs += ms
+      return env.after(0, then)
+    }
+    const wait = (signal: AbortSignal, ...ports: number[]) =>
+      untilListening(
+        { ...env, after },
+        `/proc/${machine.initPid}/ns/net`,
+        ports.map((TargetPort) => ({ TargetPort })),
+        signal,
+      )
+
+    const abort = new AbortController()
+    const portless = wait(abort.signal, 8080)
+    await eventually('an hour to pass', () => nowMs > 3600_000)
+    abort.abort(new Error('stopped'))
+    await assert.rejects(portless, /stopped/)
+    assert.ok(pauses.filter((ms) => ms < 3600_000).length < 80, 'it checks rarely after the timeout')
+
+    const server = await machine.serve(8080)
+    nowMs = 0
+    await wait(new AbortController().signal, 8080, 8443)
+    assert.ok(nowMs > 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
+    server.signal('SIGKILL')
+    await server.exit()
+  })
+
   test('are those of both families, without the ones on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))

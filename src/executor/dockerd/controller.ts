@@ -29,7 +29,7 @@ import type { SocketMounts } from '../socket-mounts/index.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
 import type { ContainerEvents } from './container-events.js'
-import { hasEnded, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
+import { hasEnded, hasHealthCheck, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
 import { ContainerWatch } from './container-watch.js'
 import { isDestroyed, isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
 import type { FileStore } from './file-store.js'
@@ -194,7 +194,7 @@ export class DockerController implements Controller {
     // Podman names none for a container that began in a namespace of ours.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
-    if (sandbox !== '')
+    if (sandbox !== '' && !hasHealthCheck(container))
       await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
     await this.#host.networks.noteListening(this.#task.id)
   }

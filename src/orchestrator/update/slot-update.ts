@@ -131,7 +131,9 @@ export function planSlotUpdate(
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
-  const past = {
+  const isPortless = live.length > 0 && live.every(({ status }) => status.portless === true)
+  const past: Omit<NewTaskOptions, 'desiredState'> = {
+    ...(isPortless && { replacesPortless: true }),
     ...(moved !== undefined && movedRestart(service, moved)),
     ...(moveTo !== undefined && { nodeId: moveTo.nodeId }),
   }

@@ -234,13 +234,25 @@ test('a container that listens from the start is reported once', async () => {
   }
 })
 
-test('a container that never listens counts as serving after a while', async () => {
-  const { env, manager, reports } = setup({ listenMs: 1e9 }, inNetwork)
+test('after the timeout, a container counts as serving and as portless until it listens', async () => {
+  const { env, manager, reports } = setup({ listenMs: 15_000 }, inNetwork)
+  const last = () => [reports.at(-1)?.state, reports.at(-1)?.serving, reports.at(-1)?.portless]
   await runFor(env, 9000)
-  assert.equal(reports.at(-1)?.serving, false)
+  assert.deepEqual(last(), [TaskState.Running, false, undefined])
   await runFor(env, 2000)
-  assert.equal(reports.at(-1)?.state, TaskState.Running)
-  assert.equal(reports.at(-1)?.serving, undefined)
+  assert.deepEqual(last(), [TaskState.Running, undefined, true])
+  await runFor(env, 5000)
+  assert.deepEqual(last(), [TaskState.Running, undefined, undefined])
+  await manager.close()
+})
+
+test('after a restart, the agent still notices that a portless container listens', async () => {
+  const status: TaskStatus = { state: TaskState.Running, timestampMs: 5, message: 'started', portless: true }
+  const ids = { taskId: 't', containerId: 'c', nodeId: 'n1' }
+  const container: FakeContainer = { ...ids, state: 'running', exitCode: 0, startedAtMs: 0 }
+  const { env, manager, reports } = setup({ listenMs: 15_000 }, { ...inNetwork, status }, container)
+  await runFor(env, 16_000)
+  assert.deepEqual(reports, [{ state: TaskState.Running, timestampMs: 5, message: 'started' }])
   await manager.close()
 })
 
@@ -380,14 +392,14 @@ test('a container whose ports cannot be checked counts as serving at once', asyn
   await manager.close()
 })
 
-test('nobody hears of a container that listens after the wait for it has ended', async () => {
+test('a watch that was stopped reports nothing, even if its container listens later', async () => {
   const env = new SimulatedEnv(1)
   const task: AssignedTask = { ...aTask({ id: 't' }), networks: [] }
   const answers: (() => void)[] = []
   const listening = () => new Promise<void>((resolve) => answers.push(resolve))
   const controller = Object.assign(new FakeExecutor(env).controller(task, dependencies), { listening })
-  let heard = 0
-  const watch = new ListeningWatch(env, () => heard++)
+  const heard: string[] = []
+  const watch = new ListeningWatch(env, (result) => heard.push(result))
   watch.start(controller)
   watch.start(controller)
   assert.deepEqual([answers.length, watch.isWaiting], [1, true])
@@ -396,12 +408,12 @@ test('nobody hears of a container that listens after the wait for it has ended',
   watch.start(controller)
   answers[0]?.()
   await runFor(env, 9999)
-  assert.deepEqual([heard, watch.isWaiting], [0, true])
+  assert.deepEqual([heard, watch.isWaiting], [[], true])
   await runFor(env, 1)
-  assert.deepEqual([heard, watch.isWaiting], [1, false])
+  assert.deepEqual(heard, ['portless'])
   answers[1]?.()
   await runFor(env, 1)
-  assert.equal(heard, 1)
+  assert.deepEqual([heard, watch.isWaiting], [['portless', 'listening'], false])
   assert.equal(env.nextDueMs(), undefined)
 })
 

@@ -42,6 +42,11 @@ test('a container that begins to serve keeps the time of its start', () => {
   })
 })
 
+test('managers learn that a container is portless', () => {
+  const task = aTask({ id: 't', status: { ...running, serving: false } })
+  assert.equal(reportedStatus(task, { ...running, portless: true }, applied)?.portless, true)
+})
+
 test('a node cannot report many more ports than the task has', () => {
   const ports = Array.from({ length: 1000 }, (_, TargetPort) => ({ TargetPort }))
   assert.equal(reportedStatus(aTask({ id: 't' }), { ...running, ports }, applied)?.ports?.length, 64)
