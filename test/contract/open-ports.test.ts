@@ -64,12 +64,12 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
     await eventually('an hour to pass', () => nowMs > 3600_000)
     abort.abort(new Error('stopped'))
     await assert.rejects(portless, /stopped/)
-    assert.ok(pauses.filter((ms) => ms < 3600_000).length < 80, 'it checks rarely after the timeout')
+    assert.ok(pauses.filter((ms) => ms < 3600_000).length < 50, 'it checks rarely after the timeout')
 
     const server = await machine.serve(8080)
     nowMs = 0
     await wait(new AbortController().signal, 8080, 8443)
-    assert.ok(nowMs > 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
+    assert.ok(nowMs >= 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
     server.signal('SIGKILL')
     await server.exit()
   })

@@ -19,15 +19,17 @@ export const isOnLoopback = ({ address }: ListeningSocket): boolean =>
  * Lists the TCP and UDP sockets that wait for clients in a network namespace. The kernel searches only its listening
  * sockets for this. For `/proc/net/tcp`, it would search the connections of the whole host.
  * @param libc undefined: `ss` does it.
+ * @param withUdp false: the list may lack UDP sockets. To find them, the kernel searches a table of the whole host.
  * @throws {ProgramError} if `ss` fails.
  */
 export async function listeningSockets(
   libc: Libc | undefined,
   programs: Programs,
   namespace: string,
+  withUdp = true,
 ): Promise<readonly ListeningSocket[]> {
   try {
-    if (libc !== undefined) return askKernel(libc, namespace)
+    if (libc !== undefined) return askKernel(libc, namespace, withUdp ? [tcp, udp] : [tcp])
   } catch (error) {
     // The engine has not made the namespace yet, or has just removed it.
     const { code, syscall } = error as NodeJS.ErrnoException
@@ -43,13 +45,15 @@ export async function listeningSockets(
 
 const SOCK_DIAG_BY_FAMILY = 20
 /** The states are `TCP_LISTEN`, and `TCP_CLOSE` for UDP sockets without a peer. */
-const protocols = [
-  { name: 'tcp', number: 6, state: 10 },
-  { name: 'udp', number: 17, state: 7 },
-]
+const tcp = { name: 'tcp', number: 6, state: 10 }
+const udp = { name: 'udp', number: 17, state: 7 }
 
 /** See `man 7 sock_diag`. */
-function askKernel(libc: Libc, namespace: string): readonly ListeningSocket[] {
+function askKernel(
+  libc: Libc,
+  namespace: string,
+  protocols: readonly (typeof tcp)[],
+): readonly ListeningSocket[] {
   const socket = new NetlinkSocket(libc, { protocol: 'sockets', namespace })
   try {
     return protocols.flatMap(({ name, number, state }) =>

@@ -9,7 +9,7 @@ import { listenTimeoutMs } from '../interface.js'
 
 /** Until the timeout, the pause between two checks grows with the container's age, within these limits. */
 const minPauseMs = 20
-const maxPauseMs = 250
+const maxPauseMs = 500
 /** After the timeout, each pause doubles the container's age, up to this limit. */
 const maxLatePauseMs = 3600_000
 
@@ -33,12 +33,13 @@ export async function untilListening(
     wanted.length > 0 && ageMs < listenTimeoutMs - 2 * maxPauseMs
       ? wanted.every((port) => open.includes(port))
       : open.some((port) => port.startsWith('tcp/') || wanted.includes(port))
+  const withUdp = wanted.some((port) => port.startsWith('udp/'))
   // Without koffi, `ss` lists the sockets.
   const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()
   try {
     while (existsSync(sandbox)) {
-      const sockets = await listeningSockets(libc, programs, sandbox)
+      const sockets = await listeningSockets(libc, programs, sandbox, withUdp)
       const open = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
       const ageMs = env.monotonicMs() - startMs
       if (isReady(open, ageMs)) return
@@ -52,6 +53,6 @@ export async function untilListening(
 
 function pauseMs(ageMs: number): number {
   return ageMs < listenTimeoutMs
-    ? Math.min(minPauseMs + ageMs / 10, maxPauseMs)
+    ? Math.min(minPauseMs + ageMs / 3, maxPauseMs)
     : Math.min(ageMs, maxLatePauseMs)
 }
