@@ -44,7 +44,7 @@ async function start(t: TestContext, isReusable = true) {
     const message = encode({ id, questions: [{ type: 'A', name }] })
     const query = readQuery(message)
     assert.ok(query !== undefined && !Buffer.isBuffer(query))
-    const response = await forwarder.forward('udp', query, message)
+    const response = await new Promise<Buffer>((reply) => forwarder.forward('udp', query, message, reply))
     return codeOf(response) === rcode.noError ? decode(response).questions?.[0]?.name : 'failed'
   }
   assert.equal(await ask(1, 'first'), 'first')
@@ -119,6 +119,24 @@ test('this Node.js lets the server read a socket itself, and reading goes on aft
   reopened.send('hello', own.port, own.address)
   await eventually('the message', () => seen.length === 2)
   assert.deepEqual(seen, ['error', 'hello'])
+})
+
+test('a late response goes to the client that asked, not to the last one', async (t) => {
+  const [socket, first, last] = [await bound(), await bound(), await bound()]
+  const { port, address } = socket.address()
+  const echoes: (() => void)[] = []
+  const datagrams = takeDatagrams(socket, {
+    message: (message, reply) => echoes.push(() => reply(message)),
+    error: () => assert.fail('no error was expected'),
+  })
+  t.after(() => {
+    for (const one of [datagrams, first, last]) one.close()
+  })
+  first.send('first', port, address)
+  last.send('last', port, address)
+  await eventually('both messages', () => echoes.length === 2)
+  for (const echo of echoes) echo()
+  assert.equal(String((await once(last, 'message'))[0]), 'last')
 })
 
 test('a socket whose descriptor is hidden is read through Node.js', async (t) => {

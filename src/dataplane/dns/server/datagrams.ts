@@ -27,13 +27,12 @@ const dup = libc.func('int dup(int)')
 const recvfrom = libc.func('long recvfrom(int, void *, size_t, int, void *, void *)')
 const sendto = libc.func('long sendto(int, void *, size_t, int, void *, int)')
 
-/** `sockaddr_in` */
-const addressBytes = 16
 /** Then other containers get their turn. */
 const maxReadsPerTurn = 32
-const scratch = Buffer.allocUnsafeSlow(addressBytes + 65_536)
-const scratchData = scratch.subarray(addressBytes)
-const addressLength = Int32Array.of(addressBytes)
+const scratch = Buffer.allocUnsafeSlow(65_536)
+/** The `sockaddr_in` of the current system call. Only its first 8 bytes matter. */
+const peer = Buffer.alloc(16)
+const peerLength = Int32Array.of(peer.length)
 
 /** Takes over a bound socket. The caller must not use it afterwards. */
 export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Datagrams {
@@ -54,16 +53,20 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
     for (let count = 0; count < maxReadsPerTurn; count++) {
       // The listener may have closed the socket.
       if (fd === -1) return
-      const length = Number(recvfrom(fd, scratchData, scratchData.length, 0, scratch, addressLength))
+      const length = Number(recvfrom(fd, scratch, scratch.length, 0, peer, peerLength))
       if (length === -1) {
         onFailedCall()
         return
       }
-      const copy = Buffer.allocUnsafe(addressBytes + length)
-      scratch.copy(copy)
-      listener.message(copy.subarray(addressBytes), (response) =>
-        send(response, copy.subarray(0, addressBytes)),
-      )
+      const message = Buffer.allocUnsafe(length)
+      scratch.copy(message)
+      const familyAndPort = peer.readInt32LE(0)
+      const address = peer.readInt32LE(4)
+      listener.message(message, (response) => {
+        peer.writeInt32LE(familyAndPort, 0)
+        peer.writeInt32LE(address, 4)
+        send(response, peer)
+      })
     }
   }
   // Node.js runs no promise callbacks after a callback of koffi.

@@ -35,14 +35,32 @@ export class DnsForwarder {
     this.#dial = dial
   }
 
-  /** @returns the first useful response, or else an error response. */
-  async forward(transport: DnsTransport, query: DnsQuery, message: Buffer): Promise<Buffer> {
-    if (this.#pending >= maxPending) return errorResponse(query, rcode.refused)
+  /** Calls `reply` once, with the first useful response, or else with an error response. */
+  forward(
+    transport: DnsTransport,
+    query: DnsQuery,
+    message: Buffer,
+    reply: (response: Buffer) => void,
+  ): void {
+    if (this.#pending >= maxPending) {
+      reply(errorResponse(query, rcode.refused))
+      return
+    }
     this.#pending++
+    const finish = (response?: Buffer) => {
+      this.#pending--
+      reply(response ?? errorResponse(query, rcode.serverFailure))
+    }
     // A container can have no upstream server, or end meanwhile. SERVFAIL is the report.
-    const response = await this.#ask(transport, message).catch(() => undefined)
-    this.#pending--
-    return response ?? errorResponse(query, rcode.serverFailure)
+    const askInTurn = () => void this.#askInTurn(transport, message).then(finish, () => finish())
+    if (this.#shared?.takes(message) !== true) {
+      askInTurn()
+      return
+    }
+    this.#shared.exchange(message, (outcome) => {
+      if (outcome === 'closed') askInTurn()
+      else finish(outcome !== 'timeout' && isUseful(outcome) ? outcome : undefined)
+    })
   }
 
   /** Lets the monitor choose the upstream server again, because the container's networks have changed. */
@@ -54,16 +72,6 @@ export class DnsForwarder {
   close(): void {
     this.#generation = undefined
     this.#shared?.close()
-  }
-
-  async #ask(transport: DnsTransport, message: Buffer): Promise<Buffer | undefined> {
-    const shared = this.#shared
-    if (shared?.takes(message) === true) {
-      const response = await shared.exchange(message)
-      if (response === 'timeout') return undefined
-      if (response !== 'closed') return isUseful(response) ? response : undefined
-    }
-    return this.#askInTurn(transport, message)
   }
 
   async #askInTurn(transport: DnsTransport, message: Buffer): Promise<Buffer | undefined> {

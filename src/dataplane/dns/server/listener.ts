@@ -7,8 +7,8 @@ import { readFrames, writeFrame } from './tcp-frames.js'
 
 /** Serves the sockets of one container. So each limit here applies per container. */
 
-/** @returns undefined if the message gets no response. */
-export type DnsHandler = (message: Buffer) => Promise<Buffer> | Buffer | undefined
+/** Calls `reply` once, now or later: with undefined if the message gets no response. */
+export type DnsHandler = (message: Buffer, reply: (response: Buffer | undefined) => void) => void
 
 const maxConnections = 128
 /** These two are the defaults of Docker's DNS library. */
@@ -22,9 +22,9 @@ const ignore = () => undefined
 export function serveUdp(socket: UdpSocket, handle: DnsHandler): () => void {
   const datagrams = takeDatagrams(socket, {
     message(message, reply) {
-      const response = handle(message)
-      if (response instanceof Promise) void response.then(reply)
-      else if (response !== undefined) reply(response)
+      handle(message, (response) => {
+        if (response !== undefined) reply(response)
+      })
     },
     error: ignore,
   })
@@ -58,7 +58,7 @@ async function serveConnection(env: Env, socket: Socket, handle: DnsHandler): Pr
   try {
     for await (const message of readFrames(socket, maxQueryLength)) {
       cancelTimeout()
-      const response = await handle(message)
+      const response = await new Promise<Buffer | undefined>((reply) => handle(message, reply))
       if (response === undefined) return
       cancelTimeout = startTimeout()
       await writeFrame(socket, response)

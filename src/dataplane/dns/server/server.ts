@@ -58,20 +58,17 @@ export class DnsServer {
   #handler(sandbox: string, transport: DnsTransport): DnsHandler {
     const forwarder = new DnsForwarder(this.#env, sandbox, this.#dial)
     if (transport === 'udp') this.#forwarders.set(sandbox, forwarder)
-    return (message) => {
+    return (message, reply) => {
       const query = readQuery(message)
-      if (query === undefined || Buffer.isBuffer(query)) return query
-      const resolution = resolve(this.#clientOf(sandbox), query, this.#env)
-      switch (resolution) {
-        case 'unknown':
-          return forwarder.forward(transport, query, message)
-        case 'absent':
-          return errorResponse(query, rcode.nameError)
-        case 'unavailable':
-          return errorResponse(query, rcode.serverFailure)
-        default:
-          return recordsResponse(query, resolution, transport === 'udp' ? query.udpSize : maxTcpLength)
+      if (query === undefined || Buffer.isBuffer(query)) {
+        reply(query)
+        return
       }
+      const resolution = resolve(this.#clientOf(sandbox), query, this.#env)
+      if (resolution === 'unknown') forwarder.forward(transport, query, message, reply)
+      else if (resolution === 'absent') reply(errorResponse(query, rcode.nameError))
+      else if (resolution === 'unavailable') reply(errorResponse(query, rcode.serverFailure))
+      else reply(recordsResponse(query, resolution, transport === 'udp' ? query.udpSize : maxTcpLength))
     }
   }
 }

@@ -44,14 +44,12 @@ export class SharedUpstream {
     return this.#isOpen && !this.#pending.has(query.readUInt16BE(0))
   }
 
-  /** Only for a query that it `takes`. */
-  exchange(query: Buffer): Promise<Outcome> {
+  /** Only for a query that it `takes`. Calls `settle` once. */
+  exchange(query: Buffer, settle: (outcome: Outcome) => void): void {
     const deadlineMs = this.#env.monotonicMs() + this.#timeoutMs
     this.#cancelTimer ??= this.#env.after(this.#timeoutMs, () => this.#expire())
-    return new Promise((settle) => {
-      this.#pending.set(query.readUInt16BE(0), { query, deadlineMs, settle })
-      this.#socket.send(query)
-    })
+    this.#pending.set(query.readUInt16BE(0), { query, deadlineMs, settle })
+    this.#socket.send(query)
   }
 
   close(): void {
