@@ -16,20 +16,20 @@ export async function resolveOwnService(host: Host, container: Container): Promi
 }
 
 /**
- * Asks a container's resolver for a name with `dnsperf`: first one query at a time, then 20.
+ * Asks a container's resolver for the names in turn with `dnsperf`: first one query at a time, then 20.
  * @throws {Error} if a response is not NOERROR.
  */
 export async function measureDns(
   host: Host,
   container: Container,
-  name: string,
+  names: readonly string[],
 ): Promise<{ readonly latencyMicroseconds: number; readonly queriesPerSecond: number }> {
   const file = join(host.dir, 'queries')
-  writeFileSync(file, `${name} A\n`)
+  writeFileSync(file, names.map((name) => `${name} A\n`).join(''))
   const dnsperf = async (outstanding: number, figure: RegExp) => {
     const flags = `-s ${resolver} -d ${file} -l ${seconds} -q ${outstanding}`.split(' ')
     const output = await host.exec('nsenter', ...inNetworkOf(container), 'dnsperf', ...flags)
-    if (!/Response codes: +NOERROR \d+ \(100/.test(output)) throw new Error(`${name} failed: ${output}`)
+    if (!/Response codes: +NOERROR \d+ \(100/.test(output)) throw new Error(`a query failed: ${output}`)
     return Number(figure.exec(output)?.[1])
   }
   // V8 compiles only code that runs often.

@@ -30,9 +30,9 @@ const definitions = {
   workerAnonymous: { name: '  without the pages of programs', unit: 'MB' },
   dnsLatency: { name: 'DNS, a service: latency', unit: 'µs', goal: (swarm) => swarm },
   dnsRate: { name: 'DNS, a service: queries', unit: '/s', moreIsBetter: true, goal: (swarm) => swarm },
-  forwardedLatency: { name: 'DNS, another name: latency', unit: 'µs', goal: (swarm) => swarm },
+  forwardedLatency: { name: 'DNS, other names: latency', unit: 'µs', goal: (swarm) => swarm },
   forwardedRate: {
-    name: 'DNS, another name: queries',
+    name: 'DNS, other names: queries',
     unit: '/s',
     moreIsBetter: true,
     goal: (swarm) => swarm,

@@ -112,10 +112,12 @@ async function measureUpdate(lab: Lab): Promise<number> {
 async function measureResolver(lab: Lab): Promise<Figures> {
   const [container] = await lab.containers()
   if (container === undefined) throw new Error('no container runs')
-  const own = await measureDns(lab.host, container, container.service)
+  const own = await measureDns(lab.host, container, [container.service])
   // The host's name server.
   await dnsPeer(lab.host).call('serve', '127.0.0.1', '192.0.2.1')
-  const other = await measureDns(lab.host, container, 'www.example')
+  // No name repeats within a run, so neither a cache nor merged queries could help.
+  const names = Array.from({ length: 200_000 }, (_, index) => `www.site-${index}.example`)
+  const other = await measureDns(lab.host, container, names)
   return {
     dnsLatency: own.latencyMicroseconds,
     dnsRate: own.queriesPerSecond,
