@@ -40,9 +40,13 @@ const definitions = {
   emptyTask: { name: 'one more task, empty host', unit: 'ms' },
   largeTask: { name: 'one more task, large host', unit: 'ms' },
   taskGrowth: { name: 'large by empty host: time', unit: '×', goal: () => 1.5 },
+  emptyTaskCpu: { name: 'one more task, empty host: CPU', unit: 'ms' },
+  emptyTaskSkepCpu: { name: "  Skep's processes", unit: 'ms', isSkepOnly: true },
+  largeTaskCpu: { name: 'one more task, large host: CPU', unit: 'ms' },
+  largeTaskSkepCpu: { name: "  Skep's processes", unit: 'ms', isSkepOnly: true },
   taskCpuGrowth: { name: 'large by empty host: CPU', unit: '×', goal: () => 1.5 },
   largeIdleCpu: { name: 'idle CPU of the large host', unit: '%', goal: () => 3 },
-  largeIdleSkepCpu: { name: "  Skep's processes", unit: '%' },
+  largeIdleSkepCpu: { name: "  Skep's processes", unit: '%', isSkepOnly: true },
   largeRepair: { name: "repair of the large host's rules", unit: 'ms', goal: () => 1000 },
 } satisfies Record<string, Definition>
 

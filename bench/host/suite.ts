@@ -4,7 +4,7 @@ import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'
 import { contenders, Lab, type Contender } from './lab.js'
 import { measureSteps, median, stepNames } from './steps.js'
-import { measureGrowth, measureWorkerMemory } from './worker.js'
+import { measureEngineGrowth, measureWorkerGrowth, measureWorkerMemory } from './worker.js'
 
 const engines: Readonly<Record<string, EngineKind>> = { '20.10': 'docker', '28.5': 'docker-current' }
 const allSteps = [...stepNames, 'worker', 'growth']
@@ -44,8 +44,10 @@ export async function measureHost(flags: HostFlags): Promise<readonly Row[]> {
         runs[contender].push(await Lab.use(engine, contender, (lab) => measureSteps(lab, { steps, idleMs })))
     if (steps.has('worker'))
       runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerMemory(lab, idleMs)))
-    if (steps.has('growth'))
-      runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureGrowth(lab, idleMs)))
+    if (steps.has('growth') && chosenContenders.includes('skep'))
+      runs.skep.push(await Lab.use(engine, 'skep-worker', (lab) => measureWorkerGrowth(lab, idleMs)))
+    if (steps.has('growth') && chosenContenders.includes('run'))
+      runs.run.push(await Lab.use(engine, 'run', (lab) => measureEngineGrowth(lab, idleMs)))
     const measured = rowsOf(version, {
       skep: medians(runs.skep),
       swarm: medians(runs.swarm),

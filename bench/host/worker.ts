@@ -5,9 +5,8 @@ import type { Figures } from './figures.js'
 import { outsideAddress, type Lab } from './lab.js'
 import { cpuMs, measureIdle, memoryMb } from './processes.js'
 import { median, restMs, timeStarts } from './steps.js'
-import { Services } from './workloads.js'
 
-/** Figures of a host that is a worker of Skep. */
+/** Figures of a host that is a worker of Skep, and of a large host. */
 
 const crowdProgram = fileURLToPath(new URL('crowd-program.js', import.meta.url))
 const large = { nodes: 1000, networks: 100, replicas: 2, portsPerService: 2 }
@@ -19,56 +18,81 @@ export async function measureWorkerMemory(lab: Lab, idleMs: number): Promise<Fig
   return { workerMemory: memoryMb(lab.host, 'skep'), workerAnonymous: memoryMb(lab.host, 'skep', 'Pss_Anon') }
 }
 
-/** Compares one more task on an empty host and on a large one. */
-export async function measureGrowth(lab: Lab, idleMs: number): Promise<Figures> {
-  const services = new Services(lab.manager, lab.host.name)
+/** Compares one more task on an empty host and on a large one, in a large swarm. */
+export async function measureWorkerGrowth(lab: Lab, idleMs: number): Promise<Figures> {
   // The default subnet is too small for so many services and tasks.
   await lab.manager('DELETE', '/networks/ingress')
   const IPAM = { Config: [{ Subnet: '10.99.0.0/20' }] }
   await lab.manager('POST', '/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true, IPAM })
-  await timeStarts(lab, () => services.create('probe', [8000]), 1, 1)
-  const empty = await measureOneMoreTask(lab)
-
+  const empty = await measureEmptyHost(lab)
   const line = [crowdProgram, String(large.nodes), outsideAddress, await lab.workerToken()]
   const crowd = lab.outside.spawn('crowd', process.execPath, line)
   await eventually('the simulated workers to join', () => crowd.log().includes('joined'))
+  const figures = await measureLargeHost(lab, empty, idleMs)
+  crowd.assertRunning()
+  return { ...figures, largeRepair: await measureRepair(lab) }
+}
+
+/** The same with plain containers: the growth that the engine and the kernel cause on their own. */
+export async function measureEngineGrowth(lab: Lab, idleMs: number): Promise<Figures> {
+  return measureLargeHost(lab, await measureEmptyHost(lab), idleMs)
+}
+
+async function measureEmptyHost(lab: Lab): Promise<TaskCost> {
+  await timeStarts(lab, () => lab.workloads.create('probe', [8000]), 1, 1)
+  return measureOneMoreTask(lab)
+}
+
+async function measureLargeHost(lab: Lab, empty: TaskCost, idleMs: number): Promise<Figures> {
+  const { workloads, host } = lab
   const fill = async () => {
     for (let index = 0; index < large.networks; index++) {
       const ports = Array.from({ length: large.portsPerService }, (_, port) => 10_000 + 1000 * port + index)
-      await services.create(`service-${index}`, ports)
-      await services.scale(`service-${index}`, large.replicas)
+      await workloads.create(`service-${index}`, ports)
+      await workloads.scale(`service-${index}`, large.replicas)
     }
   }
   const containers = large.networks * large.replicas
   await timeStarts(lab, fill, containers, containers + 1)
   await setTimeout(idleMs / 2)
-  const { percentOfCore, skepPercentOfCore } = await measureIdle(lab.host, idleMs)
+  const { percentOfCore, skepPercentOfCore } = await measureIdle(host, idleMs)
   const full = await measureOneMoreTask(lab)
-  crowd.assertRunning()
   return {
     emptyTask: empty.tookMs,
     largeTask: full.tookMs,
     taskGrowth: full.tookMs / empty.tookMs,
+    emptyTaskCpu: empty.cpuMs,
+    emptyTaskSkepCpu: empty.skepCpuMs,
+    largeTaskCpu: full.cpuMs,
+    largeTaskSkepCpu: full.skepCpuMs,
     taskCpuGrowth: full.cpuMs / empty.cpuMs,
     largeIdleCpu: percentOfCore,
     largeIdleSkepCpu: skepPercentOfCore,
-    largeRepair: await measureRepair(lab),
   }
 }
 
-/** Medians. The CPU time is that of all processes of the host, and includes the work after the start. */
-async function measureOneMoreTask(lab: Lab): Promise<{ tookMs: number; cpuMs: number }> {
+/** Medians. CPU times include the work after the start. */
+interface TaskCost {
+  readonly tookMs: number
+  /** Of all processes of the host. */
+  readonly cpuMs: number
+  /** Of Skep's processes, and of the programs that they run. */
+  readonly skepCpuMs: number
+}
+
+async function measureOneMoreTask(lab: Lab): Promise<TaskCost> {
   const { workloads, host } = lab
-  const [times, cpuTimes]: [number[], number[]] = [[], []]
+  const costs: TaskCost[] = []
   for (let round = 0; round < 9; round++) {
     await setTimeout(restMs)
-    const beforeMs = cpuMs(host)
-    times.push(await timeStarts(lab, () => workloads.scale('probe', 2), 1, 2, 'probe'))
+    const [allMs, skepMs] = [cpuMs(host), cpuMs(host, 'skep')]
+    const tookMs = await timeStarts(lab, () => workloads.scale('probe', 2), 1, 2, 'probe')
     await setTimeout(restMs / 2)
-    cpuTimes.push(cpuMs(host) - beforeMs)
+    costs.push({ tookMs, cpuMs: cpuMs(host) - allMs, skepCpuMs: cpuMs(host, 'skep') - skepMs })
     await lab.time(() => workloads.scale('probe', 1), ['destroy', 1])
   }
-  return { tookMs: median(times), cpuMs: median(cpuTimes) }
+  const medianOf = (key: keyof TaskCost) => median(costs.map((cost) => cost[key]))
+  return { tookMs: medianOf('tookMs'), cpuMs: medianOf('cpuMs'), skepCpuMs: medianOf('skepCpuMs') }
 }
 
 /** The time in ms until Skep's table is back after someone has deleted it. */

@@ -2,8 +2,11 @@ import { filters, type Api } from './api.js'
 
 /** The same containers, as a swarm's services or without any orchestrator. Calls may return before the containers run. */
 export interface Workloads {
-  /** Creates a service, and a network of the same name. */
-  create(name: string): Promise<void>
+  /**
+   * Creates a service, and a network of the same name.
+   * @param ports of the host, which lead to a web server.
+   */
+  create(name: string, ports?: readonly number[]): Promise<void>
   scale(name: string, replicas: number): Promise<void>
   /** Replaces the containers one at a time. */
   update(name: string): Promise<void>
@@ -14,7 +17,7 @@ export interface Workloads {
 }
 
 const image = 'busybox:latest'
-const command = ['sleep', '1000000']
+const commandFor = (ports: readonly number[]) => (ports.length === 0 ? ['sleep', '1000000'] : ['httpd', '-f'])
 /** As the first process of a container, `sleep` ignores SIGTERM. */
 const stopSignal = 'SIGKILL'
 
@@ -35,7 +38,6 @@ export class Services implements Workloads {
     this.#hostname = hostname
   }
 
-  /** @param ports published through the routing mesh, to a web server. */
   async create(name: string, ports: readonly number[] = []): Promise<void> {
     await this.#api('POST', '/networks/create', { Name: name, Driver: 'overlay', IPAM: nextIpam() })
     const Ports = ports.map((port) => ({ Protocol: 'tcp', TargetPort: 80, PublishedPort: port }))
@@ -44,7 +46,7 @@ export class Services implements Workloads {
       TaskTemplate: {
         ContainerSpec: {
           Image: image,
-          Command: ports.length === 0 ? command : ['httpd', '-f'],
+          Command: commandFor(ports),
           Labels: { service: name },
           StopSignal: stopSignal,
         },
@@ -91,12 +93,15 @@ export class PlainContainers implements Workloads {
   readonly #api: Api
   /** IDs by service. */
   readonly #containers = new Map<string, readonly string[]>()
+  /** By service. Only one container can have a port of the host, so the first one gets them all. */
+  readonly #ports = new Map<string, readonly number[]>()
 
   constructor(api: Api) {
     this.#api = api
   }
 
-  async create(name: string): Promise<void> {
+  async create(name: string, ports: readonly number[] = []): Promise<void> {
+    this.#ports.set(name, ports)
     await this.#api('POST', '/networks/create', { Name: name, IPAM: nextIpam() })
     await this.scale(name, 1)
   }
@@ -128,12 +133,19 @@ export class PlainContainers implements Workloads {
   }
 
   async #create(name: string): Promise<string> {
+    const ports = this.#ports.get(name) ?? []
+    const bindings = this.#containers.has(name) ? [] : ports.map((port) => ({ HostPort: String(port) }))
     const { Id } = (await this.#api('POST', '/containers/create', {
       Image: image,
-      Cmd: command,
+      Cmd: commandFor(ports),
       Labels: { service: name },
       StopSignal: stopSignal,
-      HostConfig: { NetworkMode: name, RestartPolicy: { Name: 'always' } },
+      ...(bindings.length > 0 && { ExposedPorts: { '80/tcp': {} } }),
+      HostConfig: {
+        NetworkMode: name,
+        RestartPolicy: { Name: 'always' },
+        ...(bindings.length > 0 && { PortBindings: { '80/tcp': bindings } }),
+      },
       NetworkingConfig: { EndpointsConfig: { [name]: { Aliases: [name] } } },
     })) as { Id: string }
     return Id
