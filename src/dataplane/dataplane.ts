@@ -112,7 +112,7 @@ export class Dataplane implements DataPath {
     this.#ports = new PortHolder({ env })
     this.#listeners = new ContainerListeners(
       env,
-      (sandbox) => listeningSockets(libc, programs, sandbox),
+      (sandbox, withUdp) => listeningSockets(libc, programs, sandbox, withUdp),
       () => {
         this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
       },

@@ -14,10 +14,12 @@ const maxPauseMs = 30_000
 const batchSize = 8
 
 /** As `listeningSockets`. */
-type ListSockets = (sandbox: string) => Promise<readonly ListeningSocket[]>
+type ListSockets = (sandbox: string, withUdp: boolean) => Promise<readonly ListeningSocket[]>
 
 interface Watched {
   readonly leg: ProxyCandidate['leg']
+  /** Whether the container has a published UDP port. */
+  readonly hasUdp: boolean
   readonly sinceMs: number
   dueMs: number
   /** `tcp/80` */
@@ -52,9 +54,12 @@ export class ContainerListeners {
     const devices = new Set(containers.map(({ leg }) => leg.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
     const nowMs = this.#env.monotonicMs()
-    for (const { leg } of containers) {
-      if (!this.#watched.has(leg.device))
-        this.#watched.set(leg.device, { leg, sinceMs: nowMs, dueMs: nowMs, ipv4Only: new Set() })
+    for (const { leg, ports } of containers) {
+      const hasUdp = ports.some(({ protocol }) => protocol === 'udp')
+      const known = this.#watched.get(leg.device)
+      if (known === undefined)
+        this.#watched.set(leg.device, { leg, hasUdp, sinceMs: nowMs, dueMs: nowMs, ipv4Only: new Set() })
+      else if (hasUdp && !known.hasUdp) this.#watched.set(leg.device, { ...known, hasUdp, dueMs: nowMs })
     }
     await this.#checkDue()
     return containers.map(({ leg, ports }) => {
@@ -96,7 +101,7 @@ export class ContainerListeners {
 
   async #check(watched: Watched): Promise<boolean> {
     try {
-      const sockets = await this.#list(watched.leg.sandbox)
+      const sockets = await this.#list(watched.leg.sandbox, watched.hasUdp)
       const before = watched.ipv4Only
       watched.ipv4Only = ipv4OnlyPorts(sockets, watched.leg.addresses, before)
       return !isDeepStrictEqual(before, watched.ipv4Only)

@@ -53,3 +53,16 @@ test('a container is checked again when it starts to listen, and after a pause',
   assert.equal(seen.changes, 1)
   assert.equal(await needsProxy('*:80'), false)
 })
+
+test('UDP sockets are searched only in containers that have a published UDP port', async () => {
+  const searches: boolean[] = []
+  const list = async (_: string, withUdp: boolean) => {
+    searches.push(withUdp)
+    return withUdp ? [{ port: 'udp/53', address: '0.0.0.0' }] : []
+  }
+  const listeners = new ContainerListeners(new SimulatedEnv(), list, () => undefined)
+  await listeners.ipv4Only([{ leg, ports: [{ protocol: 'tcp', port: 53 }] }])
+  const udp = [{ leg, ports: [{ protocol: 'udp', port: 53 }] }] as const
+  assert.deepEqual(await listeners.ipv4Only(udp), udp)
+  assert.deepEqual(searches, [false, true])
+})
