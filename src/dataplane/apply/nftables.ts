@@ -31,6 +31,24 @@ export function nftObjects(body: string): Objects {
   return objects
 }
 
+/** Like `nftObjects`, for one plan after the other. Parses only the objects that the previous plan did not have. */
+export class PlanParser {
+  #known: ReadonlyMap<string, Objects> = new Map()
+
+  /** @param body from `plan/nft.ts`, where only the end of an object is a brace at the start of a line. */
+  parse(body: string): Objects {
+    const known = new Map<string, Objects>()
+    const objects = new Map<string, string>()
+    for (const piece of body.split('\n}\n')) {
+      const parsed = this.#known.get(piece) ?? nftObjects(`${piece}\n}\n`)
+      known.set(piece, parsed)
+      for (const [header, text] of parsed) objects.set(header, text)
+    }
+    this.#known = known
+    return objects
+  }
+}
+
 /** Replaces the whole table in one transaction. Connections go on. */
 export function replacingScript(wanted: Objects, table = mainTable): string {
   return `${removingScript(table)}${tableScript(wanted, table)}`

@@ -6,6 +6,7 @@ import {
   mainTable,
   nftObjects,
   objectDifferences,
+  PlanParser,
   removingScript,
   replacingScript,
   tableScript,
@@ -21,6 +22,7 @@ export class Ruleset {
   readonly #programs: Programs
   readonly #log: Logger
   readonly #table: NftTable
+  readonly #parser = new PlanParser()
   /** The body of the last `load` that succeeded, and its objects. */
   #loaded: { readonly body: string; readonly objects: Objects } | undefined
   /** The kernel may have something else. */
@@ -51,7 +53,7 @@ export class Ruleset {
   async load(body: string): Promise<void> {
     const loaded = this.#isDoubted ? undefined : this.#loaded
     if (loaded?.body === body) return
-    const wanted = nftObjects(body)
+    const wanted = this.#parser.parse(body)
     const update = loaded && updatingScript(loaded.objects, wanted, this.#table)
     this.#isDoubted = true
     if (update !== '') await this.#nft(update ?? replacingScript(wanted, this.#table))

@@ -27,6 +27,12 @@ export const families = [
 ] as const
 export type Family = (typeof families)[number]
 
+/** Sorts the elements of a set or map that exists for each family. The keys are those of `Family.ip`. */
+export const byFamily = (elements: readonly string[]): Readonly<Record<Family['ip'], readonly string[]>> => ({
+  ip: elements.filter((element) => !isElement6(element)),
+  ip6: elements.filter(isElement6),
+})
+
 /** @param element an address, or several that are joined by ` . ` or ` : `. */
 function isElement6(element: string): boolean {
   const end = element.indexOf(' ')

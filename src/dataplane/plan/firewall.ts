@@ -1,8 +1,9 @@
 import { loopbackSubnet, probePort } from '../addresses.js'
-import { families } from './families.js'
+import { byFamily, families } from './families.js'
 import type { Leg } from './mesh-legs.js'
 import { nftChain, nftSet } from './nft.js'
 import { proxyFilter } from './proxy-rules.js'
+import { remember } from './remember.js'
 import type { PortMapping } from '../local-endpoint.js'
 import type { ProxiedPort, WantedIptablesRule } from './wanted.js'
 
@@ -26,20 +27,16 @@ export function firewallRules(
   proxied: readonly ProxiedPort[],
 ): readonly string[] {
   const isolated = legs.filter((leg) => leg.isolated).map(({ device }) => `"${device}"`)
-  const targets = new Set(
-    published.flatMap(({ leg, ports }) =>
-      leg.addresses.flatMap((address) =>
-        ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),
-      ),
-    ),
-  )
+  const targets = published.map((container) => targetsOf(container))
   const acceptTargets = families.map(
     ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,
   )
   return [
     nftSet('sk_internal', 'ifname', isolated),
-    ...families.map(({ name, type, is }) =>
-      nftSet(name('sk_targets'), `${type} . inet_proto . inet_service`, [...targets].filter(is)),
+    ...families.map(({ ip, name, type }) =>
+      nftSet(name('sk_targets'), `${type} . inet_proto . inet_service`, [
+        ...new Set(targets.flatMap((one) => one[ip])),
+      ]),
     ),
     nftChain('sk_guard-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
@@ -92,6 +89,14 @@ export function firewallRules(
     ]),
   ]
 }
+
+const targetsOf = remember(({ leg, ports }: PublishedContainer) =>
+  byFamily(
+    leg.addresses.flatMap((address) =>
+      ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),
+    ),
+  ),
+)
 
 /** Each container has a route of its own, so the reverse path shows whether it uses its own address. */
 export const dropForgedSource = 'fib saddr . iif oif missing drop'

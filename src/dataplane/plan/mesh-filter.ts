@@ -10,7 +10,7 @@ import {
   nodeMac,
 } from '../addresses.js'
 import type { DataPathNode } from '../../model/data-path.js'
-import { families } from './families.js'
+import { byFamily, families } from './families.js'
 import { idleRules } from './idle-timeout.js'
 import { loopbackRules } from './loopback.js'
 import { entryMark, isEntryMark } from './mesh-answers.js'
@@ -35,21 +35,27 @@ const largestHeaders = 60
 /** The rules that lead connections to published ports, and from containers to the outside. */
 export function meshRules(input: MeshRulesInput): string {
   const { mesh, ports, held, proxied } = input
-  const here = (mesh?.tasks ?? []).flatMap(({ addresses, leg }) =>
-    addresses.flatMap((address) => {
-      const own = leg?.addresses.find((other) => isIpv6(other) === isIpv6(address))
-      return own === undefined ? [] : [`${address} : ${own}`]
-    }),
-  )
-  const serves = here.length > 0
-  const returning = (mesh?.tasks ?? []).filter(({ leg }) => leg === undefined).flatMap(meetsItself)
+  const tasks = mesh?.tasks ?? []
+  const here = tasks.filter(({ leg }) => leg !== undefined).map((task) => toOwnLeg(task))
+  const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
+  const returning = tasks.filter(({ leg }) => leg === undefined).map((task) => meetsItself(task))
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
     publishedRules(ports, held, proxied),
     ...proxyRules(proxied, mesh),
-    ...families.map(({ name, type, is }) => nftMap(name('sk_here'), `${type} : ${type}`, here.filter(is))),
-    ...families.map(({ name, type, is }) =>
-      nftSet(name('sk_returning'), `${type} . ${type}`, returning.filter(is)),
+    ...families.map(({ ip, name, type }) =>
+      nftMap(
+        name('sk_here'),
+        `${type} : ${type}`,
+        here.flatMap((one) => one[ip]),
+      ),
+    ),
+    ...families.map(({ ip, name, type }) =>
+      nftSet(
+        name('sk_returning'),
+        `${type} . ${type}`,
+        returning.flatMap((one) => one[ip]),
+      ),
     ),
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
@@ -130,14 +136,26 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 
 const hex = (value: number) => `0x${value.toString(16)}`
 
+/** Translates the addresses that a container has between the nodes to its own. */
+const toOwnLeg = remember(({ addresses, leg }: MeshTask) =>
+  byFamily(
+    addresses.flatMap((address) => {
+      const own = leg?.addresses.find((other) => isIpv6(other) === isIpv6(address))
+      return own === undefined ? [] : [`${address} : ${own}`]
+    }),
+  ),
+)
+
 /** A client that is a node and meets a container of its own would get the answer past the entry node. */
-function meetsItself({ addresses, node }: MeshTask): readonly string[] {
-  return [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
-    addresses
-      .filter((address) => isIpv6(address) === isIpv6(client))
-      .map((address) => `${client} . ${address}`),
-  )
-}
+const meetsItself = remember(({ addresses, node }: MeshTask) =>
+  byFamily(
+    [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
+      addresses
+        .filter((address) => isIpv6(address) === isIpv6(client))
+        .map((address) => `${client} . ${address}`),
+    ),
+  ),
+)
 
 /** Which connections to published ports get this node as source: those whose answer would not find back. */
 function sourceRules(self: DataPathNode | undefined): readonly string[] {

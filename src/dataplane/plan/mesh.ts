@@ -1,6 +1,12 @@
 import { hostPrefix, isIpv6, legGateway, legGateway6 } from '../addresses.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
-import type { DataPathNetwork, DataPathNode, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import type {
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+  NetworkTable,
+  NetworkTables,
+} from '../../model/data-path.js'
 import { firewallIptables, firewallRules, type PublishedContainer } from './firewall.js'
 import { answerRoutes } from './mesh-answers.js'
 import { meshRules } from './mesh-filter.js'
@@ -34,26 +40,41 @@ export interface MeshInput {
   readonly isDockerGatewayFree?: boolean
 }
 
+/** The steps of one plan share these. */
+const basisOf = remember((input: MeshInput) => {
+  const { tables, silent, ipv6 } = input
+  const legs = legsOf(input.endpoints, input.networks, ipv6)
+  const ingress = ingressOf(input)
+  const nodes = tables?.nodes ?? new Map<string, DataPathNode>()
+  const ports = publishedPorts({ nodeId: tables?.nodeId ?? '', nodes, silent, ingress, legs, ipv6 })
+  return { legs, ingress, ports, published: publishedContainers(ingress, legs) }
+})
+
 /** Ports that this node should hold, before it plans with those that it got. */
 export function portsOf(input: MeshInput): readonly PublishedPort[] {
-  return portsFor(input, legsOf(input.endpoints, input.networks, input.ipv6))
+  return basisOf(input).ports
 }
 
 /** Containers of this node that published ports lead to, also those that take no connections yet. */
-function publishedContainers(input: MeshInput, legs: readonly Leg[]): readonly PublishedContainer[] {
-  const ingress = ingressOf(input)
-  return legs.flatMap((leg) => {
-    const service = ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')
-    const ports = [
-      ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
-      ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
-        protocol: protocolOf(Protocol),
-        port,
-      })),
-    ].filter(({ port }) => isPort(port))
-    return ports.length > 0 ? { leg, ports } : []
-  })
+function publishedContainers(
+  ingress: NetworkTable | undefined,
+  legs: readonly Leg[],
+): readonly PublishedContainer[] {
+  return legs.flatMap((leg) =>
+    publishedOf(leg, ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')),
+  )
 }
+
+const publishedOf = remember((leg: Leg, service: DataPathService | undefined): PublishedContainer | [] => {
+  const ports = [
+    ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
+    ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
+      protocol: protocolOf(Protocol),
+      port,
+    })),
+  ].filter(({ port }) => isPort(port))
+  return ports.length > 0 ? { leg, ports } : []
+})
 
 /** A published container, with the ports for which the IPv6 proxy can stand in. */
 export interface ProxyCandidate {
@@ -62,24 +83,13 @@ export interface ProxyCandidate {
 }
 
 export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
-  const legs = legsOf(input.endpoints, input.networks, input.ipv6)
-  return publishedContainers(input, legs).flatMap(({ leg, ports: all }) => {
-    const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
-    return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
-  })
+  return basisOf(input).published.flatMap((container) => candidateOf(container))
 }
 
-function portsFor(input: MeshInput, legs: readonly Leg[]): readonly PublishedPort[] {
-  const { tables, silent, ipv6 } = input
-  return publishedPorts({
-    nodeId: tables?.nodeId ?? '',
-    nodes: tables?.nodes ?? new Map<string, DataPathNode>(),
-    silent,
-    ingress: ingressOf(input),
-    legs,
-    ipv6,
-  })
-}
+const candidateOf = remember(({ leg, ports: all }: PublishedContainer): ProxyCandidate | [] => {
+  const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
+  return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
+})
 
 /** What the host's own namespace holds: legs of containers, published ports, and the way between the nodes. */
 export function planMesh(
@@ -88,11 +98,9 @@ export function planMesh(
   proxied: readonly ProxiedPort[] = [],
 ): WantedNamespace {
   const { tables, ipv6, isDockerGatewayFree = false } = input
-  const legs = legsOf(input.endpoints, input.networks, ipv6)
-  const mesh = tables === undefined ? undefined : meshOf(tables, ingressOf(input), legs, input.underlay, ipv6)
+  const { legs, ingress, ports, published } = basisOf(input)
+  const mesh = tables === undefined ? undefined : meshOf(tables, ingress, legs, input.underlay, ipv6)
   const serves = mesh?.tasks.some(({ leg }) => leg !== undefined) === true
-  const ports = portsFor(input, legs)
-  const published = publishedContainers(input, legs)
   const hasTables = tables !== undefined
   return {
     name: undefined,
@@ -145,12 +153,18 @@ const legEntries = remember(
 function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
   const table = [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
   if (table === undefined || idleTimeouts) return table
-  const services = [...table.services.values()].map((service) => {
-    const { idleMs: _, ...options } = service.options
-    return [service.id, { ...service, options }] as const
-  })
-  return { ...table, services: new Map(services) }
+  return { ...table, services: withoutIdleTimeouts(table.services) }
 }
+
+const withoutIdleTimeouts = remember(
+  (services: NetworkTable['services']) =>
+    new Map([...services].map(([id, service]) => [id, withoutIdleTimeout(service)])),
+)
+
+const withoutIdleTimeout = remember((service: DataPathService): DataPathService => {
+  const { idleMs: _, ...options } = service.options
+  return { ...service, options }
+})
 
 function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): WantedEntries['sysctls'] {
   return {

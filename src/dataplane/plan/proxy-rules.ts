@@ -7,8 +7,9 @@ import type { ProxiedPort, WantedIptablesRule } from './wanted.js'
 /** Leads IPv6 clients that entered at other nodes to the proxy, and its responses back. */
 export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefined): readonly string[] {
   if (proxied.length === 0) return []
+  const tasks = new Map(mesh?.tasks.map(({ leg, addresses }) => [leg?.addresses.find(isIpv6), addresses]))
   const fromMesh = proxied.flatMap(({ protocol, address, port, proxyPort }) => {
-    const task = mesh?.tasks.find(({ leg }) => leg?.addresses.includes(address))?.addresses.find(isIpv6)
+    const task = tasks.get(address)?.find(isIpv6)
     return task === undefined
       ? []
       : `iifname "skmesh" ip6 daddr ${task} ${protocol} dport ${port} dnat ip6 to [${legGateway6}]:${proxyPort}`

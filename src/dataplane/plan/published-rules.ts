@@ -23,35 +23,44 @@ export function publishedRules(
   proxied: readonly ProxiedPort[],
 ): string {
   const byAddress = groupBy(proxied, ({ address }) => address)
-  const rules = [...groupBy(ports, ({ protocol, port }) => `${protocol}-${port}`)].map(([name, same]) => {
-    const here = same.flatMap((port) => {
-      const addresses = held.get(claimKey(port))
-      const proxies = port.targets.flatMap((address) => byAddress.get(address) ?? [])
-      return addresses === undefined ? [] : rulesOf(port, addresses, ...proxies)
-    })
-    return {
-      name,
-      key: name.replace('-', ' . '),
-      translate: here.flatMap(({ translate }) => translate),
-      refuse: here.flatMap(({ refuse }) => refuse),
-    }
+  const rules = ports.flatMap((port) => {
+    const addresses = held.get(claimKey(port))
+    if (addresses === undefined) return []
+    const proxies =
+      proxied.length === 0 ? [] : port.targets.flatMap((address) => byAddress.get(address) ?? [])
+    return rulesOf(port, addresses, ...proxies)
   })
-  const translated = rules.filter(({ translate }) => translate.length > 0)
-  const refused = rules.filter(({ refuse }) => refuse.length > 0)
-  const verdicts = (of: typeof rules, prefix: string) =>
-    of.map(({ key, name }) => `${key} : goto sk_${prefix}-${name}`)
+  const chains = [...groupBy(rules, ({ name }) => name).values()].flatMap(([first, ...others]) =>
+    first === undefined ? [] : chainsOf(first, ...others),
+  )
+  const translated = chains.flatMap(({ translate }) => translate)
+  const refused = chains.flatMap(({ refuse }) => refuse)
+  const verdicts = (of: typeof refused) => of.map(({ verdict }) => verdict)
   return [
-    nftMap('sk_published', 'inet_proto . inet_service : verdict', verdicts(translated, 'to')),
-    nftMap('sk_refused', 'inet_proto . inet_service : verdict', verdicts(refused, 'no')),
-    ...translated.map(({ name, translate }) => nftChain(`sk_to-${name}`, translate)),
-    ...refused.map(({ name, refuse }) => nftChain(`sk_no-${name}`, refuse)),
+    nftMap('sk_published', 'inet_proto . inet_service : verdict', verdicts(translated)),
+    nftMap('sk_refused', 'inet_proto . inet_service : verdict', verdicts(refused)),
+    ...[...translated, ...refused].map(({ text }) => text),
   ].join('')
 }
 
 const rulesOf = remember((port: PublishedPort, held: HeldAddresses, ...proxied: readonly ProxiedPort[]) => ({
+  name: `${port.protocol}-${port.port}`,
   translate: translations(port, held, proxied),
   refuse: refusals(port, held),
 }))
+
+type PortRules = ReturnType<typeof rulesOf>
+
+/** The chains of one port number, which several containers can have at different addresses. */
+const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) => {
+  const chainOf = (prefix: string, kind: 'translate' | 'refuse') => {
+    const name = `sk_${prefix}-${first.name}` as const
+    const lines = [first, ...others].flatMap((rules) => rules[kind])
+    const verdict = `${first.name.replace('-', ' . ')} : goto ${name}`
+    return lines.length === 0 ? [] : [{ verdict, text: nftChain(name, lines) }]
+  }
+  return { translate: chainOf('to', 'translate'), refuse: chainOf('no', 'refuse') }
+})
 
 /** Condition for packets to the held addresses; undefined where there is none of the family. */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {

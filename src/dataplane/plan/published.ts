@@ -54,7 +54,7 @@ export interface PublishedInput extends Peers {
 
 /** Ports that containers of this node have for themselves, then those that all nodes publish. */
 export function publishedPorts(input: PublishedInput): readonly PublishedPort[] {
-  return [...input.legs.flatMap(hostModePorts), ...ingressPorts(input)]
+  return [...input.legs.flatMap((leg) => hostModePorts(leg)), ...ingressPorts(input)]
 }
 
 export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPortClaim => ({
@@ -76,8 +76,8 @@ function overlap(a: string | undefined, b: string | undefined): boolean {
   return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
 }
 
-function hostModePorts({ addresses, hostPorts }: Leg): readonly PublishedPort[] {
-  return hostPorts.map((hostPort) => ({
+const hostModePorts = remember(({ addresses, hostPorts }: Leg): readonly PublishedPort[] =>
+  hostPorts.map((hostPort) => ({
     ...claimOf(hostPort),
     ...(hostPort.hostAddr !== undefined && {
       container: { host: addresses[0] ?? '', port: hostPort.containerPort },
@@ -86,8 +86,8 @@ function hostModePorts({ addresses, hostPorts }: Leg): readonly PublishedPort[] 
     targets: addresses,
     balancing: 'roundrobin',
     hidesClient: false,
-  }))
-}
+  })),
+)
 
 function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input

@@ -15,6 +15,9 @@ const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
 const controlSocket = 'ipv6-proxy.sock'
 const timeoutMs = 2000
 
+const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
+  `${protocol} ${address} ${port} ${proxyPort}`
+
 /** Controls the process of `ipv6-proxy-main.ts`, which runs only while a container needs it. Calls must not overlap. */
 export class Ipv6Proxy {
   readonly #env: Env
@@ -53,7 +56,11 @@ export class Ipv6Proxy {
     if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
     try {
       const ports = await this.#setTargets([...targets.keys()])
-      this.#proxied = [...targets.values()].map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
+      // Plans reuse the rules of a port only if it is the same object.
+      const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
+      this.#proxied = [...targets.values()]
+        .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
+        .map((one) => known.get(keyOf(one)) ?? one)
       this.#problem = undefined
     } catch (error) {
       this.#problem = `cannot set up the IPv6 proxy: ${firstError(error)}`
