@@ -1,6 +1,6 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Dispatcher } from '../src/dispatcher/index.js'
+import { Dispatcher } from '../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../src/env/env.js'
 import { vxlanIdsOption, type Network, type Node, type Service, type Task } from '../src/model/objects.js'
 import { TaskState } from '../src/model/task-state.js'

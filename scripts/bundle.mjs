@@ -45,16 +45,16 @@ export async function bundle(out) {
     skepd: 'src/main.ts',
     skep: 'src/cli/main.ts',
     // Holds the API's socket for containers while skepd restarts.
-    'relay-main': 'src/executor/socket-mounts/relay-main.ts',
+    'relay-main': 'src/worker/executor/socket-mounts/relay-main.ts',
     // Threads and processes, which are started by the name that their file has beside the program's.
-    worker: 'src/db/worker.ts',
-    'checkpoint-worker': 'src/db/checkpoint-worker.ts',
-    'copy-worker': 'src/db/copy-worker.ts',
-    'archive-main': 'src/transfer/archive/archive-main.ts',
-    'dns-monitor': 'src/dataplane/dns/dns-monitor.ts',
-    'dns-server': 'src/dataplane/dns/dns-server.ts',
+    worker: 'src/env/db/worker.ts',
+    'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',
+    'copy-worker': 'src/env/db/copy-worker.ts',
+    'archive-main': 'src/worker/transfer/archive/archive-main.ts',
+    'dns-monitor': 'src/worker/dataplane/dns/dns-monitor.ts',
+    'dns-server': 'src/worker/dataplane/dns/dns-server.ts',
     // Forwards IPv6 clients of published ports while skepd restarts.
-    'ipv6-proxy-main': 'src/dataplane/ports/ipv6-proxy-main.ts',
+    'ipv6-proxy-main': 'src/worker/dataplane/ports/ipv6-proxy-main.ts',
   }
   const bundled = Object.entries(programs).map(([name, source]) => bundleProgram(folder, name, source))
   const inputs = await Promise.all([...bundled, bundleDashboard(`${folder}/ui`)])

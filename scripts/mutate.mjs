@@ -1,22 +1,25 @@
 // Measures whether the unit tests notice changes: `npm run mutate [-- FOLDER...] [--lines N] [--seed N]`. Stryker makes
 // small changes, one at a time, to random lines of each folder of `src`, runs the folder's unit tests, and lists the
-// changes that no test noticed. Instead of a folder, `src/agent/worker.ts:10-20` changes these lines.
+// changes that no test noticed. Instead of a folder, `src/worker/agent/worker.ts:10-20` changes these lines.
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Stryker } from '@stryker-mutator/core'
 
-const pureFolders = ['scheduler', 'dispatcher', 'orchestrator', 'allocator', 'control', 'agent']
+const pureFolders = [
+  ...['scheduler', 'dispatcher', 'orchestrator', 'allocator', 'control'].map((name) => `manager/${name}`),
+  'worker/agent',
+]
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { lines: { type: 'string', default: '12' }, seed: { type: 'string', default: '1' } },
 })
 
 for (const target of positionals.length === 0 ? pureFolders : positionals) {
-  const isFolder = !target.includes('/')
+  const isFolder = !target.startsWith('src/')
   console.log(`\n${target}${isFolder ? `: ${values.lines} lines, seed ${values.seed}` : ''}`)
-  const folder = isFolder ? target : target.split('/')[1]
+  const folder = isFolder ? target : /^src\/((manager|worker|cli)\/[^/.]+(?=\/)|[^/]+)/.exec(target)[1]
   await new Stryker({
     mutate: isFolder
       ? randomLines(join('src', folder), Number(values.lines), values.seed)

@@ -11,7 +11,7 @@ const check = args.includes('--check')
 const path = 'openapi/openapi.json'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
-const { createApp } = await import(pathToFileURL(join(process.cwd(), out, 'src/app.js')))
+const { createApp } = await import(pathToFileURL(join(process.cwd(), out, 'src/routes/app.js')))
 
 // The document says nothing of what is behind the routes: here there is nothing.
 const app = createApp({}, { swarm: { localManager: () => undefined }, engine: {}, daemon: { version } })

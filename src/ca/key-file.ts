@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto'
-import { Sealer, SealError } from '../db/seal.js'
+import { Sealer, SealError } from '../env/db/seal.js'
 import { formatPem, parsePem, type PemBlock } from './pem.js'
 import { unlockKeyBytes } from './unlock-key.js'
 

@@ -4,7 +4,7 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import type { RequestOptions } from 'node:http'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { dockerSocket, movedDockerSocket } from '../engine/docker-socket.js'
+import { dockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import { Duplex } from 'node:stream'
 
 /** How to reach a daemon. */

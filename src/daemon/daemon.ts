@@ -1,19 +1,19 @@
 import { fileURLToPath } from 'node:url'
-import { createApp } from '../app.js'
-import type { NodeNetwork } from '../dataplane/node-network.js'
-import { dockerSocket } from '../engine/docker-socket.js'
-import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from '../engine/index.js'
-import { findLocalNetwork } from '../engine/local-networks.js'
+import { createApp } from '../routes/app.js'
+import type { NodeNetwork } from '../worker/dataplane/node-network.js'
+import { dockerSocket } from '../model/docker-socket.js'
+import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from '../worker/engine/index.js'
+import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
-import { createExecutor } from '../executor/index.js'
-import { SocketMounts } from '../executor/socket-mounts/index.js'
+import { createExecutor } from '../worker/executor/index.js'
+import { SocketMounts } from '../worker/executor/socket-mounts/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/addresses.js'
 import { systemInterfaces } from '../node/interfaces.js'
 import { LocalNode } from '../node/local-node.js'
 import { SwarmDirectory } from '../node/state-file.js'
-import type { Metrics } from '../metrics/index.js'
+import type { Metrics } from './metrics/index.js'
 import { BrowserGuard } from '../routes/http/browsers.js'
 import { banner, formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig, type ListenAddress } from './config.js'
@@ -82,7 +82,7 @@ export interface Invocation {
 export async function runDaemon(config: DaemonConfig, invocation: Invocation): Promise<number> {
   // Few daemons are scraped, and all start faster without the library.
   const metrics =
-    config.metrics === undefined ? undefined : new (await import('../metrics/index.js')).Metrics()
+    config.metrics === undefined ? undefined : new (await import('./metrics/index.js')).Metrics()
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
   endOnErrors(env)
   const dump = new StateDump(env)

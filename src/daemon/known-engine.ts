@@ -3,14 +3,14 @@ import { join } from 'node:path'
 import Type from 'typebox'
 import Value from 'typebox/value'
 import { readIfPresent, replaceFile } from '../ca/durable-file.js'
-import { dockerSocket, isDockerSocket, movedDockerSocket } from '../engine/docker-socket.js'
+import { dockerSocket, isDockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import {
   DockerEngine,
   KnownEngineSchema,
   usualSockets,
   type HostEngine,
   type KnownEngine,
-} from '../engine/index.js'
+} from '../worker/engine/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { errorText } from '../model/errors.js'

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { runtimeFolderOf, type SpawnSettings } from '../engine/index.js'
+import { runtimeFolderOf, type SpawnSettings } from '../worker/engine/index.js'
 import type { Defaults, Machine } from './program.js'
 import { OptionError, type RawOptions } from './options.js'
 

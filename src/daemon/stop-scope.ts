@@ -1,4 +1,4 @@
-import type { SpawnedEngine } from '../engine/index.js'
+import type { SpawnedEngine } from '../worker/engine/index.js'
 import type { StopScope } from '../model/node-absence.js'
 import { isSystemStopping } from './systemd.js'
 

@@ -16,7 +16,7 @@ import {
   type NodeIdentity,
   type Signer,
 } from '../ca/index.js'
-import { externalCaUrls } from '../control/root-ca.js'
+import { externalCaUrls } from './control/root-ca.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { requireManagerVersion } from '../model/cluster-version.js'

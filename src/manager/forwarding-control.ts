@@ -1,4 +1,4 @@
-import type { Control } from '../control/interface.js'
+import type { Control } from './control/interface.js'
 import { labelFeatures, type Feature } from '../model/cluster-version.js'
 import { publishAddrLabel } from '../model/network-labels.js'
 import { clusterError } from '../model/errors.js'

@@ -1,4 +1,4 @@
-import { LogCursors, selectedTasks } from '../dispatcher/index.js'
+import { LogCursors, selectedTasks } from './dispatcher/index.js'
 import { anySignal } from '../env/any-signal.js'
 import { sleep, type Env } from '../env/env.js'
 import { clusterError, hasCode } from '../model/errors.js'

@@ -1,7 +1,7 @@
 import Type from 'typebox'
 import Value from 'typebox/value'
 import type { NodeIdentity } from '../ca/index.js'
-import type { RaftMembers } from '../control/context.js'
+import type { RaftMembers } from './control/context.js'
 import { requireManagerVersion } from '../model/cluster-version.js'
 import { clusterError, errorText } from '../model/errors.js'
 import { managerAddressPatch } from '../model/node-address.js'

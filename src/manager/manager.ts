@@ -1,29 +1,29 @@
 import type { Duplex } from 'node:stream'
-import { allocatorLoop } from '../allocator/index.js'
+import { allocatorLoop } from './allocator/index.js'
 import type { Certificate, NodeCredentials, NodeIdentity, NodeRole } from '../ca/index.js'
-import { createControl } from '../control/index.js'
-import { Attachments } from '../control/attachments.js'
-import type { ControlContext } from '../control/context.js'
-import type { Control } from '../control/interface.js'
-import { pinningControl } from '../control/services/pin-images.js'
-import { localNetworksIn } from '../control/services/resolve-networks.js'
-import { Dispatcher, type HostProbe } from '../dispatcher/index.js'
+import { createControl } from './control/index.js'
+import { Attachments } from './control/attachments.js'
+import type { ControlContext } from './control/context.js'
+import type { Control } from './control/interface.js'
+import { pinningControl } from './control/services/pin-images.js'
+import { localNetworksIn } from './control/services/resolve-networks.js'
+import { Dispatcher, type HostProbe } from './dispatcher/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import { ChangeFeed } from '../events/change-feed.js'
-import type { EventLog } from '../events/event-log.js'
+import { ChangeFeed } from './events/change-feed.js'
+import type { EventLog } from './events/event-log.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { hasFeature, requireFeature, requireNodeFeature, type Feature } from '../model/cluster-version.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { LogBatch, LogOptions, LogRequest, LogSelector } from '../model/logs.js'
 import type { Cluster, Node } from '../model/objects.js'
 import { NoLeaderError, type RaftDriver } from '../raft/index.js'
-import { obstaclesOn, rebalancerLoop, schedulerLoop } from '../scheduler/index.js'
+import { obstaclesOn, rebalancerLoop, schedulerLoop } from './scheduler/index.js'
 import { LoopRunner, type LoopFactory } from '../store/loop.js'
 import type { Store, View } from '../store/store.js'
-import { imageLoop } from '../transfer/images/image-loop.js'
-import type { NodeImages } from '../transfer/index.js'
-import { volumeMoverLoop } from '../transfer/volumes/mover.js'
+import { imageLoop } from './transfer/images/image-loop.js'
+import type { ImageSource } from '../wire/transfer/image-calls.js'
+import { volumeMoverLoop } from './transfer/volumes/mover.js'
 import type { Connection } from '../wire/index.js'
 import { CaServer } from './ca-server.js'
 import { bootstrap, type LeaderNode, type NewCluster } from './bootstrap.js'
@@ -115,7 +115,7 @@ export class Manager {
       /** Name of the host engine's network that is called so. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       /** The local images of this manager's engine. */
-      readonly images: Pick<NodeImages, 'find' | 'save'>
+      readonly images: ImageSource
       /** The way to the leader, for what this manager relays. */
       readonly leader: LeaderRelay
       /** Opens a tunnel from this manager to a node. */

@@ -1,4 +1,4 @@
-import type { RaftMembers } from '../control/context.js'
+import type { RaftMembers } from './control/context.js'
 import type { Env } from '../env/env.js'
 import { clusterError } from '../model/errors.js'
 import type { Store } from '../store/store.js'

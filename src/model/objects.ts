@@ -312,7 +312,7 @@ export interface LocalVolume extends Meta {
   readonly hold?: string
 }
 
-/** A move of named local volumes to another node. See `src/transfer/DESIGN.md`. */
+/** A move of named local volumes to another node. See `src/worker/transfer/DESIGN.md`. */
 export interface VolumeMove extends Meta {
   readonly volumes: readonly string[]
   readonly from: MoveEnd
@@ -336,7 +336,7 @@ export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
 
 /**
  * An image of services with `skep.image=local`. Its ID is the digest of the image's config. The record goes when no
- * revision uses the image and no node has it. See `src/transfer/DESIGN.md`.
+ * revision uses the image and no node has it. See `src/worker/transfer/DESIGN.md`.
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform

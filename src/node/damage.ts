@@ -1,4 +1,4 @@
-import { DatabaseError } from '../db/index.js'
+import { DatabaseError } from '../env/db/index.js'
 import { asError } from '../env/as-error.js'
 import { SwarmError, errorText } from '../model/errors.js'
 

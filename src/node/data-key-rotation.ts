@@ -1,5 +1,5 @@
 import type { DataKey, KeyReadWriter } from '../ca/index.js'
-import { Sealer } from '../db/index.js'
+import { Sealer } from '../env/db/index.js'
 import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { errorText } from '../model/errors.js'

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import type { NetworkConsumer } from '../agent/index.js'
+import type { NetworkConsumer } from '../worker/agent/index.js'
 import { SwarmError } from '../model/errors.js'
 import { dataPathAddress, type NetworkInterface } from './addresses.js'
 

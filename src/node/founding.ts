@@ -7,7 +7,7 @@ import {
   issueNodeCertificate,
   publicKeyDer,
 } from '../ca/index.js'
-import { firstRoot } from '../control/root-ca.js'
+import { firstRoot } from '../manager/control/root-ca.js'
 import type { Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import type { NewCluster } from '../manager/bootstrap.js'

@@ -1,5 +1,5 @@
-import { probeHost } from '../dataplane/peers/host-probe.js'
-import { dataPathAddress, type HostProbe } from '../dispatcher/index.js'
+import { probeHost } from '../worker/dataplane/peers/host-probe.js'
+import { dataPathAddress, type HostProbe } from '../manager/dispatcher/index.js'
 import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 

@@ -1,4 +1,4 @@
-import { normaliseSwarmSpec, validateSwarmSpec } from '../control/swarm.js'
+import { normaliseSwarmSpec, validateSwarmSpec } from '../manager/control/swarm.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import {
   defaultAddressPools,

@@ -8,9 +8,9 @@ import {
   textColumn,
   type Manifest,
   type Sealer,
-} from '../db/index.js'
+} from '../env/db/index.js'
 import type { Env } from '../env/env.js'
-import { EventLog, eventSchema } from '../events/event-log.js'
+import { EventLog, eventSchema } from '../manager/events/event-log.js'
 import { formatProblem } from '../model/data-format.js'
 import { SwarmError } from '../model/errors.js'
 import { raftLogSchema, SqliteLog } from '../raft/index.js'

@@ -1,7 +1,7 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
-import { copyDatabase, type DatabaseThread, type Sealer } from '../db/index.js'
+import { copyDatabase, type DatabaseThread, type Sealer } from '../env/db/index.js'
 import type { Env } from '../env/env.js'
-import type { EventLog } from '../events/event-log.js'
+import type { EventLog } from '../manager/events/event-log.js'
 import { noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText, SwarmError } from '../model/errors.js'
 import {

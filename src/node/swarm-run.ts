@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { Agent, EngineGate, type NetworkConsumer } from '../agent/index.js'
+import { Agent, EngineGate, type NetworkConsumer } from '../worker/agent/index.js'
 import {
   certificateIdentity,
   issuerOf,
@@ -9,18 +9,18 @@ import {
   type KeyReadWriter,
   type NodeRole,
 } from '../ca/index.js'
-import type { Finding } from '../doctor/index.js'
-import type { HostEngine } from '../engine/interface.js'
+import type { Finding } from '../worker/doctor/index.js'
+import type { HostEngine } from '../worker/engine/interface.js'
 import { anySignal } from '../env/any-signal.js'
 import { inTime } from '../env/deadline.js'
 import { sleep, type Env } from '../env/env.js'
 import { newId } from '../env/id.js'
 import { SerialQueue } from '../env/serial-queue.js'
-import type { Executor } from '../executor/interface.js'
+import type { Executor } from '../worker/executor/interface.js'
 import { SwarmError, errorText } from '../model/errors.js'
 import type { Manager } from '../manager/manager.js'
 import type { StopScope } from '../model/node-absence.js'
-import { NodeImages } from '../transfer/index.js'
+import { NodeImages } from '../worker/transfer/index.js'
 import type { IssuedCertificate, SessionMessage, TunnelMessage } from '../wire/index.js'
 import { defaultClusterPort, parseHostPort, type NetworkInterface } from './addresses.js'
 import type { Backup } from './backup/backup.js'

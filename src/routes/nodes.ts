@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findNode } from '../control/lookup.js'
+import { findNode } from '../manager/control/lookup.js'
 import type { Node } from '../model/objects.js'
 import type { NodeSpec } from '../model/spec/index.js'
 import type { ManagerBackend } from './backend.js'

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findService, findTask } from '../control/lookup.js'
+import { findService, findTask } from '../manager/control/lookup.js'
 import { taskName, type Task } from '../model/objects.js'
 import { TaskState, taskStateName } from '../model/task-state.js'
 import type { View } from '../store/store.js'
@@ -15,7 +15,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
   app.get<WithId>('/skep/v1/tasks/:id/explain', { schema: operations.explain }, async ({ params }, reply) => {
     const { view } = await backend.swarm.manager()
     const task = findTask(view, params.id)
-    const { explainTask } = await import('../scheduler/index.js')
+    const { explainTask } = await import('../manager/scheduler/index.js')
     const explanation = await explainTask(env, view, withCurrentPlacement(view, task), closing)
     return sendJson(reply, {
       taskId: task.id,
@@ -34,7 +34,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { view, control } = await backend.swarm.manager()
     const { service: ref = '' } = query
     const services = ref === '' ? view.services.list() : [findService(view, ref)]
-    const { previewRebalance } = await import('../scheduler/index.js')
+    const { previewRebalance } = await import('../manager/scheduler/index.js')
     const preview = await previewRebalance(env, view, services, closing)
     if (!isDryRun) {
       // A request for one service may have to wait a little.

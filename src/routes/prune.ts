@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { clampApiVersion } from '../engine/docker/api-version.js'
-import type { HostEngine } from '../engine/interface.js'
+import { clampApiVersion } from '../worker/engine/docker/api-version.js'
+import type { HostEngine } from '../worker/engine/interface.js'
 import { SwarmError } from '../model/errors.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'

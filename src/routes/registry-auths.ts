@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { Value } from 'typebox/value'
-import { registryAuthHeader } from '../executor/registry/credentials.js'
+import { registryAuthHeader } from '../worker/executor/registry/credentials.js'
 import { SwarmError } from '../model/errors.js'
 
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findConfig, findSecret } from '../control/lookup.js'
+import { findConfig, findSecret } from '../manager/control/lookup.js'
 import { SwarmError } from '../model/errors.js'
 import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'

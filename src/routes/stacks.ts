@@ -2,8 +2,8 @@ import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance } from 'fastify'
-import type { StackChange, StackSpec } from '../control/interface.js'
-import { stackHistory } from '../control/stacks/history.js'
+import type { StackChange, StackSpec } from '../manager/control/interface.js'
+import { stackHistory } from '../manager/control/stacks/history.js'
 import type { Env } from '../env/env.js'
 import { dependencyConditions, type Dependency } from '../model/dependencies.js'
 import { SwarmError } from '../model/errors.js'
@@ -180,7 +180,7 @@ function described({ kind, name, action, before, after, revision, note }: StackC
 
 /** New and changed services that no node can run now, with each node's reasons. */
 async function findUnplaced(env: Env, view: View, changes: readonly StackChange[], closing: AbortSignal) {
-  const { explainTask } = await import('../scheduler/index.js')
+  const { explainTask } = await import('../manager/scheduler/index.js')
   const unplaced = []
   for (const { name, after } of changes) {
     if (after === undefined) continue

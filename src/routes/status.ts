@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findService } from '../control/lookup.js'
+import { findService } from '../manager/control/lookup.js'
 import { hasCode } from '../model/errors.js'
 import type { NodeState, Service } from '../model/objects.js'
 import { stackOf } from '../model/stack.js'
@@ -9,8 +9,8 @@ import {
   serviceState,
   serviceStateNames,
   type ServiceState,
-} from '../orchestrator/status/service-state.js'
-import { stabilityOf } from '../orchestrator/status/stability.js'
+} from '../manager/orchestrator/status/service-state.js'
+import { stabilityOf } from '../manager/orchestrator/status/stability.js'
 import { currentRevision } from '../store/revisions.js'
 import { dataLeftBy } from '../store/stickiness.js'
 import type { View } from '../store/store.js'

@@ -1,6 +1,6 @@
-import type { HostEngine } from '../engine/interface.js'
+import type { HostEngine } from '../worker/engine/interface.js'
 import type { Env } from '../env/env.js'
-import { taskIdLabel } from '../executor/container-config.js'
+import { taskIdLabel } from '../worker/executor/container-config.js'
 import { Filters } from './http/filters.js'
 import { parseQuery } from './http/query.js'
 import { localNetworks } from './networks/local.js'

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply } from 'fastify'
-import { networksShortOfAddresses } from '../allocator/address-use.js'
+import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { brakeWarnings } from '../model/brake.js'
 import type { Backend, DaemonFacts, SwarmBackend, SwarmStatus } from './backend.js'

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { findVolume } from '../control/lookup.js'
+import { findVolume } from '../manager/control/lookup.js'
 import { SwarmError } from '../model/errors.js'
 import type { Volume } from '../model/objects.js'
 import type { VolumeCreateOptions, VolumeUpdateOptions } from '../model/spec/index.js'

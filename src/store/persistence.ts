@@ -1,4 +1,4 @@
-import { reseal, sealedManifests, type SealedColumn, type Sealer, type SqlOp } from '../db/index.js'
+import { reseal, sealedManifests, type SealedColumn, type Sealer, type SqlOp } from '../env/db/index.js'
 import type { Env } from '../env/env.js'
 import { groupBy } from '../env/group-by.js'
 import { inSlices, ownTurn } from '../env/turns.js'

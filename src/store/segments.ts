@@ -11,7 +11,7 @@ import {
   type Sealer,
   type SqlOp,
   type SqlRow,
-} from '../db/index.js'
+} from '../env/db/index.js'
 import { tableNames, type Meta, type Service, type TableName, type Task } from '../model/objects.js'
 import type { TaskSpec } from '../model/spec/index.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DirectPrograms } from '../../src/dataplane/apply/direct-programs.js'
-import { HostPrograms, ProgramError, type Programs } from '../../src/dataplane/apply/programs.js'
-import { makeVeth, removeVeth } from '../../src/dataplane/attach/veth.js'
+import { DirectPrograms } from '../../src/worker/dataplane/apply/direct-programs.js'
+import { HostPrograms, ProgramError, type Programs } from '../../src/worker/dataplane/apply/programs.js'
+import { makeVeth, removeVeth } from '../../src/worker/dataplane/attach/veth.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { deviceOf, periodMs, preferredSlot } from '../../src/dataplane/encryption/slots.js'
+import { deviceOf, periodMs, preferredSlot } from '../../src/worker/dataplane/encryption/slots.js'
 import type { DataPathNode } from '../../src/model/data-path.js'
 import { DataplaneLab, endpoint, network, service } from '../lib/dataplane-lab.js'
 import type { TrafficClient } from '../lib/traffic.js'

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { DockerExecutor } from '../../src/executor/index.js'
+import { DockerExecutor } from '../../src/worker/executor/index.js'
 import { openAnsweringEngine } from '../lib/open-engine.js'
 import type { Bed, Behaviours } from './executor-suite.js'
 

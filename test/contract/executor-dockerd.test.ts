@@ -1,4 +1,4 @@
-import { SimulatedEngine, SimWorld } from '../../src/engine/index.js'
+import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { dockerVersions, needOf } from '../lib/docker-versions.js'

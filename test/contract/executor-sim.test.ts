@@ -1,7 +1,7 @@
-import { SimulatedEngine, SimWorld } from '../../src/engine/index.js'
+import { SimulatedEngine, SimWorld } from '../../src/worker/engine/index.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
-import { SimExecutor } from '../../src/executor/index.js'
+import { SimExecutor } from '../../src/worker/executor/index.js'
 import { executorSuite } from './executor-suite.js'
 import { simBehaviours } from './sim-behaviours.js'
 

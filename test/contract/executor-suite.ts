@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, it } from 'node:test'
-import type { HostEngine } from '../../src/engine/index.js'
-import { TaskError, type AssignedTask, type Dependencies, type Executor } from '../../src/executor/index.js'
+import type { HostEngine } from '../../src/worker/engine/index.js'
+import {
+  TaskError,
+  type AssignedTask,
+  type Dependencies,
+  type Executor,
+} from '../../src/worker/executor/index.js'
 import type { LogMessage } from '../../src/model/logs.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
 import { TaskState } from '../../src/model/task-state.js'

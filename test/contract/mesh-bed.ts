@@ -1,8 +1,8 @@
-import type { LocalEndpoint } from '../../src/dataplane/local-endpoint.js'
-import { Namespace } from '../../src/dataplane/apply/namespace.js'
-import { HostPrograms, type Programs } from '../../src/dataplane/apply/programs.js'
-import { planMesh, portsOf, proxyCandidates, type MeshInput } from '../../src/dataplane/plan/mesh.js'
-import type { WantedNamespace } from '../../src/dataplane/plan/wanted.js'
+import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
+import { Namespace } from '../../src/worker/dataplane/apply/namespace.js'
+import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
+import { planMesh, portsOf, proxyCandidates, type MeshInput } from '../../src/worker/dataplane/plan/mesh.js'
+import type { WantedNamespace } from '../../src/worker/dataplane/plan/wanted.js'
 import { silentLog } from '../../src/env/log.js'
 import type {
   DataPathEndpoint,

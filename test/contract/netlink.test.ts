@@ -2,9 +2,13 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { readlinkSync } from 'node:fs'
 import { test } from 'node:test'
-import { loadLibc } from '../../src/dataplane/netlink/libc.js'
-import { attributeText, decodeAttributes, encodeAttribute } from '../../src/dataplane/netlink/messages.js'
-import { NetlinkSocket, type NetlinkBatch } from '../../src/dataplane/netlink/socket.js'
+import { loadLibc } from '../../src/worker/dataplane/netlink/libc.js'
+import {
+  attributeText,
+  decodeAttributes,
+  encodeAttribute,
+} from '../../src/worker/dataplane/netlink/messages.js'
+import { NetlinkSocket, type NetlinkBatch } from '../../src/worker/dataplane/netlink/socket.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { NetworkPlugin } from '../../src/dataplane/attach/plugin.js'
+import { NetworkPlugin } from '../../src/worker/dataplane/attach/plugin.js'
 import { MemoryDataPath } from '../lib/memory-data-path.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { DatabaseThread, readManifest, Sealer } from '../../src/db/index.js'
+import { DatabaseThread, readManifest, Sealer } from '../../src/env/db/index.js'
 import {
   MemoryLog,
   raftLogSchema,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { legGateway, legGateway6, nodeAddress, nodeAddress6 } from '../../src/dataplane/addresses.js'
+import { legGateway, legGateway6, nodeAddress, nodeAddress6 } from '../../src/worker/dataplane/addresses.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'

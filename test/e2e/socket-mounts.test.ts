@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { chmodSync, chownSync, rmSync } from 'node:fs'
 import { after, before, suite, test } from 'node:test'
-import { relaySource } from '../../src/executor/socket-mounts/sources.js'
+import { relaySource } from '../../src/worker/executor/socket-mounts/sources.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'

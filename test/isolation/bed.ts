@@ -7,7 +7,7 @@ import {
   taskAddress,
   taskAddress6,
   tunnelAddress,
-} from '../../src/dataplane/addresses.js'
+} from '../../src/worker/dataplane/addresses.js'
 import { TestCluster } from '../lib/cluster.js'
 import type { DockerCli } from '../lib/docker-cli.js'
 import type { EngineKind } from '../lib/engine-command.js'

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { namespaceOf } from '../../src/dataplane/interface.js'
+import { namespaceOf } from '../../src/worker/dataplane/interface.js'
 import type {
   DataPathEndpoint,
   DataPathNode,

@@ -2,8 +2,8 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { decode, encode, streamEncode, type Packet } from 'dns-packet'
-import type { DnsTransport } from '../../src/dataplane/dns/protocol.js'
-import { readFrames, writeFrame } from '../../src/dataplane/dns/server/tcp-frames.js'
+import type { DnsTransport } from '../../src/worker/dataplane/dns/protocol.js'
+import { readFrames, writeFrame } from '../../src/worker/dataplane/dns/server/tcp-frames.js'
 import { serveCalls } from './call-process.js'
 
 /** A DNS client and an upstream server in some network namespace, for `CallProcess`. */

@@ -2,7 +2,7 @@ import { createServer, type Server } from 'node:http'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { HostEngine } from '../../src/engine/index.js'
+import type { HostEngine } from '../../src/worker/engine/index.js'
 
 /** Serves an engine's API on a unix socket, as skepd does, but with none of Skep's own routes. */
 export class EngineServer {

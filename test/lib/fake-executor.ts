@@ -6,7 +6,7 @@ import {
   type Dependencies,
   type Executor,
   type NetworkPlan,
-} from '../../src/executor/interface.js'
+} from '../../src/worker/executor/interface.js'
 import type { LogMessage, LogOptions } from '../../src/model/logs.js'
 import type { ContainerStatus } from '../../src/model/objects.js'
 import type { NodeDescription } from '../../src/model/spec/index.js'

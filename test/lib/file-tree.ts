@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { writeAttribute } from '../../src/transfer/archive/syscalls.js'
+import { writeAttribute } from '../../src/worker/transfer/archive/syscalls.js'
 
 const bash = async (cwd: string, script: string) =>
   (

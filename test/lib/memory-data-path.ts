@@ -1,5 +1,5 @@
-import type { LocalEndpoint } from '../../src/dataplane/local-endpoint.js'
-import type { DataPath } from '../../src/dataplane/interface.js'
+import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
+import type { DataPath } from '../../src/worker/dataplane/interface.js'
 import type { DataPathNetwork } from '../../src/model/data-path.js'
 
 /** A data path without a kernel: it keeps what it is told. */

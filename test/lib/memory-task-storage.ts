@@ -1,5 +1,5 @@
-import type { StoredTask, TaskStorage } from '../../src/agent/index.js'
-import type { AssignedTask } from '../../src/executor/interface.js'
+import type { StoredTask, TaskStorage } from '../../src/worker/agent/index.js'
+import type { AssignedTask } from '../../src/worker/executor/interface.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
 import type { TaskStatus } from '../../src/model/objects.js'
 

@@ -1,5 +1,5 @@
-import type { LocalEndpoint } from '../../src/dataplane/local-endpoint.js'
-import { NodeNetwork } from '../../src/dataplane/node-network.js'
+import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js'
+import { NodeNetwork } from '../../src/worker/dataplane/node-network.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import type { DataPathNetwork, NetworkTables } from '../../src/model/data-path.js'

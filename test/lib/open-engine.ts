@@ -1,4 +1,4 @@
-import { DockerEngine } from '../../src/engine/index.js'
+import { DockerEngine } from '../../src/worker/engine/index.js'
 import type { Env } from '../../src/env/env.js'
 import { eventually } from './eventually.js'
 

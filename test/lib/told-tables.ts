@@ -1,6 +1,6 @@
-import { changedTables } from '../../src/agent/network-tables.js'
-import { NetworkIndex } from '../../src/dispatcher/networks/network-index.js'
-import { NetworkSet } from '../../src/dispatcher/networks/network-set.js'
+import { changedTables } from '../../src/worker/agent/network-tables.js'
+import { NetworkIndex } from '../../src/manager/dispatcher/networks/network-index.js'
+import { NetworkSet } from '../../src/manager/dispatcher/networks/network-set.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
 import type { Store } from '../../src/store/store.js'
 

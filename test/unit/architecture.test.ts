@@ -5,46 +5,36 @@ import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 
 /**
- * The layers of ARCHITECTURE.md. A folder imports only from lower layers and from itself; what it may
- * import of its own layer, if anything, is named.
+ * The layers of ARCHITECTURE.md, lowest first. A unit is a folder below `src`, without the folders that are units
+ * themselves. It imports only from lower layers and from itself.
  */
-const layers: readonly Readonly<Record<string, readonly string[]>>[] = [
-  { env: [] },
-  { model: [], db: [] },
-  { compose: [], wire: [], raft: [], store: [], ca: [], engine: [], dataplane: [] },
-  {
-    control: [],
-    events: [],
-    orchestrator: [],
-    allocator: [],
-    scheduler: [],
-    dispatcher: [],
-    executor: [],
-    doctor: [],
-    transfer: [],
-  },
-  { agent: [], manager: [] },
-  { node: [] },
-  { routes: [] },
-  { cli: [], metrics: [], 'app.ts': [] },
-  { daemon: [] },
-  { 'main.ts': [] },
+const layers: readonly (readonly string[])[] = [
+  ['env'],
+  ['model', 'env/db'],
+  ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose'],
+  [
+    ...['control', 'events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(
+      (name) => `manager/${name}`,
+    ),
+    ...['executor', 'doctor', 'transfer'].map((name) => `worker/${name}`),
+  ],
+  ['worker/agent', 'manager'],
+  ['node'],
+  ['routes'],
+  ['cli', 'daemon/metrics'],
+  ['daemon'],
+  ['main.ts'],
 ]
 
-/** Lower layers that a folder must not see all the same. */
+/** Lower layers that a folder must not import either. Managers and workers meet only in `wire` and `node`. */
 const forbidden: Readonly<Record<string, readonly string[]>> = {
-  agent: ['store', 'raft', 'control', 'dispatcher', 'orchestrator', 'allocator', 'scheduler'],
-  model: [],
+  manager: ['worker', 'cli'],
+  worker: ['manager', 'store', 'raft', 'cli'],
+  node: ['cli'],
+  routes: ['cli'],
   raft: ['model'],
-  executor: ['store', 'raft', 'ca', 'wire'],
-  dataplane: ['db'],
-  // The network of a node is the node's own matter.
-  control: ['dataplane'],
-  orchestrator: ['dataplane'],
-  allocator: ['dataplane'],
-  scheduler: ['dataplane'],
-  dispatcher: ['dataplane'],
-  manager: ['dataplane'],
+  'worker/executor': ['ca', 'wire'],
+  'worker/dataplane': ['env/db'],
 }
 
 const root = findRoot(dirname(fileURLToPath(import.meta.url)))
@@ -56,15 +46,18 @@ function findRoot(start: string): string {
   return at
 }
 
-/** The unit of the layering that a file belongs to: its top folder, or itself. */
-function unitOf(file: string): string {
-  return relative(src, file).split('/')[0] ?? ''
+const isIn = (folder: string, path: string) => path === folder || path.startsWith(`${folder}/`)
+
+/** The innermost unit that contains the file. */
+function unitOf(file: string): string | undefined {
+  const units = layers.flat().filter((unit) => isIn(unit, relative(src, file)))
+  return units.sort((a, b) => b.length - a.length)[0]
 }
 
 function imports(file: string): string[] {
   const text = readFileSync(file, 'utf8')
   return [...text.matchAll(/(?:from|import\()\s*'(\.[^']+)'/g)].map(([, path]) =>
-    resolve(dirname(file), path ?? ''),
+    resolve(dirname(file), path ?? '').replace(/\.js$/, '.ts'),
   )
 }
 
@@ -77,25 +70,19 @@ function sources(folder: string): string[] {
 const files = sources(src)
 
 test('a folder imports only from lower layers', () => {
-  const layerOf = new Map(layers.flatMap((units, layer) => Object.keys(units).map((unit) => [unit, layer])))
-  const wrong: string[] = []
-  for (const file of files) {
+  const layerOf = (unit: string) => layers.findIndex((units) => units.includes(unit))
+  const wrong = files.flatMap((file) => {
     const unit = unitOf(file)
-    const layer = layerOf.get(unit)
-    if (layer === undefined) {
-      wrong.push(`${relative(root, file)}: src/${unit} stands in no layer`)
-      continue
-    }
-    for (const target of imports(file)) {
-      const targetUnit = unitOf(target.replace(/\.js$/, '.ts'))
-      const targetLayer = layerOf.get(targetUnit)
-      const allowed =
-        targetUnit === unit ||
-        (targetLayer !== undefined && targetLayer < layer && !(forbidden[unit] ?? []).includes(targetUnit)) ||
-        (layers[layer]?.[unit] ?? []).includes(targetUnit)
-      if (!allowed) wrong.push(`${relative(root, file)} imports src/${targetUnit}`)
-    }
-  }
+    if (unit === undefined) return `${relative(root, file)} is in no layer`
+    const banned = Object.entries(forbidden).flatMap(([folder, others]) => (isIn(folder, unit) ? others : []))
+    return imports(file)
+      .map((target) => unitOf(target) ?? '')
+      .filter(
+        (other) =>
+          other !== unit && (layerOf(other) >= layerOf(unit) || banned.some((folder) => isIn(folder, other))),
+      )
+      .map((other) => `${relative(root, file)} imports src/${other}`)
+  })
   assert.deepEqual(wrong, [])
   assert.ok(files.length > 20, 'the sources were found')
 })

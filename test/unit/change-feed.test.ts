@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ChangeFeed } from '../../src/events/change-feed.js'
+import { ChangeFeed } from '../../src/manager/events/change-feed.js'
 import { aTask, newObject } from '../lib/builders.js'
 import { memoryStore } from '../lib/memory-log.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'

@@ -5,16 +5,16 @@ import { test } from 'node:test'
 
 /** For each file, one entry for each call that makes a server or a UDP socket: its rows in docs/sockets.md. */
 const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
-  'src/app.ts': [['API over a unix socket', 'API over TCP']],
+  'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
   'src/cli/ui/command.ts': [['`skep ui`']],
   'src/daemon/listeners.ts': [['API over a unix socket'], ['API over TCP']],
   'src/daemon/metrics-server.ts': [['metrics']],
-  'src/dataplane/apply/lock.ts': [['lock of the data path']],
-  'src/dataplane/attach/plugin.ts': [['network plugin']],
-  'src/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],
-  'src/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],
-  'src/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
-  'src/executor/socket-mounts/relay-main.ts': [['socket mount']],
+  'src/worker/dataplane/apply/lock.ts': [['lock of the data path']],
+  'src/worker/dataplane/attach/plugin.ts': [['network plugin']],
+  'src/worker/dataplane/dns/monitor/sockets.ts': [['DNS server'], ['DNS server']],
+  'src/worker/dataplane/ports/ipv6-proxy-main.ts': [['control socket of the IPv6 proxy']],
+  'src/worker/dataplane/ports/sockets.ts': Array.from({ length: 3 }, () => ['published port', 'IPv6 proxy']),
+  'src/worker/executor/socket-mounts/relay-main.ts': [['socket mount']],
   'src/node/cluster-port/cluster-server.ts': [
     ['cluster port', 'port of a witness'],
     ['cluster port'],
@@ -22,13 +22,13 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // Never listens: it gets its connections from the node's own tunnel to a manager.
-  'src/agent/engine-gate.ts': [[]],
+  'src/worker/agent/engine-gate.ts': [[]],
   // Never listens: it only writes the OpenAPI document.
   'src/routes/openapi.ts': [[]],
   // A client, which reads no datagram.
-  'src/dataplane/peers/host-probe.ts': [[]],
+  'src/worker/dataplane/peers/host-probe.ts': [[]],
   // These close the port at once. They only check that it is free.
-  'src/engine/spawn/open.ts': [[]],
+  'src/worker/engine/spawn/open.ts': [[]],
   'src/node/cluster-port/listen.ts': [[]],
 }
 

@@ -5,15 +5,15 @@ import { test } from 'node:test'
 import { skepdPath } from '../lib/programs.js'
 
 const managerCode =
-  /^src\/(allocator|compose|control|dispatcher|events|manager|orchestrator|raft|scheduler|store)\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/
+  /^src\/(cli\/compose|manager|raft|store)\/|^node_modules\/(@fastify\/swagger|yaml|prom-client)/
 
 /** Small pure functions that routes and calls share with the managers. */
 const shared = [
-  /^src\/allocator\/address-use\./,
-  /^src\/control\/(lookup|volume-moves|stacks\/history)\./,
-  /^src\/dispatcher\/(assignment-set|networks\/rows)\./,
-  /^src\/events\/(event|event-log)\./,
-  /^src\/orchestrator\/(status\/|(equal|node|slot|spec|restart\/policy|update\/dirty)\.)/,
+  /^src\/manager\/allocator\/address-use\./,
+  /^src\/manager\/control\/(lookup|volume-moves|stacks\/history)\./,
+  /^src\/manager\/dispatcher\/(assignment-set|networks\/rows)\./,
+  /^src\/manager\/events\/(event|event-log)\./,
+  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart\/policy|update\/dirty)\.)/,
   /^src\/raft\/transport\/connection\./,
   /^src\/store\/(local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]
@@ -32,7 +32,7 @@ function sourcesOf(program: string): readonly string[] {
 
 test('skepd starts without the code of a manager', () => {
   const sources = sourcesOf(skepdPath)
-  assert.ok(sources.includes('src/agent/agent.ts') && sources.includes('src/model/errors.ts'))
+  assert.ok(sources.includes('src/worker/agent/agent.ts') && sources.includes('src/model/errors.ts'))
   const loaded = sources.filter((path) => managerCode.test(path) && !shared.some((rule) => rule.test(path)))
   assert.deepEqual(loaded, [], 'import these through src/node/manager-code.ts, or with import()')
 })

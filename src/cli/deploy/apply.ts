@@ -1,6 +1,6 @@
 import { hostname, userInfo } from 'node:os'
 import { setTimeout as wait } from 'node:timers/promises'
-import type { Stack } from '../../compose/stack/stack.js'
+import type { Stack } from '../compose/stack/stack.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { errorText } from '../../model/errors.js'
 import type { DaemonClient } from '../daemon-client.js'

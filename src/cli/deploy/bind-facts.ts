@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
-import type { ComparePath, DeployedService } from '../../compose/files/on-node.js'
-import { directoryLabel, type BindFacts } from '../../compose/files/place.js'
+import type { ComparePath, DeployedService } from '../compose/files/on-node.js'
+import { directoryLabel, type BindFacts } from '../compose/files/place.js'
 import { fileIdentity } from '../../env/file-identity.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import type { ImageBuild } from '../../compose/builds/builds.js'
-import { ComposeError, type Positions } from '../../compose/positions.js'
+import type { ImageBuild } from '../compose/builds/builds.js'
+import { ComposeError, type Positions } from '../compose/positions.js'
 import { errorText } from '../../model/errors.js'
 import { isSameTag } from '../../model/image-reference.js'
 import { builtImageLabel } from '../../model/local-images.js'

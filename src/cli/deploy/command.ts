@@ -1,4 +1,4 @@
-import { isOn } from '../../compose/locate.js'
+import { isOn } from '../compose/locate.js'
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { applyFlags, applyStack } from './apply.js'

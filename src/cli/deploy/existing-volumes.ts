@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util'
-import { mountsOf } from '../../compose/files/binds.js'
-import { ComposeError } from '../../compose/positions.js'
-import type { Project } from '../../compose/project.js'
-import type { EngineVolume } from '../../engine/answers.js'
+import { mountsOf } from '../compose/files/binds.js'
+import { ComposeError } from '../compose/positions.js'
+import type { Project } from '../compose/project.js'
+import type { EngineVolume } from '../../worker/engine/answers.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
-import { isPlain } from '../../transfer/index.js'
+import { isPlain } from '../../worker/transfer/index.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 
 type Wanted = NonNullable<Mount['VolumeOptions']>

@@ -1,6 +1,6 @@
-import { ComposeError } from '../../compose/positions.js'
-import type { Project } from '../../compose/project.js'
-import { nodeNetworks } from '../../compose/stack/service.js'
+import { ComposeError } from '../compose/positions.js'
+import type { Project } from '../compose/project.js'
+import { nodeNetworks } from '../compose/stack/service.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 

@@ -1,5 +1,5 @@
-import { keepsVolumes, keptTargets, withKeptVolumes } from '../../compose/files/kept-volumes.js'
-import type { DeployedService } from '../../compose/files/on-node.js'
+import { keepsVolumes, keptTargets, withKeptVolumes } from '../compose/files/kept-volumes.js'
+import type { DeployedService } from '../compose/files/on-node.js'
 import { errorText } from '../../model/errors.js'
 import { usesLocalImage } from '../../model/local-images.js'
 import type { ServiceSpec } from '../../model/spec/index.js'

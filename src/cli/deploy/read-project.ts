@@ -1,6 +1,6 @@
-import type { Environment } from '../../compose/env-file.js'
-import { locateProject } from '../../compose/locate.js'
-import { loadProject, type Project } from '../../compose/project.js'
+import type { Environment } from '../compose/env-file.js'
+import { locateProject } from '../compose/locate.js'
+import { loadProject, type Project } from '../compose/project.js'
 import { readIfThere } from './files.js'
 
 /** Flags of the command. */

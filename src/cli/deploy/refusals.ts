@@ -1,7 +1,7 @@
-import { ComposeError } from '../../compose/positions.js'
-import type { Project } from '../../compose/project.js'
-import { serviceNameOf } from '../../compose/stack/adapt/swarm-names.js'
-import { containerOptionLabels } from '../../compose/stack/labels.js'
+import { ComposeError } from '../compose/positions.js'
+import type { Project } from '../compose/project.js'
+import { serviceNameOf } from '../compose/stack/adapt/swarm-names.js'
+import { containerOptionLabels } from '../compose/stack/labels.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../daemon-client.js'
 

@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import type { Unused } from '../../compose/stack/adapt/index.js'
+import type { Unused } from '../compose/stack/adapt/index.js'
 import { stackImageLabel } from '../../model/stack.js'
 import { changeText, type FieldChange } from '../history/text.js'
 import { table } from '../table.js'

@@ -1,5 +1,5 @@
 import { byteText, cpuText } from '../../model/units.js'
-import type { NodeVerdict, TaskExplanation } from '../../scheduler/index.js'
+import type { NodeVerdict, TaskExplanation } from '../../manager/scheduler/index.js'
 import { table } from '../table.js'
 
 /** An older daemon does not send them. */

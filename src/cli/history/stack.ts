@@ -1,4 +1,4 @@
-import type { Stack } from '../../compose/stack/stack.js'
+import type { Stack } from '../compose/stack/stack.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 import { changeRows, type PlannedChange } from '../deploy/text.js'
 import { table } from '../table.js'

@@ -1,4 +1,4 @@
-import type { Move, RebalancePreview } from '../../scheduler/index.js'
+import type { Move, RebalancePreview } from '../../manager/scheduler/index.js'
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
 import { table } from '../table.js'

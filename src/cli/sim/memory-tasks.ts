@@ -1,4 +1,4 @@
-import type { StoredTask, TaskStorage } from '../../agent/index.js'
+import type { StoredTask, TaskStorage } from '../../worker/agent/index.js'
 import type { NetworkTables } from '../../model/data-path.js'
 
 /** An agent's tasks and network tables in memory: for agents that end with their process. */

@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws'
-import { Agent, EngineGate, simulatedNetwork } from '../../agent/index.js'
+import { Agent, EngineGate, simulatedNetwork } from '../../worker/agent/index.js'
 import {
   clientTlsOptions,
   issuerOf,
@@ -9,16 +9,16 @@ import {
   tlsInfo,
   verifyChain,
 } from '../../ca/index.js'
-import { SimulatedEngine } from '../../engine/sim/engine.js'
-import { SimWorld } from '../../engine/sim/world.js'
+import { SimulatedEngine } from '../../worker/engine/sim/engine.js'
+import { SimWorld } from '../../worker/engine/sim/world.js'
 import type { Env } from '../../env/env.js'
-import { SimExecutor } from '../../executor/sim/executor.js'
+import { SimExecutor } from '../../worker/executor/sim/executor.js'
 import { errorText } from '../../model/errors.js'
 import { openSocket } from '../../node/cluster-port/open-socket.js'
 import { Remotes } from '../../node/remotes.js'
 import { dialSession } from '../../node/session-dial.js'
 import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../../node/tunnels.js'
-import { NodeImages } from '../../transfer/index.js'
+import { NodeImages } from '../../worker/transfer/index.js'
 import {
   webSocketConnection,
   type Connection,

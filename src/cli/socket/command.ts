@@ -1,4 +1,4 @@
-import { dockerSocket, movedDockerSocket } from '../../engine/docker-socket.js'
+import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
 import type { Command } from '../command.js'
 import { parseCommand } from '../flags.js'
 import { isSocketOn, switchOff, switchOn } from './switch.js'

@@ -3,7 +3,7 @@ import {
   dockerSocketFdName,
   isDockerSocket,
   movedDockerSocket,
-} from '../../engine/docker-socket.js'
+} from '../../model/docker-socket.js'
 
 /** While this file exists, the socket counts as on. So it is written first, and deleted last. */
 export const dockerDropIn = '/etc/systemd/system/docker.socket.d/skep.conf'

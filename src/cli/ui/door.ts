@@ -1,7 +1,7 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
-import { refusedUpgrade } from '../../engine/docker/upgrade-request.js'
+import { refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { ConnectionCounter } from '../../node/cluster-port/connection-limits.js'
 import { BrowserGuard } from '../../routes/http/browsers.js'

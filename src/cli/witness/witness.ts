@@ -1,6 +1,6 @@
 import { arch, platform } from 'node:os'
 import { asError } from '../../env/as-error.js'
-import { SessionClient } from '../../agent/session-client.js'
+import { SessionClient } from '../../worker/agent/session-client.js'
 import {
   certificateIdentity,
   clientTlsOptions,

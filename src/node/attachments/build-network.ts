@@ -1,9 +1,9 @@
-import { isIpv6 } from '../../dataplane/addresses.js'
-import { addressOption, driverName, driverOptions, taskOption } from '../../dataplane/attach/index.js'
-import type { NetworkCreateBody } from '../../engine/types.js'
+import { isIpv6 } from '../../worker/dataplane/addresses.js'
+import { addressOption, driverName, driverOptions, taskOption } from '../../worker/dataplane/attach/index.js'
+import type { NetworkCreateBody } from '../../worker/engine/types.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { dataPathNetwork } from '../../model/data-path-network.js'
-import { overlayNetworks } from '../../executor/task-networks.js'
+import { overlayNetworks } from '../../worker/executor/task-networks.js'
 
 /** Label of a network that serves one build. Its value is the owner of the build's attachment. */
 export const buildLabel = 'skep.build'

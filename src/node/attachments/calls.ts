@@ -1,6 +1,6 @@
 import { Type, type Static, type TSchema } from 'typebox'
-import type { NetworkIdentity } from '../../control/attachments.js'
-import { taskAssignment } from '../../dispatcher/assignment-set.js'
+import type { NetworkIdentity } from '../../manager/control/attachments.js'
+import { taskAssignment } from '../../manager/dispatcher/assignment-set.js'
 import type { Manager } from '../../manager/manager.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import { clusterError, hasCode } from '../../model/errors.js'
@@ -29,7 +29,7 @@ const FindSchema = Type.Object({ network: Name })
 const DetachSchema = Type.Object({ id: Type.String() })
 const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
 
-/** A node's side of the calls. `Attachments` in `src/control` describes them. */
+/** A node's side of the calls. `Attachments` in `src/manager/control` describes them. */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
   attach(args: Required<Static<typeof AttachSchema>>): Promise<AssignedTask>

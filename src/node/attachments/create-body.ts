@@ -1,5 +1,5 @@
-import type { NetworkIdentity } from '../../control/attachments.js'
-import type { CreateBody, EndpointSettings } from '../../engine/types.js'
+import type { NetworkIdentity } from '../../manager/control/attachments.js'
+import type { CreateBody, EndpointSettings } from '../../worker/engine/types.js'
 import { chosenSettings, localEndpoint, type EndpointRequest } from './requests.js'
 
 /** The networks in a body, as the user wrote them. */

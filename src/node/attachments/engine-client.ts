@@ -7,12 +7,12 @@ import {
   type ContainerInspect,
   type ContainerSummary,
   type NetworkSummary,
-} from '../../engine/answers.js'
-import { readLines } from '../../engine/docker/multiplexed.js'
-import type { EngineRequest, HostEngine } from '../../engine/interface.js'
-import type { EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
-import { taskIdLabel } from '../../executor/container-config.js'
-import { refusal } from '../../executor/dockerd/api.js'
+} from '../../worker/engine/answers.js'
+import { readLines } from '../../worker/engine/docker/multiplexed.js'
+import type { EngineRequest, HostEngine } from '../../worker/engine/interface.js'
+import type { EndpointSettings, NetworkCreateBody } from '../../worker/engine/types.js'
+import { taskIdLabel } from '../../worker/executor/container-config.js'
+import { refusal } from '../../worker/executor/dockerd/api.js'
 import { hasCode, SwarmError } from '../../model/errors.js'
 
 /** Podman's filters call the end of a container `died`, and its removal `remove`. */

@@ -1,8 +1,8 @@
-import { namespacePath } from '../../dataplane/attach/index.js'
-import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../engine/answers.js'
-import { swarmNetworkNameLabel } from '../../engine/swarm-networks.js'
-import type { EndpointSettings } from '../../engine/types.js'
-import { taskIdLabel } from '../../executor/container-config.js'
+import { namespacePath } from '../../worker/dataplane/attach/index.js'
+import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../worker/engine/answers.js'
+import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
+import type { EndpointSettings } from '../../worker/engine/types.js'
+import { taskIdLabel } from '../../worker/executor/container-config.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import {
   chosenSettings,

@@ -1,5 +1,5 @@
-import type { CreateBody, PortBinding } from '../../engine/types.js'
-import type { AssignedTask, NetworkPlan } from '../../executor/interface.js'
+import type { CreateBody, PortBinding } from '../../worker/engine/types.js'
+import type { AssignedTask, NetworkPlan } from '../../worker/executor/interface.js'
 import { SwarmError } from '../../model/errors.js'
 import type { PortConfig } from '../../model/spec/index.js'
 import type { SplitEndpoints } from './create-body.js'

@@ -1,7 +1,7 @@
 import Type, { type TSchema } from 'typebox'
-import { linksOption, macOption } from '../../dataplane/attach/index.js'
-import { EndpointSchema, PortBindingsSchema } from '../../engine/answers.js'
-import type { EndpointSettings } from '../../engine/types.js'
+import { linksOption, macOption } from '../../worker/dataplane/attach/index.js'
+import { EndpointSchema, PortBindingsSchema } from '../../worker/engine/answers.js'
+import type { EndpointSettings } from '../../worker/engine/types.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 

@@ -12,7 +12,7 @@ import {
   type Sealer,
   type SqlOp,
   type SqlRow,
-} from '../../db/index.js'
+} from '../../env/db/index.js'
 import type { Entry, EntryKind, HardState, Membership, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import type { CreateBody } from '../../engine/types.js'
+import type { CreateBody } from '../../worker/engine/types.js'
 import type { Plain, RouteContext } from '../context.js'
 import { handOverWithBody } from '../engine.js'
 import { parseForEngine, readBody } from '../http/body.js'

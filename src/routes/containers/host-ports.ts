@@ -1,4 +1,4 @@
-import type { PortMapping } from '../../dataplane/local-endpoint.js'
+import type { PortMapping } from '../../worker/dataplane/local-endpoint.js'
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer, ListedContainer, NetworkSettings } from './rewriter.js'
 

@@ -1,4 +1,4 @@
-import { isIpv6 } from '../../dataplane/addresses.js'
+import { isIpv6 } from '../../worker/dataplane/addresses.js'
 import type { AssignedTask } from '../../model/assigned-task.js'
 import {
   chosenOptions,

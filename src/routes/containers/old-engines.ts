@@ -1,8 +1,8 @@
 import type { FastifyRequest } from 'fastify'
-import { createdShape, readAnswer } from '../../engine/answers.js'
-import { compareApiVersions } from '../../engine/docker/api-version.js'
-import type { EngineResponse, HostEngine } from '../../engine/interface.js'
-import type { ContainerCreateBody, EndpointSettings } from '../../engine/types.js'
+import { createdShape, readAnswer } from '../../worker/engine/answers.js'
+import { compareApiVersions } from '../../worker/engine/docker/api-version.js'
+import type { EngineResponse, HostEngine } from '../../worker/engine/interface.js'
+import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'
 
 /** From this version on, a container is created into several networks, each with its own MAC address. */
 const severalEndpointsSince = '1.44'

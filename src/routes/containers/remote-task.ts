@@ -1,4 +1,4 @@
-import { protocolOf } from '../../dataplane/plan/published.js'
+import { protocolOf } from '../../worker/dataplane/plan/published.js'
 import { predefinedNetworkLabel, type Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { chosenOptions } from '../../node/attachments/requests.js'

@@ -1,5 +1,10 @@
-import type { ContainerCreateBody, CreateBody, EndpointSettings, HostConfig } from '../../engine/types.js'
-import type { WithMounts } from '../../executor/socket-mounts/sources.js'
+import type {
+  ContainerCreateBody,
+  CreateBody,
+  EndpointSettings,
+  HostConfig,
+} from '../../worker/engine/types.js'
+import type { WithMounts } from '../../worker/executor/socket-mounts/sources.js'
 
 export interface ShownEndpoint extends EndpointSettings {
   readonly NetworkID?: string

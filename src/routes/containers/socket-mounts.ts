@@ -1,4 +1,4 @@
-import { mapBindSources, mountsRelay, userSource } from '../../executor/socket-mounts/sources.js'
+import { mapBindSources, mountsRelay, userSource } from '../../worker/executor/socket-mounts/sources.js'
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 

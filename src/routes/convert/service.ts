@@ -30,7 +30,7 @@ export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buff
 /** The JSON up to where `ServiceStatus` belongs, and the rest. */
 const parts = cached(encode)
 
-/** Specs are stored in canonical form: see src/control. */
+/** Specs are stored in canonical form: see src/manager/control. */
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {
   const first = {
     ...head(service),

@@ -1,4 +1,4 @@
-import type { HostEngine } from '../../engine/interface.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
 import { SwarmError } from '../../model/errors.js'
 import type { Query } from '../http/query.js'
 

@@ -1,5 +1,5 @@
 import { matchesLabels, type Filters } from '../http/filters.js'
-import type { SwarmEvent } from '../../events/event.js'
+import type { SwarmEvent } from '../../manager/events/event.js'
 
 /** Filter keys that name a kind of object: their values are beginnings of its ID or name. */
 const objectKeys = [

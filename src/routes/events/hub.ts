@@ -1,6 +1,6 @@
 import type { Env } from '../../env/env.js'
-import type { EventListener, EventQuery } from '../../events/event-log.js'
-import type { SwarmEvent } from '../../events/event.js'
+import type { EventListener, EventQuery } from '../../manager/events/event-log.js'
+import type { SwarmEvent } from '../../manager/events/event.js'
 import type { EventSource, SwarmBackend } from '../backend.js'
 
 /** While someone listens, how often to look whether this node has become a manager. */

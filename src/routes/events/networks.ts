@@ -1,4 +1,4 @@
-import type { HostEngine } from '../../engine/interface.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
 import type { Env } from '../../env/env.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { localNetworks } from '../networks/local.js'

@@ -1,6 +1,6 @@
-import { eventShape, readAnswer } from '../../engine/answers.js'
-import type { HostEngine } from '../../engine/interface.js'
-import type { SwarmEvent } from '../../events/event.js'
+import { eventShape, readAnswer } from '../../worker/engine/answers.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
+import type { SwarmEvent } from '../../manager/events/event.js'
 import { engineEvents } from './engine.js'
 
 const query = {

@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify'
-import type { EngineResponse, HostEngine, LatestAnswer } from '../../engine/interface.js'
+import type { EngineResponse, HostEngine, LatestAnswer } from '../../worker/engine/interface.js'
 import { isPassing, SwarmError } from '../../model/errors.js'
 
 /** An engine's refusal, to be handed on with its own status. */

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findMove, onlyCopy } from '../../control/volume-moves.js'
+import { findMove, onlyCopy } from '../../manager/control/volume-moves.js'
 import { requireFeature } from '../../model/cluster-version.js'
 import { SwarmError } from '../../model/errors.js'
 import { userOf, volumeKey } from '../../model/local-volumes.js'

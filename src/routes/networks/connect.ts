@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { connectBodyShape } from '../../engine/answers.js'
+import { connectBodyShape } from '../../worker/engine/answers.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RouteContext, WithId } from '../context.js'
 import { handOver, handOverWithBody } from '../engine.js'

@@ -1,5 +1,5 @@
-import { addressUseOf } from '../../allocator/address-use.js'
-import { dataPathAddress } from '../../dispatcher/networks/rows.js'
+import { addressUseOf } from '../../manager/allocator/address-use.js'
+import { dataPathAddress } from '../../manager/dispatcher/networks/rows.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'

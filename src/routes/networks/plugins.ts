@@ -1,4 +1,4 @@
-import type { HostEngine } from '../../engine/interface.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
 import { clusterError, SwarmError } from '../../model/errors.js'
 import { EngineError } from '../http/engine.js'
 

@@ -1,5 +1,5 @@
-import { prunedShape, readAnswer } from '../../engine/answers.js'
-import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
+import { prunedShape, readAnswer } from '../../worker/engine/answers.js'
+import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
 import { parseDurationMs } from '../../model/duration.js'
 import { SwarmError, errorText, hasCode } from '../../model/errors.js'

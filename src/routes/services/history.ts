@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { findService } from '../../control/lookup.js'
+import { findService } from '../../manager/control/lookup.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { RouteContext, WithId } from '../context.js'

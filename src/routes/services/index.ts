@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { findService } from '../../control/lookup.js'
+import { findService } from '../../manager/control/lookup.js'
 import { SwarmError } from '../../model/errors.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import type { Plain, RouteContext, WithId } from '../context.js'

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import type { Changed, WatchedTable } from '../../events/change-feed.js'
+import type { Changed, WatchedTable } from '../../manager/events/change-feed.js'
 import type { ManagerBackend } from '../backend.js'
 import { encodeObject } from './encode.js'
 

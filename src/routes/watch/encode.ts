@@ -1,4 +1,4 @@
-import type { WatchedTable } from '../../events/change-feed.js'
+import type { WatchedTable } from '../../manager/events/change-feed.js'
 import type { ManagerBackend } from '../backend.js'
 import { stringifyExact } from '../convert/json.js'
 import { toNetworkInspect } from '../convert/network.js'

@@ -1,6 +1,6 @@
 import { createServer } from 'node:net'
 import { createInterface } from 'node:readline'
-import { closeSocket } from '../../../src/dataplane/dns/channel.js'
+import { closeSocket } from '../../../src/worker/dataplane/dns/channel.js'
 
 /**
  * Takes the place of a DNS server that an attacker controls. It sends the monitor each line of JSON that arrives on the

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { Agent, type TaskStorage } from '../../../src/agent/index.js'
-import { Dispatcher } from '../../../src/dispatcher/index.js'
+import { Agent, type TaskStorage } from '../../../src/worker/agent/index.js'
+import { Dispatcher } from '../../../src/manager/dispatcher/index.js'
 import { sleep, type Env } from '../../../src/env/env.js'
 import type { NetworkTables } from '../../../src/model/data-path.js'
 import { vxlanIdsOption, type Task } from '../../../src/model/objects.js'

@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { updateRules } from '../../../src/orchestrator/spec.js'
-import { drainPatienceMs } from '../../../src/orchestrator/update/rollout.js'
+import { updateRules } from '../../../src/manager/orchestrator/spec.js'
+import { drainPatienceMs } from '../../../src/manager/orchestrator/update/rollout.js'
 import type { Change } from '../../../src/store/apply.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
 

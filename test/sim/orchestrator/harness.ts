@@ -1,4 +1,4 @@
-import { changeService } from '../../../src/control/services/update.js'
+import { changeService } from '../../../src/manager/control/services/update.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import { nodeMatches, parseConstraints } from '../../../src/model/constraint.js'
 import {

@@ -3,9 +3,9 @@ import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Service } from '../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { allocatorLoop } from '../../../src/allocator/index.js'
-import { isJob, isTaskDirty } from '../../../src/orchestrator/index.js'
-import { schedulerLoop } from '../../../src/scheduler/index.js'
+import { allocatorLoop } from '../../../src/manager/allocator/index.js'
+import { isJob, isTaskDirty } from '../../../src/manager/orchestrator/index.js'
+import { schedulerLoop } from '../../../src/manager/scheduler/index.js'
 import { Harness, ms, replicated, withImage } from './harness.js'
 
 const jobImages = ['job:1', 'job:2', 'job:3']

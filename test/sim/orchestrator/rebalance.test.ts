@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { allocatorLoop } from '../../../src/allocator/index.js'
+import { allocatorLoop } from '../../../src/manager/allocator/index.js'
 import { orchestratorLoops } from '../../../src/manager/orchestrator-loops.js'
 import type { Task } from '../../../src/model/objects.js'
 import type { Mount, ServiceSpec } from '../../../src/model/spec/index.js'
 import { TaskState } from '../../../src/model/task-state.js'
-import { ClusterFacts } from '../../../src/scheduler/cluster-facts.js'
+import { ClusterFacts } from '../../../src/manager/scheduler/cluster-facts.js'
 import {
   MovePlanner,
   nodesAsTheyWillBe,
   obstacleOf,
   rebalancerLoop,
   schedulerLoop,
-} from '../../../src/scheduler/index.js'
+} from '../../../src/manager/scheduler/index.js'
 import { firstSeed, seedCount } from '../seeds.js'
 import { Harness, replicated, withImage } from './harness.js'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { UpdateConfig } from '../../../src/model/spec/index.js'
-import { isTaskDirty } from '../../../src/orchestrator/index.js'
+import { isTaskDirty } from '../../../src/manager/orchestrator/index.js'
 import { Harness, ms, replicated, withImage } from './harness.js'
 
 const actions = ['pause', 'continue', 'rollback']

@@ -14,7 +14,7 @@ import {
   verifyChain,
   type NodeCredentials,
 } from '../../../src/ca/index.js'
-import { createControl } from '../../../src/control/index.js'
+import { createControl } from '../../../src/manager/control/index.js'
 import { CaServer } from '../../../src/manager/ca-server.js'
 import { RootRotator } from '../../../src/manager/root-rotation.js'
 import { defaultSwarmSpec } from '../../../src/model/cluster-defaults.js'

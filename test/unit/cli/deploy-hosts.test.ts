@@ -5,7 +5,7 @@ import { checkExternals } from '../../../src/cli/deploy/externals.js'
 import { onOneHost } from '../../../src/cli/deploy/one-host.js'
 import { checkPrune, withPosition } from '../../../src/cli/deploy/refusals.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
-import { projectOfText, stackOfText } from '../compose/stack-of.js'
+import { projectOfText, stackOfText } from './compose/stack-of.js'
 
 const socket = 'volumes: ["/var/run/docker.sock:/var/run/docker.sock"]'
 const specsOf = (...services: string[]) =>

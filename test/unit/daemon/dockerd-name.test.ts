@@ -7,8 +7,8 @@ import { describe, test } from 'node:test'
 import { loadConfig, type DaemonConfig } from '../../../src/daemon/config.js'
 import { OptionError, parseCommandLine } from '../../../src/daemon/options.js'
 import { programOf, type Machine, type Program } from '../../../src/daemon/program.js'
-import { engineCommand } from '../../../src/engine/index.js'
-import { findDockerd } from '../../../src/engine/spawn/find-dockerd.js'
+import { engineCommand } from '../../../src/worker/engine/index.js'
+import { findDockerd } from '../../../src/worker/engine/spawn/find-dockerd.js'
 import { findProgram, needs } from '../../lib/needs.js'
 
 function configOf(program: Program, ...args: string[]): DaemonConfig {

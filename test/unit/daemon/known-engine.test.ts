@@ -9,8 +9,8 @@ import {
   readEngineOfTasks,
   writeEngineOfTasks,
 } from '../../../src/daemon/known-engine.js'
-import { unknownEngine } from '../../../src/engine/docker/facts.js'
-import { openEngine } from '../../../src/engine/index.js'
+import { unknownEngine } from '../../../src/worker/engine/docker/facts.js'
+import { openEngine } from '../../../src/worker/engine/index.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 test('skepd follows dockerd when "skep socket" moves its socket, and never dials itself', () => {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { createRootCa, createSigner } from '../../../src/ca/index.js'
-import { Sealer } from '../../../src/db/index.js'
-import { EventLog } from '../../../src/events/event-log.js'
+import { Sealer } from '../../../src/env/db/index.js'
+import { EventLog } from '../../../src/manager/events/event-log.js'
 import { Manager } from '../../../src/manager/manager.js'
 import { aNode, newObject } from '../../lib/builders.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { runFor } from '../../lib/run-for.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode } from '../ca/helpers.js'
-import { description, FakeAgent } from '../dispatcher/fixture.js'
+import { description, FakeAgent } from './dispatcher/fixture.js'
 import { FakeRaft } from './fake-raft.js'
 
 class ReadableRaft extends FakeRaft {

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { versionLoop } from '../../../src/manager/version-loop.js'
 import { clusterVersion, latestClusterVersion, requireFeature } from '../../../src/model/cluster-version.js'
 import { LoopRunner } from '../../../src/store/loop.js'
-import { Fixture } from '../control/fixture.js'
+import { Fixture } from './control/fixture.js'
 
 const build = { release: '9.0.0', clusterVersion: latestClusterVersion + 1 }
 

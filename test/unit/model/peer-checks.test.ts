@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newKeyPair } from '../../../src/dataplane/encryption/keys.js'
+import { newKeyPair } from '../../../src/worker/dataplane/encryption/keys.js'
 import { hostAddress, isPublicKey, peerAddress } from '../../../src/model/peer-checks.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 

@@ -1,4 +1,4 @@
-import { simulatedNetwork } from '../../../src/agent/index.js'
+import { simulatedNetwork } from '../../../src/worker/agent/index.js'
 import type { Env } from '../../../src/env/env.js'
 import { LocalNode } from '../../../src/node/local-node.js'
 import type { SwarmDirectory } from '../../../src/node/state-file.js'

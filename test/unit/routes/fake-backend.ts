@@ -1,22 +1,22 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import { createApp } from '../../../src/app.js'
-import type { Control } from '../../../src/control/interface.js'
-import { createControl } from '../../../src/control/control.js'
+import { createApp } from '../../../src/routes/app.js'
+import type { Control } from '../../../src/manager/control/interface.js'
+import { createControl } from '../../../src/manager/control/control.js'
 import type {
   EngineRequest,
   EngineResponse,
   EngineStreamResponse,
   HostEngine,
   LatestAnswer,
-} from '../../../src/engine/interface.js'
-import type { Finding } from '../../../src/doctor/index.js'
-import type { PortMapping } from '../../../src/dataplane/local-endpoint.js'
+} from '../../../src/worker/engine/interface.js'
+import type { Finding } from '../../../src/worker/doctor/index.js'
+import type { PortMapping } from '../../../src/worker/dataplane/local-endpoint.js'
 import type { Env } from '../../../src/env/env.js'
-import { Sealer } from '../../../src/db/index.js'
-import { ChangeFeed } from '../../../src/events/change-feed.js'
-import { EventLog } from '../../../src/events/event-log.js'
+import { Sealer } from '../../../src/env/db/index.js'
+import { ChangeFeed } from '../../../src/manager/events/change-feed.js'
+import { EventLog } from '../../../src/manager/events/event-log.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'

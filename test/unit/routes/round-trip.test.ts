@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import type { TSchema } from 'typebox'
-import { defaultPoolsOf } from '../../../src/allocator/default-pools.js'
-import { NetworkSpaces } from '../../../src/allocator/network-space.js'
+import { defaultPoolsOf } from '../../../src/manager/allocator/default-pools.js'
+import { NetworkSpaces } from '../../../src/manager/allocator/network-space.js'
 import {
   ConfigSpecSchema,
   NetworkSpecSchema,

@@ -102,7 +102,7 @@ function linesOf(path: string, shape: Shape, seen: Map<string, string>): readonl
 /** The calls and paths that nodes serve to each other. */
 function clusterPortNames(): readonly string[] {
   return readdirSync('src', { recursive: true, encoding: 'utf8' })
-    .filter((name) => /^(node|transfer)\/.*\.ts$/.test(name))
+    .filter((name) => /^(node|wire\/transfer)\/.*\.ts$/.test(name))
     .flatMap(
       (name) =>
         readFileSync(join('src', name), 'utf8').match(

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { DatabaseThread, Sealer } from '../../../src/db/index.js'
+import { DatabaseThread, Sealer } from '../../../src/env/db/index.js'
 import { readSegmentState, type ObjectDatabase } from '../../../src/store/segments.js'
 import {
   encodeSnapshot,

@@ -1,0 +1,158 @@
+import { posix } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { findCycle } from '../../../model/dependencies.js'
+import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
+import type { BuildModel, ComposeModel, ServiceModel } from '../model.js'
+import { ComposeError } from '../positions.js'
+import type { Project } from '../project.js'
+import {
+  buildxKeys,
+  contextOf,
+  dockerfileOf,
+  serviceOfContext,
+  toBuildCall,
+  type BuildCall,
+} from './arguments.js'
+
+/** An image that a project can build. */
+export interface ImageBuild {
+  /** Key of the service. */
+  readonly service: string
+  readonly image: string
+  /** `image`, and its other names. */
+  readonly tags: readonly string[]
+  /** When an image from the registry replaces the build. `first`: unless this image has been built before. */
+  readonly pull: 'never' | 'first' | 'always'
+  /** A key of `build` that needs the plugin buildx. */
+  readonly buildxKey: string | undefined
+  readonly call: BuildCall
+}
+
+type Fail = (text: string, ...path: readonly string[]) => never
+
+/**
+ * Finds the builds of a project, each after those whose images it may use.
+ * @returns also the project without its builds: each service has an image, and secrets of builds are gone.
+ * @throws {ComposeError} for a build that cannot work.
+ */
+export function splitBuilds(
+  project: Project,
+  exists: (path: string) => boolean,
+): { readonly builds: readonly ImageBuild[]; readonly project: Project } {
+  const { model: written, positions } = project
+  const failIn =
+    (key: string): Fail =>
+    (text, ...keys) => {
+      const path = ['services', key, ...keys]
+      throw new ComposeError(text, path, positions.at(path))
+    }
+  const named = Object.entries(written.services).map(([key, service]): [string, ServiceModel] =>
+    service.build === undefined
+      ? [key, service]
+      : [key, { ...service, image: service.image || `${written.name}-${key}`.toLowerCase() }],
+  )
+  const model = { ...written, services: Object.fromEntries(named) }
+
+  const builds: ImageBuild[] = []
+  for (const key of inBuildOrder(model, failIn)) {
+    const service = model.services[key] ?? {}
+    const { build, image = '' } = service
+    if (build === undefined) continue
+    checkBuild(build, service, model, failIn(key))
+    checkFiles(build, model, exists, failIn(key))
+    const call = toBuildCall(build, service, model)
+    const other = builds.find((one) => isSameTag(one.image, image) && !isDeepStrictEqual(one.call, call))
+    if (other !== undefined)
+      failIn(key)(`${other.service} builds another image under this name: rename one of them`, 'image')
+    builds.push({
+      service: key,
+      image,
+      tags: [image, ...(build.tags ?? [])],
+      pull: pullOf(written.services[key] ?? {}),
+      buildxKey: buildxKeys.find((name) => Boolean(build[name])),
+      call,
+    })
+  }
+
+  const mounted = named.flatMap(([, { secrets = [] }]) => secrets.map(({ source }) => source))
+  const secrets = Object.entries(model.secrets).filter(([key]) => mounted.includes(key))
+  return { builds, project: { ...project, model: { ...model, secrets: Object.fromEntries(secrets) } } }
+}
+
+function pullOf({ image, pull_policy: policy = 'missing' }: ServiceModel): ImageBuild['pull'] {
+  if (!image || policy === 'build' || policy === 'never') return 'never'
+  return policy === 'missing' || policy === 'if_not_present' ? 'first' : 'always'
+}
+
+function inBuildOrder({ services }: ComposeModel, failIn: (key: string) => Fail): readonly string[] {
+  const bases = (key: string) =>
+    Object.values(services[key]?.build?.additional_contexts ?? {}).flatMap(
+      (context) => serviceOfContext(context) ?? [],
+    )
+  const cycle = findCycle(Object.keys(services), bases)
+  if (cycle !== undefined)
+    failIn(cycle[0] ?? '')(`builds use each other: ${cycle.join(' -> ')}`, 'build', 'additional_contexts')
+  // A Dockerfile may also start FROM the image of a service in `depends_on`.
+  const started = postOrder(Object.keys(services), (key) => Object.keys(services[key]?.depends_on ?? {}))
+  return postOrder(started, bases)
+}
+
+/** @param before has no cycles. */
+function postOrder(keys: readonly string[], before: (key: string) => readonly string[]): readonly string[] {
+  const order = new Set<string>()
+  const visit = (key: string) => {
+    if (order.has(key)) return
+    before(key).forEach(visit)
+    order.add(key)
+  }
+  keys.forEach(visit)
+  return [...order]
+}
+
+function checkBuild(build: BuildModel, service: ServiceModel, model: ComposeModel, fail: Fail): void {
+  const isTag = (name: string) => parseImageReference(name) !== undefined && !name.includes('@')
+  const { image = '', platform } = service
+  if (!isTag(image)) fail(`a build cannot be named ${image}: set image to NAME or NAME:TAG`, 'image')
+  for (const tag of build.tags ?? [])
+    if (!isTag(tag)) fail(`invalid tag ${tag}: write NAME or NAME:TAG`, 'build', 'tags')
+  if (build.dockerfile !== undefined && build.dockerfile_inline !== undefined)
+    fail('has both dockerfile and dockerfile_inline: remove one', 'build')
+  if (platform !== undefined && build.platforms?.includes(platform) === false)
+    fail(`lacks the service's platform: add ${platform}`, 'build', 'platforms')
+  for (const [name, context] of Object.entries(build.additional_contexts ?? {})) {
+    const other = serviceOfContext(context)
+    if (other !== undefined && model.services[other]?.build === undefined)
+      fail(
+        `no service ${other} with a build is deployed: add it, or activate its profile`,
+        'build',
+        'additional_contexts',
+        name,
+      )
+  }
+}
+
+function checkFiles(
+  build: BuildModel,
+  model: ComposeModel,
+  exists: (path: string) => boolean,
+  fail: Fail,
+): void {
+  const isMissing = (path: string) => posix.isAbsolute(path) && !exists(path)
+  const need = (path: string, ...keys: readonly string[]) => {
+    if (isMissing(path)) fail(`cannot find ${path}: create it, or correct the path`, 'build', ...keys)
+  }
+  need(contextOf(build), 'context')
+  const dockerfile = dockerfileOf(build) ?? ''
+  if (isMissing(dockerfile.replace(/\/Dockerfile$/, '/dockerfile'))) need(dockerfile, 'dockerfile')
+  for (const [name, context] of Object.entries(build.additional_contexts ?? {}))
+    need(context, 'additional_contexts', name)
+  for (const { source } of build.secrets ?? []) {
+    const { file, content, environment } = model.secrets[source] ?? {}
+    if (file !== undefined) need(file, 'secrets')
+    else if (content === undefined) {
+      const cure =
+        environment === undefined ? 'give it a file or a variable' : `set the variable ${environment}`
+      fail(`secret ${source} has no value on this machine: ${cure}`, 'build', 'secrets')
+    }
+  }
+}

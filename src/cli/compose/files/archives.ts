@@ -1,0 +1,50 @@
+import { createHash } from 'node:crypto'
+import { posix } from 'node:path'
+import { emptyFolder, packFiles, withMountPoints } from '../../../model/shipped-files.js'
+import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
+import { stackLabel } from '../../../model/stack.js'
+import { mountsOf, type ProjectBind } from './binds.js'
+
+/** Compressed bytes. One archive must fit into a secret, and all of a stack into one entry of the Raft log. */
+export const archiveLimits = { one: 500_000, all: 750_000 } as const
+
+const longestName = 55
+
+/**
+ * The secret that carries the files of a mount. Mounts with the same content get the same name.
+ * @param others the project's mounts.
+ */
+export function toArchive(stack: string, bind: ProjectBind, others: readonly ProjectBind[]): SecretSpec {
+  const { content, name, service, target } = bind
+  const own = content.kind === 'entries' ? content.entries : [emptyFolder]
+  const files = fileTargets(service, others)
+  const points = mountsOf(service).map(({ Target = '' }) => Target)
+  const entries = withMountPoints(own, target, points, files)
+  const identity = [name, ...entries.slice(own.length).map(({ path }) => path)].join('\0')
+  return {
+    Name: nameFor(stack, posix.basename(name), identity),
+    Labels: { [stackLabel]: stack },
+    Data: packFiles(entries).toString('base64'),
+  }
+}
+
+/** `PREFIX_TEXT-HASH`, valid for a secret or a volume. Different identities give different names. */
+export function nameFor(prefix: string, text: string, identity: string): string {
+  const hash = createHash('sha256').update(identity).digest('hex').slice(0, 6)
+  const readable = text
+    .replace(/[^\w.-]+/g, '-')
+    .slice(0, Math.max(0, longestName - prefix.length - hash.length - 2))
+  return `${prefix}_${readable}-${hash}`
+}
+
+/** The paths in the container at which single files are mounted. */
+function fileTargets(service: ServiceSpec, others: readonly ProjectBind[]): readonly string[] {
+  const { Secrets = [], Configs = [] } = service.TaskTemplate?.ContainerSpec ?? {}
+  const isFile = ({ content }: ProjectBind) =>
+    content.kind === 'entries' && content.entries[0]?.kind === 'file'
+  return [
+    ...Secrets.map(({ File }) => posix.resolve('/run/secrets', File?.Name ?? '')),
+    ...Configs.map(({ File }) => posix.resolve('/', File?.Name ?? '')),
+    ...others.filter((other) => other.service === service && isFile(other)).map((other) => other.target),
+  ]
+}

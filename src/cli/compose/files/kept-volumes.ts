@@ -1,0 +1,52 @@
+import { posix } from 'node:path'
+import { isWithin } from '../../../model/local-volumes.js'
+import { shippedTargets } from '../../../model/shipped-files.js'
+import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
+import { stackLabel } from '../../../model/stack.js'
+import { nameFor } from './archives.js'
+import { mountsOf } from './binds.js'
+
+/**
+ * Gives a name to each anonymous volume of a service, so that the next task of a replica finds its data, as the next
+ * container does in Compose.
+ * @param imageVolumes the paths in the image's `VOLUME`.
+ * @returns `spec` itself if it has no such volumes.
+ */
+export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
+  const { Name = '', Labels, TaskTemplate: task } = spec
+  const mounts = mountsOf(spec)
+  const taken = [...mounts.map(({ Target = '' }) => Target), ...shippedTargets(task?.ContainerSpec?.Labels)]
+  const added = [...new Set(imageVolumes.map((path) => posix.resolve('/', path)))]
+    .filter((path) => !taken.some((target) => isWithin(path, target) && isWithin(target, path)))
+    .sort()
+    .map((Target): Mount => ({ Type: 'volume', Target }))
+  const all = [...mounts, ...added]
+  if (!keepsVolumes(spec) || !all.some(isAnonymous)) return spec
+  const named = (mount: Mount): Mount => ({
+    ...mount,
+    Source: sourceOf(Name, mount.Target ?? ''),
+    VolumeOptions: { ...mount.VolumeOptions, Labels: { [stackLabel]: Labels?.[stackLabel] ?? '' } },
+  })
+  const Mounts = all.map((mount) => (isAnonymous(mount) ? named(mount) : mount))
+  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
+}
+
+/** False if the file says that the service's local data may be lost. */
+export function keepsVolumes({ Labels }: ServiceSpec): boolean {
+  return Labels?.['skep.sticky'] !== 'off'
+}
+
+/** The targets of the volumes that `withKeptVolumes` has named. */
+export function keptTargets(spec: ServiceSpec): readonly string[] {
+  return mountsOf(spec).flatMap(({ Source, Target = '' }) =>
+    Source === sourceOf(spec.Name ?? '', Target) ? Target : [],
+  )
+}
+
+function isAnonymous({ Type, Source = '' }: Mount): boolean {
+  return Type === 'volume' && Source === ''
+}
+
+function sourceOf(service: string, target: string): string {
+  return `${nameFor(service, posix.basename(target), target)}.{{.Task.Slot}}`
+}

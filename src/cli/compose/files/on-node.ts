@@ -1,0 +1,135 @@
+import { declaredDataMounts, isWithin } from '../../../model/local-volumes.js'
+import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
+import { isBlank, mountsOf, overlap, type Bind, type ProjectBind } from './binds.js'
+
+/** A service of the stack as the swarm has it now. */
+export interface DeployedService {
+  readonly spec: ServiceSpec
+  /** The node of its latest task that has started. */
+  readonly nodeId: string | undefined
+}
+
+/** Asks the manager that receives the deployment whether it has this machine's file at the same path. */
+export type ComparePath = (
+  path: string,
+) => Promise<{ readonly nodeId: string; readonly hostname: string; readonly same: boolean }>
+
+/** A mount of the project that cannot be shipped. */
+export interface NodeBind extends ProjectBind {
+  /** Why not. Completes "./data …". */
+  readonly reason: string
+  /** The source on the node. */
+  readonly nodePath: string
+}
+
+/** Where the files of some mounts are. */
+export interface Whereabouts {
+  /** The node to which their services must be constrained. Undefined if it is enough that tasks follow their data. */
+  readonly nodeId: string | undefined
+  /** Completes "./data …". */
+  readonly text: string
+}
+
+/** Splits mounts into groups that share no files with each other. */
+export function overlapping(binds: readonly NodeBind[]): readonly (readonly NodeBind[])[] {
+  return binds.reduce<readonly (readonly NodeBind[])[]>((groups, bind) => {
+    const joined = groups.filter((group) => group.some((other) => overlap(bind, other)))
+    return [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), bind]]
+  }, [])
+}
+
+/**
+ * Finds the node for mounts that share files.
+ * @throws {ComposeError} if only the machine that deploys has the files.
+ */
+export async function locate(
+  group: readonly NodeBind[],
+  deployed: readonly DeployedService[],
+  compare: ComparePath,
+): Promise<Whereabouts> {
+  const uses = ({ spec }: DeployedService, { nodePath }: NodeBind) =>
+    mountsOf(spec).some(({ Source }) => Source === nodePath)
+  const users = deployed.filter((service) => group.some((bind) => uses(service, bind)))
+  const known = group.filter((bind) => users.some((service) => uses(service, bind)))
+  const fresh = group.filter((bind) => !known.some(({ nodePath }) => isWithin(bind.nodePath, nodePath)))
+
+  let manager: Awaited<ReturnType<ComparePath>> | undefined
+  for (const { source, name, content, reason, refusal } of fresh) {
+    if (content.kind === 'missing') continue
+    const result = await compare(source)
+    if (result.same) manager = result
+    else if (!isBlank(content)) {
+      throw refusal(
+        `${name} ${reason}, so Skep cannot ship it, and ${result.hostname} does not have it. Add :ro if the container only reads it, use a named volume for data, copy large files into the image, or run skep deploy on a manager that has the project`,
+      )
+    }
+  }
+  if (manager !== undefined)
+    return { nodeId: manager.nodeId, text: `is on ${manager.hostname}, so the service runs there` }
+
+  const [user] = users
+  if (user !== undefined) {
+    // One of the services may be constrained for another reason. That must not change the others.
+    const [common, ...different] = new Set(users.map(({ spec }) => constrainedNode(spec)))
+    const nodeId =
+      (different.length === 0 ? common : undefined) ?? (needsConstraint(group) ? user.nodeId : undefined)
+    const local = await Promise.all(
+      known.filter(({ content }) => !isBlank(content)).map(({ source }) => compare(source)),
+    )
+    const isElsewhere = local.some((here) => !here.same || here.nodeId !== (nodeId ?? user.nodeId))
+    return {
+      nodeId,
+      text: `stays on the node that has it${isElsewhere ? ': the files on this machine are not used' : ''}`,
+    }
+  }
+  if (!needsConstraint(group)) return { nodeId: undefined, text: 'is created on the node of the first task' }
+  const { nodeId, hostname } = await compare('/')
+  return { nodeId, text: `is created on ${hostname}, where all services that share it run` }
+}
+
+/** The scheduler keeps services together only if they write to the same path, or if the file names their node. */
+function needsConstraint(group: readonly NodeBind[]): boolean {
+  const services = [...new Set(group.map(({ service }) => service))]
+  const hasOnePath = group.every(
+    ({ source, mount }) => mount.ReadOnly !== true && source === group[0]?.source,
+  )
+  const isPlaced = (spec: ServiceSpec) =>
+    constraintsOf(spec).some((text) => /^node\.(id|hostname)\s*==/.test(text))
+  return services.length > 1 && !hasOnePath && !services.every(isPlaced)
+}
+
+export function constraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
+  return task?.Placement?.Constraints ?? []
+}
+
+function constrainedNode(spec: ServiceSpec): string | undefined {
+  return constraintsOf(spec).flatMap((text) => /^node\.id==(\w+)$/.exec(text)?.[1] ?? [])[0]
+}
+
+/** Whether a mount of an absolute path keeps data, as opposed to a socket or a file of the system. */
+export function keepsData({ mount }: Bind): boolean {
+  return declaredDataMounts({ ContainerSpec: { Mounts: [mount] } }).length > 0
+}
+
+/**
+ * The mount of a path of the node.
+ * @param mayCreate whether `create_host_path` applies. A mount that is deployed keeps its option, to restart no task.
+ */
+export function nodeMount(
+  { service, mount, written }: Bind,
+  source: string,
+  mayCreate: boolean,
+  deployed: readonly DeployedService[],
+): Mount {
+  const before = deployed
+    .flatMap(({ spec }) => (spec.Name === service.Name ? mountsOf(spec) : []))
+    .find(({ Source }) => Source === source)
+  const creates =
+    written.bind?.create_host_path === true &&
+    (before === undefined ? mayCreate : before.BindOptions?.CreateMountpoint === true)
+  return {
+    ...mount,
+    Source: source,
+    ...(creates && { BindOptions: { ...mount.BindOptions, CreateMountpoint: true } }),
+  }
+}

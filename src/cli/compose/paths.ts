@@ -1,0 +1,42 @@
+import { posix } from 'node:path'
+import { isWithin } from '../../model/local-volumes.js'
+import { isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
+
+/** Makes paths absolute: they start at the folder of the file, or at the project's. */
+export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {
+  const absolute = (path: Value): Value => {
+    if (typeof path !== 'string' || posix.isAbsolute(path) || path === '') return path
+    if (/^~(\/|$)/.test(path) && home !== undefined) return posix.resolve(home, `.${path.slice(1)}`)
+    return posix.resolve(directory, path)
+  }
+  /** A URL, or a name that Docker knows, is no path. */
+  const context = (path: Value): Value =>
+    typeof path === 'string' && /^[a-z][\w+.-]*:|^git@|^github\.com\//i.test(path) ? path : absolute(path)
+  const origin = (path: Value): Mapping => {
+    if (typeof path !== 'string') return {}
+    if (path.startsWith('~')) return { 'x-origin': 'home' }
+    // `${PWD}/nginx.conf` is a file of the project, too.
+    const isOwn = !posix.isAbsolute(path) || (directory !== '/' && isWithin(path, directory))
+    return isOwn ? { 'x-origin': 'project' } : {}
+  }
+  const file = (value: Value): Value =>
+    isMapping(value) && value['file'] !== undefined ? { ...value, file: absolute(value['file']) } : value
+  return new PathRules<Rewrite>({
+    'services.*.build': (build) => (isMapping(build) ? { ...build, 'x-directory': directory } : build),
+    'services.*.build.context': context,
+    'services.*.build.additional_contexts.*': context,
+    'services.*.env_file.*.path': absolute,
+    'services.*.label_file.*': absolute,
+    'services.*.extends': file,
+    'services.*.volumes.*': (volume) =>
+      isMapping(volume) && volume['type'] === 'bind' && volume['source'] !== undefined
+        ? { ...volume, source: absolute(volume['source']), ...origin(volume['source']) }
+        : volume,
+    'configs.*': file,
+    'secrets.*': file,
+    'volumes.*.driver_opts': (options) =>
+      isMapping(options) && options['o'] === 'bind' && options['device'] !== undefined
+        ? { ...options, device: absolute(options['device']) }
+        : options,
+  })
+}

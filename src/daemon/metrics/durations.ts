@@ -1,0 +1,41 @@
+import { Histogram, type Registry } from 'prom-client'
+import type { Duration, Measure } from '../../env/measure.js'
+
+/** Docker's names, by what Skep measures. */
+const measured: readonly (readonly [name: string, help: string, duration: Duration])[] = [
+  [
+    'swarm_dispatcher_scheduling_delay_seconds',
+    'Scheduling delay is the time a task takes to go from NEW to RUNNING state.',
+    'scheduling',
+  ],
+  ['swarm_raft_transaction_latency_seconds', 'Raft transaction latency.', 'transaction'],
+  ['swarm_store_write_tx_latency_seconds', 'Raft store write tx latency.', 'transaction'],
+]
+
+/**
+ * Times that Docker's store waits for locks, look-ups and snapshots. Skep's has no lock, reads are plain look-ups, and
+ * the state is in a database instead of snapshots. The histograms stay empty, so that boards find them.
+ */
+const neverHappens: readonly (readonly [name: string, help: string])[] = [
+  ['swarm_raft_snapshot_latency_seconds', 'Raft snapshot create latency.'],
+  ['swarm_store_batch_latency_seconds', 'Raft store batch latency.'],
+  ['swarm_store_lookup_latency_seconds', 'Raft store read latency.'],
+  [
+    'swarm_store_memory_store_lock_duration_seconds',
+    'Duration for which the raft memory store lock was held.',
+  ],
+  ['swarm_store_read_tx_latency_seconds', 'Raft store read tx latency.'],
+]
+
+/** Histograms with Prometheus' usual buckets, as Docker's have. */
+export function durationHistograms(registry: Registry): Measure {
+  const newHistogram = (name: string, help: string) => new Histogram({ name, help, registers: [registry] })
+  for (const [name, help] of neverHappens) newHistogram(name, help)
+  const histograms = measured.map(([name, help, duration]) => ({
+    duration,
+    histogram: newHistogram(name, help),
+  }))
+  return (what, ms) => {
+    for (const { duration, histogram } of histograms) if (duration === what) histogram.observe(ms / 1000)
+  }
+}

@@ -1,0 +1,71 @@
+import type { HostEngine } from '../../worker/engine/interface.js'
+import { contentOf, latestAnswer } from '../../routes/http/engine.js'
+import type { Collector } from './collector.js'
+
+/**
+ * Docker's names of what an engine says about itself. Boards join them with `swarm_node_info` by the address of the
+ * scrape, so both must come from one.
+ * Source: moby daemon/internal/metrics/metrics.go.
+ */
+export const engineMetrics: Collector = (gauge) => {
+  const engineInfo = gauge(
+    'engine_daemon_engine_info',
+    'The information related to the engine and the OS it is running on',
+    [
+      'version',
+      'commit',
+      'architecture',
+      'graphdriver',
+      'kernel',
+      'os',
+      'os_type',
+      'os_version',
+      'daemon_id',
+    ],
+  )
+  const cpus = gauge(
+    'engine_daemon_engine_cpus_cpus',
+    'The number of cpus that the host system of the engine has',
+  )
+  const memory = gauge(
+    'engine_daemon_engine_memory_bytes',
+    'The number of bytes of memory that the host system of the engine has',
+  )
+  const containers = gauge(
+    'engine_daemon_container_states_containers',
+    'The count of containers in various states',
+    ['state'],
+  )
+
+  return async (_env, { engine }) => {
+    const [info, version] = await Promise.all([ask(engine, '/info'), ask(engine, '/version')])
+    const text = (value: unknown) => (typeof value === 'string' ? value : '')
+    const number = (value: unknown) => (typeof value === 'number' ? value : 0)
+    engineInfo.reset()
+    engineInfo.set(
+      {
+        version: text(info['ServerVersion']),
+        commit: text(version['GitCommit']),
+        architecture: text(info['Architecture']),
+        graphdriver: text(info['Driver']),
+        kernel: text(info['KernelVersion']),
+        os: text(info['OperatingSystem']),
+        os_type: text(info['OSType']),
+        os_version: text(info['OSVersion']),
+        daemon_id: text(info['ID']),
+      },
+      1,
+    )
+    cpus.set(number(info['NCPU']))
+    memory.set(number(info['MemTotal']))
+    containers.set({ state: 'running' }, number(info['ContainersRunning']))
+    containers.set({ state: 'paused' }, number(info['ContainersPaused']))
+    containers.set({ state: 'stopped' }, number(info['ContainersStopped']))
+  }
+}
+
+/** Empty while the engine is away: the swarm's metrics are wanted then most of all. */
+async function ask(engine: HostEngine, path: string): Promise<Readonly<Record<string, unknown>>> {
+  const answer = await latestAnswer(engine, path)
+  return answer === undefined ? {} : (contentOf(answer) as Readonly<Record<string, unknown>>)
+}

@@ -1,0 +1,43 @@
+import { Registry } from 'prom-client'
+import type { Env } from '../../env/env.js'
+import type { Measure } from '../../env/measure.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import type { Backend } from '../../routes/backend.js'
+import { gaugesOf } from './collector.js'
+import { durationHistograms } from './durations.js'
+import { engineMetrics } from './engine.js'
+import { mergePages } from './merge.js'
+import { serviceSeries } from './service-series.js'
+import { nodeMetrics, skepMetrics, subnetMetrics } from './skep.js'
+import { swarmMetrics } from './swarm.js'
+
+/** All that a daemon tells Prometheus: what dockerd tells in swarm mode, under its names, and more. */
+export class Metrics {
+  readonly measure: Measure
+  readonly contentType: string
+  readonly #registry = new Registry()
+  readonly #collects
+  /** Scrapes share the gauges. */
+  readonly #scrapes = new SerialQueue()
+
+  constructor() {
+    this.contentType = this.#registry.contentType
+    this.measure = durationHistograms(this.#registry)
+    const newGauge = gaugesOf(this.#registry)
+    const collectors = [swarmMetrics, engineMetrics, skepMetrics, nodeMetrics, subnetMetrics]
+    this.#collects = collectors.map((collector) => collector(newGauge))
+  }
+
+  /**
+   * The page of a scrape, in Prometheus' text format.
+   * @param enginePage what the engine says itself, if it does.
+   */
+  text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
+    return this.#scrapes.run(async () => {
+      for (const collect of this.#collects) await collect(env, backend)
+      const page = (await this.#registry.metrics()) + (await serviceSeries(env, backend.swarm.localManager()))
+      const ofEngine = await enginePage?.()
+      return ofEngine === undefined ? page : mergePages(page, ofEngine)
+    })
+  }
+}

@@ -1,0 +1,52 @@
+import type { Env } from '../../env/env.js'
+import { inSlices } from '../../env/turns.js'
+import { stackOf } from '../../model/stack.js'
+import { serviceState } from '../../manager/orchestrator/index.js'
+import type { ManagerBackend } from '../../routes/backend.js'
+
+const never = new AbortController().signal
+
+/**
+ * The metrics of each service, in Prometheus' text format. With prom-client, these thousands of series double the cost of
+ * a scrape.
+ * @param manager without one, there are no services.
+ */
+export async function serviceSeries(
+  env: Env,
+  manager: Pick<ManagerBackend, 'view' | 'clock'> | undefined,
+): Promise<string> {
+  const states: string[] = []
+  const running: string[] = []
+  const desired: string[] = []
+  const nowMs = manager?.clock.nowMs() ?? 0
+  await inSlices(
+    env,
+    manager?.view.services.list() ?? [],
+    (service) => {
+      if (manager === undefined) return
+      const labels = `service="${escaped(service.spec.Name)}",stack="${escaped(stackOf(service))}"`
+      const current = serviceState(manager.view, service, nowMs)
+      states.push(`skep_service_state{${labels},state="${current.state}"} 1`)
+      running.push(`skep_service_running_tasks{${labels}} ${current.running}`)
+      desired.push(`skep_service_desired_tasks{${labels}} ${current.desired}`)
+    },
+    never,
+  )
+  return [
+    '# HELP skep_service_state The state of each service, always 1: converged, complete, stopped, updating, pending, rolled-back, paused or failing',
+    '# TYPE skep_service_state gauge',
+    ...states,
+    '# HELP skep_service_running_tasks Replicas that run',
+    '# TYPE skep_service_running_tasks gauge',
+    ...running,
+    '# HELP skep_service_desired_tasks Replicas that the service wants',
+    '# TYPE skep_service_desired_tasks gauge',
+    ...desired,
+    '',
+  ].join('\n')
+}
+
+/** Source: Prometheus' text format, label_value. */
+function escaped(value = ''): string {
+  return value.replaceAll(/[\\"\n]/g, (character) => (character === '\n' ? '\\n' : `\\${character}`))
+}

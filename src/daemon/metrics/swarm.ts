@@ -1,0 +1,55 @@
+import { chunksOf } from '../../env/chunks.js'
+import { inSlices } from '../../env/turns.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import type { NodeState, Task } from '../../model/objects.js'
+import { TaskState, taskStateName } from '../../model/task-state.js'
+import type { Collector } from './collector.js'
+
+const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
+const never = new AbortController().signal
+/** To ask for the time after each task would cost more than to count it. */
+const tasksAtOnce = 1000
+
+/**
+ * Docker's names of what a manager knows. Every manager counts; a worker, and a node outside of a swarm, has zeros.
+ * Source: moby/swarmkit manager/metrics/collector.go, manager/manager.go.
+ */
+export const swarmMetrics: Collector = (gauge) => {
+  const info = gauge('swarm_node_info', 'Information related to the swarm', ['swarm_id', 'node_id'])
+  const isManager = gauge('swarm_node_manager', 'Whether this node is a manager or not')
+  const leader = gauge('swarm_manager_leader', 'Indicates if this manager node is a leader')
+  const nodes = gauge('swarm_manager_nodes', 'The number of nodes', ['state'])
+  const tasks = gauge('swarm_manager_tasks_total', 'The number of tasks in the cluster object store', [
+    'state',
+  ])
+  const tables = (['services', 'networks', 'secrets', 'configs'] as const).map((table) => ({
+    table,
+    size: gauge(`swarm_manager_${table}_total`, `The number of ${table} in the cluster object store`),
+  }))
+
+  return async (env, { swarm }) => {
+    const { nodeId } = swarm.status()
+    const manager = swarm.localManager()
+    const own = manager?.view.nodes.get(nodeId)
+    info.reset()
+    const cluster = manager && clusterOf(manager.view)
+    if (nodeId !== '') info.set({ swarm_id: cluster?.id ?? '', node_id: nodeId }, 1)
+    isManager.set(manager === undefined ? 0 : 1)
+    leader.set(own !== undefined && manager?.managerStatus(own)?.leader === true ? 1 : 0)
+
+    const nodeCounts = new Map(nodeStates.map((state) => [state, 0]))
+    for (const { status } of manager?.view.nodes.unsorted() ?? []) {
+      nodeCounts.set(status.state, (nodeCounts.get(status.state) ?? 0) + 1)
+    }
+    for (const [state, count] of nodeCounts) nodes.set({ state }, count)
+
+    const taskCounts = new Map<TaskState, number>(Object.values(TaskState).map((state) => [state, 0]))
+    const countTasks = (some: readonly Task[]) => {
+      for (const { status } of some) taskCounts.set(status.state, (taskCounts.get(status.state) ?? 0) + 1)
+    }
+    await inSlices(env, chunksOf(manager?.view.tasks.unsorted() ?? [], tasksAtOnce), countTasks, never)
+    for (const [state, count] of taskCounts) tasks.set({ state: taskStateName(state) }, count)
+
+    for (const { table, size } of tables) size.set(manager?.view[table].size ?? 0)
+  }
+}

@@ -1,0 +1,83 @@
+import type { Env } from '../env.js'
+import type { DatabaseThread } from './database-thread.js'
+import { DatabaseError, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
+
+type Database = Pick<DatabaseThread, 'path' | 'read' | 'write' | 'close'>
+
+const restAfterMs = 5000
+
+/**
+ * A database whose thread ends while nobody uses it, because a thread takes 10 MB. The next call opens the file again,
+ * and waits for that. Calls keep their order, and work as those of `DatabaseThread`.
+ */
+export class RestingDatabase {
+  readonly #env: Pick<Env, 'after'>
+  readonly #open: () => Promise<Database>
+  readonly #path: string
+  #awake: Promise<Database> | undefined
+  /** Resolves when the previous thread has closed the file. */
+  #resting: Promise<void> = Promise.resolve()
+  #calls = 0
+  #cancelRest: () => void = () => undefined
+  #isClosed = false
+
+  private constructor(env: Pick<Env, 'after'>, open: () => Promise<Database>, first: Database) {
+    this.#env = env
+    this.#open = open
+    this.#path = first.path
+    this.#awake = Promise.resolve(first)
+    this.#restLater()
+  }
+
+  /** @throws what `open` throws. Later, the calls that wait for `open` fail, and the next call tries again. */
+  static async open(env: Pick<Env, 'after'>, open: () => Promise<Database>): Promise<RestingDatabase> {
+    return new RestingDatabase(env, open, await open())
+  }
+
+  write(ops: readonly SqlOp[]): Promise<void> {
+    return this.#use((db) => db.write(ops))
+  }
+
+  read(sql: string, params?: readonly SqlValue[]): Promise<readonly SqlRow[]> {
+    return this.#use((db) => db.read(sql, params))
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true
+    this.#cancelRest()
+    this.#rest()
+    return this.#resting
+  }
+
+  async #use<T>(call: (db: Database) => Promise<T>): Promise<T> {
+    if (this.#isClosed) throw new DatabaseError(this.#path, 'CLOSED', `${this.#path} is closed`)
+    this.#cancelRest()
+    this.#calls++
+    try {
+      return await (this.#awake ??= this.#wake()).then(call)
+    } finally {
+      if (--this.#calls === 0) this.#restLater()
+    }
+  }
+
+  async #wake(): Promise<Database> {
+    try {
+      await this.#resting
+      return await this.#open()
+    } catch (error) {
+      this.#awake = undefined
+      throw error
+    }
+  }
+
+  #restLater(): void {
+    if (!this.#isClosed) this.#cancelRest = this.#env.after(restAfterMs, () => this.#rest())
+  }
+
+  #rest(): void {
+    // The calls that waited for a failed `open` have reported its error.
+    const ignore = () => undefined
+    this.#resting = this.#awake?.then((db) => db.close(), ignore) ?? this.#resting
+    this.#awake = undefined
+  }
+}

@@ -1,0 +1,81 @@
+import { isInSubnet, lastValueOf, parseIp, parseIpSubnet, sizeOf, type IpSubnet } from '../../model/ip.js'
+import type { Network } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+
+type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>
+
+/** A network is short of addresses when fewer than this share of them is left. */
+export const lowShare = 0.1
+
+/** How many addresses of a subnet are taken, and how many are left to hand out. */
+export interface SubnetUse {
+  readonly subnet: string
+  readonly inUse: number
+  readonly available: number
+  /** Share of the addresses that can be handed out. */
+  readonly availableShare: number
+}
+
+/** The same from the store alone, so on any manager. */
+export function addressUseOf(view: AddressView, network: Network): readonly SubnetUse[] {
+  const configs = network.ipam?.configs ?? []
+  const gateways = configs.map(({ gateway }) => gateway)
+  const taken = [...heldIn(view, network), ...gateways, ...auxiliaryIn(network)].flatMap(
+    (address) => parseIp(address.replace(/\/.*/, '')) ?? [],
+  )
+  return configs.flatMap(({ subnet, range }) => {
+    const whole = parseIpSubnet(subnet)
+    if (whole === undefined) return []
+    const part = parseIpSubnet(range ?? '') ?? whole
+    // The first and the last address of a subnet are never handed out.
+    const ends = sizeOf(whole) > 2n ? [whole.base, lastValueOf(whole)] : []
+    const count = (area: IpSubnet) => {
+      const addresses = [...taken, ...ends.map((value) => ({ family: area.family, value }))]
+      return new Set(addresses.filter((one) => isInSubnet(area, one)).map(({ value }) => value)).size
+    }
+    const available = Number(sizeOf(part)) - count(part)
+    return {
+      subnet,
+      inUse: count(whole),
+      available,
+      availableShare: available / Number(sizeOf(part)),
+    }
+  })
+}
+
+/** Networks whose addresses run low, for `docker info`. Looks closely only at those that have many tasks. */
+export function networksShortOfAddresses(view: AddressView): readonly Network[] {
+  return view.networks.list().filter((network) => {
+    const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {
+      const parsed = parseIpSubnet(range ?? subnet)
+      return parsed === undefined ? [] : Number(sizeOf(parsed))
+    })
+    const members = view.tasks.countBy('network', network.id) + servicesIn(view, network).length
+    // The gateway and both ends of a subnet count too.
+    const most = members + auxiliaryIn(network).length + 3
+    const mayBeShort = most > (1 - lowShare) * Math.min(...sizes, Infinity)
+    return mayBeShort && addressUseOf(view, network).some(({ availableShare }) => availableShare < lowShare)
+  })
+}
+
+function heldIn(view: AddressView, network: Network): readonly string[] {
+  const virtualIps = servicesIn(view, network).flatMap(({ endpoint }) =>
+    (endpoint?.virtualIPs ?? []).filter(({ networkId }) => networkId === network.id).map(({ addr }) => addr),
+  )
+  const ofTasks = view.tasks
+    .by('network', network.id)
+    .filter(({ status }) => status.state <= TaskState.Running)
+    .flatMap(({ networks }) => networks.filter(({ networkId }) => networkId === network.id))
+    .flatMap(({ addresses }) => addresses)
+  return [...virtualIps, ...ofTasks]
+}
+
+/** Services join the routing mesh by their ports, not by name. */
+function servicesIn(view: AddressView, { id, spec }: Network) {
+  return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
+}
+
+function auxiliaryIn({ spec }: Network): readonly string[] {
+  return (spec.IPAM?.Config ?? []).flatMap((config) => Object.values(config.AuxiliaryAddresses ?? {}))
+}

@@ -1,0 +1,276 @@
+import { joinedNetworks } from '../../model/joined-networks.js'
+import type {
+  Cluster,
+  Endpoint,
+  Network,
+  Node,
+  Service,
+  Task,
+  TaskNetwork,
+  VirtualIP,
+} from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { NewObject } from '../../store/action.js'
+import type { View } from '../../store/store.js'
+import { defaultPoolsOf } from './default-pools.js'
+import { AllocationError, isNodeLocal, NetworkSpaces, type NetworkPatch } from './network-space.js'
+import { NumberSpace } from './number-space.js'
+import { isIngress, PortSpace } from './port-space.js'
+
+/** Marks and conntrack zones of the data path have 16 bits for a node. */
+const lastNodeIndex = 65535
+
+interface Held {
+  readonly networkId: string
+  readonly address: string
+}
+
+/**
+ * Everything that is allocated in the cluster, in memory: subnets and IDs of networks, VIPs and ports of services,
+ * addresses of tasks, numbers of nodes. Decides and keeps count; reads only its arguments and writes nothing. If
+ * writing a result fails, the caller must create a new allocation from the store.
+ */
+export class Allocation {
+  readonly #networks = new NetworkSpaces()
+  readonly #ports = new PortSpace()
+  readonly #nodeIndexes = new NumberSpace(1, lastNodeIndex)
+  readonly #indexOfNode = new Map<string, number>()
+  /** Addresses of tasks, by task ID. */
+  readonly #held = new Map<string, readonly Held[]>()
+  readonly #virtualIps = new Map<string, readonly VirtualIP[]>()
+  #freed: string[] = []
+  #ingressId: string | undefined
+
+  /** The network of the routing mesh, if the cluster has one. */
+  get ingressId(): string | undefined {
+    return this.#ingressId
+  }
+
+  /** The networks in which addresses were freed since the last call, one for each address. */
+  takeFreed(): readonly string[] {
+    const freed = this.#freed
+    this.#freed = []
+    return freed
+  }
+
+  /** The networks that ran low on addresses since the last call, with what is left. */
+  takeShort(): readonly { readonly networkId: string; readonly free: number; readonly size: number }[] {
+    return this.#networks.takeShort().map((networkId) => ({ networkId, ...this.#networks.counts(networkId) }))
+  }
+
+  /** Takes what a network has; networks come before whoever has addresses on them. */
+  restoreNetwork(network: Network): void {
+    if (network.spec.Ingress === true) this.#ingressId = network.id
+    if (network.driverState !== undefined) this.#networks.restore(network)
+  }
+
+  restoreService({ id, endpoint }: Service): void {
+    this.#ports.restore(id, endpoint?.ports ?? [])
+    this.#virtualIps.set(id, endpoint?.virtualIPs ?? [])
+    for (const { networkId, addr } of endpoint?.virtualIPs ?? [])
+      this.#networks.restoreAddress(networkId, addr)
+  }
+
+  restoreNode({ id, index }: Node): void {
+    if (index === undefined) return
+    this.#nodeIndexes.restore(index)
+    this.#indexOfNode.set(id, index)
+  }
+
+  restoreTask({ id, status, networks }: Task): void {
+    // A new one may name addresses that it wants, but holds none.
+    if (status.state === TaskState.New || status.state > TaskState.Running) return
+    const held = networks.flatMap(({ networkId, addresses }) =>
+      addresses.map((address) => ({ networkId, address })),
+    )
+    for (const { networkId, address } of held) this.#networks.restoreAddress(networkId, address)
+    if (held.length > 0) this.#held.set(id, held)
+  }
+
+  /** @throws {AllocationError} */
+  allocateNetwork(network: Network, cluster: Cluster | undefined): NetworkPatch {
+    if (network.spec.Ingress === true) this.#ingressId = network.id
+    return this.#networks.allocate(network, defaultPoolsOf(cluster))
+  }
+
+  removeNetwork(networkId: string): void {
+    this.#networks.remove(networkId)
+    if (networkId === this.#ingressId) this.#ingressId = undefined
+  }
+
+  /**
+   * VIPs and ports of a service as its spec wants them; what it has and still needs stays.
+   * @returns the endpoint, the very one it has where nothing changes.
+   * @throws {AllocationError} and leaves everything as it was.
+   * Behaviour: moby/swarmkit manager/allocator/network.go, allocateService.
+   */
+  allocateService(view: View, service: NewObject<Service>): Endpoint {
+    const spec = service.spec.EndpointSpec ?? {}
+    const current = service.endpoint
+    const wanted = (spec.Mode || 'vip') === 'vip' ? serviceNetworkIds(view, service, this.#ingressId) : []
+    const virtualIPs = this.#assignVirtualIps(service.id, wanted)
+    try {
+      const outcome = this.#ports.assign(service.id, spec.Ports ?? [], current?.ports ?? [])
+      if (outcome === 'none left')
+        throw new AllocationError(
+          'all ports that the swarm can choose from are in use: name a published port, or remove one',
+        )
+      if ('takenBy' in outcome) throw new AllocationError(portTaken(view, outcome.port, outcome.takenBy))
+      this.#keepVirtualIps(service.id, virtualIPs)
+      const endpoint = { spec, ports: outcome.ports, virtualIPs }
+      return current !== undefined && sameEndpoint(current, endpoint) ? current : endpoint
+    } catch (error) {
+      this.#giveBack(except(virtualIPs, this.#virtualIps.get(service.id) ?? []))
+      throw error
+    }
+  }
+
+  /** Frees all ports of a service except these. */
+  keepPorts(serviceId: string, ports: Endpoint['ports']): void {
+    this.#ports.free(serviceId)
+    this.#ports.restore(serviceId, ports)
+  }
+
+  removeService(serviceId: string): void {
+    this.#keepVirtualIps(serviceId, [])
+    this.#virtualIps.delete(serviceId)
+    this.#ports.free(serviceId)
+  }
+
+  /**
+   * An address of each family for each network of a task.
+   * @throws {AllocationError} and takes none.
+   */
+  allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
+    const taken: Held[] = []
+    try {
+      const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {
+        const wanted = task.networks.find((network) => network.networkId === networkId)?.addresses
+        const addresses = this.#networks.nextAddresses(networkId, wanted)
+        taken.push(...addresses.map((address) => ({ networkId, address })))
+        return { networkId, addresses, aliases }
+      })
+      if (taken.length > 0) this.#held.set(task.id, taken)
+      return networks
+    } catch (error) {
+      for (const { networkId, address } of taken) this.#networks.freeAddress(networkId, address)
+      throw error
+    }
+  }
+
+  /**
+   * The node's number on the data path. It keeps the one that it has.
+   * @throws {AllocationError} when all are taken.
+   */
+  allocateNode(nodeId: string): number {
+    const index = this.#indexOfNode.get(nodeId) ?? this.#nodeIndexes.next()
+    if (index === undefined) throw new AllocationError(`the swarm has more than ${lastNodeIndex} nodes`)
+    this.#indexOfNode.set(nodeId, index)
+    return index
+  }
+
+  removeNode(nodeId: string): void {
+    const index = this.#indexOfNode.get(nodeId)
+    if (index !== undefined) this.#nodeIndexes.free(index)
+    this.#indexOfNode.delete(nodeId)
+  }
+
+  /** Frees the addresses of a task. */
+  freeTask(id: string): void {
+    for (const { networkId, address } of this.#held.get(id) ?? []) this.#free(networkId, address)
+    this.#held.delete(id)
+  }
+
+  /** VIPs for `networkIds` in that order. Frees nothing yet. @throws {AllocationError} and takes none. */
+  #assignVirtualIps(serviceId: string, networkIds: readonly string[]): readonly VirtualIP[] {
+    const current = this.#virtualIps.get(serviceId) ?? []
+    const assigned: VirtualIP[] = []
+    try {
+      for (const networkId of networkIds) {
+        const before = current.filter((virtualIp) => virtualIp.networkId === networkId)
+        assigned.push(...(before.length > 0 ? before : this.#newVirtualIps(networkId)))
+      }
+      return assigned
+    } catch (error) {
+      this.#giveBack(except(assigned, current))
+      throw error
+    }
+  }
+
+  /** One of each family. On networks without addresses, one that is empty. @throws {AllocationError} */
+  #newVirtualIps(networkId: string): readonly VirtualIP[] {
+    const addresses = this.#networks.nextAddresses(networkId)
+    return (addresses.length === 0 ? [''] : addresses).map((addr) => ({ networkId, addr }))
+  }
+
+  /** From now on a service has these VIPs and no others. */
+  #keepVirtualIps(serviceId: string, virtualIps: readonly VirtualIP[]): void {
+    for (const { networkId, addr } of except(this.#virtualIps.get(serviceId) ?? [], virtualIps))
+      this.#free(networkId, addr)
+    this.#virtualIps.set(serviceId, virtualIps)
+  }
+
+  /** Gives back what was taken for something that then failed: nobody can have waited for it. */
+  #giveBack(virtualIps: readonly VirtualIP[]): void {
+    for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
+  }
+
+  #free(networkId: string, address: string): void {
+    this.#networks.freeAddress(networkId, address)
+    this.#freed.push(networkId)
+  }
+}
+
+function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): readonly VirtualIP[] {
+  const isKept = (one: VirtualIP) =>
+    kept.some((other) => other.networkId === one.networkId && other.addr === one.addr)
+  return virtualIps.filter((virtualIp) => !isKept(virtualIp))
+}
+
+/**
+ * The networks that a service's tasks join: ingress if it publishes a port there, then those of the spec.
+ * Unknown ones are left out.
+ */
+function serviceNetworkIds(
+  view: View,
+  { spec }: Pick<Service, 'spec'>,
+  ingressId: string | undefined,
+): readonly string[] {
+  const usesIngress = (spec.EndpointSpec?.Ports ?? []).some(isIngress)
+  const targets = joinedNetworks(spec).flatMap(({ Target }) => Target ?? [])
+  return [...new Set([...(usesIngress && ingressId !== undefined ? [ingressId] : []), ...targets])].filter(
+    (networkId) => view.networks.get(networkId) !== undefined,
+  )
+}
+
+function taskNetworks(
+  view: View,
+  task: NewObject<Task>,
+  service: Service | undefined,
+  ingressId: string | undefined,
+): readonly { readonly networkId: string; readonly aliases: readonly string[] }[] {
+  const configs = joinedNetworks({ ...service?.spec, TaskTemplate: task.spec })
+  const usesIngress = (service?.endpoint?.ports ?? []).some(isIngress)
+  const wanted = new Map<string, readonly string[]>()
+  if (usesIngress && ingressId !== undefined) wanted.set(ingressId, [])
+  for (const { Target, Aliases } of configs) {
+    if (Target !== undefined && view.networks.get(Target) !== undefined && !wanted.has(Target))
+      wanted.set(Target, Aliases ?? [])
+  }
+  return Array.from(wanted, ([networkId, aliases]) => ({ networkId, aliases }))
+}
+
+function portTaken(view: View, port: number, serviceId: string): string {
+  const name = view.services.get(serviceId)?.spec.Name ?? serviceId
+  return `port '${port}' is already in use by service '${name}' (${serviceId}) as an ingress port`
+}
+
+function sameEndpoint(a: Endpoint, b: Endpoint): boolean {
+  return (
+    (a.spec === b.spec || JSON.stringify(a.spec) === JSON.stringify(b.spec)) &&
+    JSON.stringify(a.ports) === JSON.stringify(b.ports) &&
+    JSON.stringify(a.virtualIPs) === JSON.stringify(b.virtualIPs)
+  )
+}
+
+export { AllocationError, isNodeLocal }

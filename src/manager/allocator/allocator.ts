@@ -1,0 +1,473 @@
+import type { Env } from '../../env/env.js'
+import { inSlices } from '../../env/turns.js'
+import { clusterOf } from '../../model/cluster-of.js'
+import type { Network, Node, Service, Task } from '../../model/objects.js'
+import { heldPorts } from '../../model/held-ports.js'
+import type { PortConfig } from '../../model/spec/index.js'
+import { TaskState } from '../../model/task-state.js'
+import type { NewObject } from '../../store/action.js'
+import type { Change, TableChange } from '../../store/apply.js'
+import type { Loop, LoopFactory } from '../../store/loop.js'
+import type { Commit, Store, Tx, View } from '../../store/store.js'
+import { Work } from '../../store/work.js'
+import { Allocation, AllocationError } from './allocation.js'
+import { WaitingList } from './waiting-list.js'
+
+/** Objects looked at in one transaction. */
+const chunkSize = 200
+/** Published ports that one transaction writes: each takes some 160 bytes of its log entry, in every task. */
+const portsPerChunk = 4000
+/** How many of those who wait for an address try again when one is freed. They may want others as well. */
+const retriesPerAddress = 20
+
+interface Unread {
+  readonly networks: readonly Network[]
+  readonly services: readonly Service[]
+  readonly nodes: readonly Node[]
+  readonly tasks: readonly Task[]
+}
+
+type Kind = 'networks' | 'services' | 'tasks' | 'nodes'
+const kinds: readonly Kind[] = ['networks', 'services', 'tasks', 'nodes']
+
+/**
+ * Gives networks, services and tasks their addresses and ports, nodes their numbers, and lets tasks go on to PENDING
+ * once they have all they need. See DESIGN.md.
+ * Behaviour: moby/swarmkit manager/allocator.
+ */
+export class Allocator implements Loop {
+  readonly name = 'allocator'
+  readonly #env: Env
+  readonly #store: Store
+  #allocation = new Allocation()
+  /** Objects to look at, oldest change first. */
+  readonly #dirty: Readonly<Record<Kind, Set<string>>> = {
+    networks: new Set(),
+    services: new Set(),
+    tasks: new Set(),
+    nodes: new Set(),
+  }
+  readonly #waiting: Readonly<Record<Kind, WaitingList>> = {
+    networks: new WaitingList(),
+    services: new WaitingList(),
+    tasks: new WaitingList(),
+    nodes: new WaitingList(),
+  }
+  /** Objects that existed at the start and have not been looked at yet. */
+  #unread: Unread | undefined
+  /** A write was lost, so what is handed out here may not be what the store says. */
+  #mustRestart = false
+
+  constructor(env: Env, store: Store) {
+    this.#env = env
+    this.#store = store
+  }
+
+  /** Only takes note: looking at 100,000 tasks would hold up everything else. The first tick does it. */
+  start(view: View): void {
+    this.#allocation = new Allocation()
+    for (const kind of kinds) {
+      this.#dirty[kind].clear()
+      this.#waiting[kind].takeAll()
+    }
+    this.#unread = {
+      networks: view.networks.list(),
+      services: view.services.list(),
+      nodes: view.nodes.unsorted(),
+      tasks: view.tasks.unsorted(),
+    }
+  }
+
+  completeService(tx: Tx, service: NewObject<Service>): NewObject<Service> {
+    if (!this.#mayGive('services')) return service
+    return unlessScarce(service, () => {
+      const endpoint = this.#allocation.allocateService(tx, service)
+      return { ...service, endpoint }
+    })
+  }
+
+  completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
+    const service = tx.services.get(task.serviceId ?? '')
+    if (!needsGrant(task) || service === undefined || !this.#mayGive('tasks')) return task
+    if (!this.#isAllocated(service)) return task
+    return unlessScarce(task, () => ({ ...task, ...this.#grant(tx, task, service) }))
+  }
+
+  completeNode(_tx: Tx, node: NewObject<Node>): NewObject<Node> {
+    if (this.#mustRestart || this.#unread !== undefined) return node
+    return unlessScarce(node, () => ({ ...node, index: this.#allocation.allocateNode(node.id) }))
+  }
+
+  discarded(id: string): void {
+    this.#allocation.removeNode(id)
+    this.#allocation.freeTask(id)
+    this.#allocation.removeService(id)
+  }
+
+  onCommit({ changes }: Commit): void {
+    for (const change of changes) this.#onChange(change)
+    this.#retryFreed()
+  }
+
+  get hasWork(): boolean {
+    return this.#mustRestart || this.#unread !== undefined || this.#nextKind() !== undefined
+  }
+
+  async tick(signal: AbortSignal): Promise<void> {
+    if (this.#mustRestart) {
+      // Waits for all earlier writes, since they hold addresses that the view does not show yet.
+      await this.#store.update(() => undefined)
+      this.start(this.#store.view)
+      this.#mustRestart = false
+    }
+    try {
+      await this.#restoreAll(signal)
+      await this.#allocateAll(signal)
+    } catch (error) {
+      this.#mustRestart = true
+      throw error
+    }
+  }
+
+  stop(): void {
+    // Nothing is timed here.
+  }
+
+  /**
+   * Takes exactly what the store says is handed out, before anything new is. Each object is looked at as it
+   * is by now; commits meanwhile are noted as always.
+   */
+  async #restoreAll(signal: AbortSignal): Promise<void> {
+    if (this.#unread === undefined) return
+    const { networks, services, nodes, tasks } = this.#unread
+    const { view } = this.#store
+    const allocation = this.#allocation
+    const restore =
+      <T extends { readonly id: string }>(
+        table: { get(id: string): T | undefined },
+        fn: (object: T) => void,
+      ) =>
+      ({ id }: T) => {
+        const object = table.get(id)
+        if (object !== undefined) fn(object)
+      }
+    const restoreNetwork = restore(view.networks, (network) => {
+      allocation.restoreNetwork(network)
+      this.#onNetwork(network)
+    })
+    const restoreService = restore(view.services, (service) => {
+      allocation.restoreService(service)
+      this.#dirty.services.add(service.id)
+    })
+    const restoreNode = restore(view.nodes, (node) => {
+      allocation.restoreNode(node)
+      this.#dirty.nodes.add(node.id)
+    })
+    const restoreTask = restore(view.tasks, (task) => {
+      allocation.restoreTask(task)
+      this.#onTask(task.id, task)
+    })
+    await inSlices(this.#env, networks, restoreNetwork, signal)
+    await inSlices(this.#env, services, restoreService, signal)
+    await inSlices(this.#env, nodes, restoreNode, signal)
+    await inSlices(this.#env, tasks, restoreTask, signal)
+    if (!signal.aborted) this.#unread = undefined
+  }
+
+  #onChange(change: Change): void {
+    switch (change.table) {
+      case 'networks':
+        if (change.after !== undefined) this.#onNetwork(change.after)
+        else this.#removeNetwork(change.id)
+        break
+      case 'services':
+        this.#onService(change)
+        break
+      case 'tasks':
+        this.#onTask(change.id, change.after)
+        break
+      case 'nodes':
+        if (change.before === undefined) this.#dirty.nodes.add(change.id)
+        if (change.after === undefined) {
+          this.#forget('nodes', change.id)
+          this.#allocation.removeNode(change.id)
+          this.#retry('nodes')
+        }
+        break
+      case 'secrets':
+      case 'configs':
+      case 'volumes':
+      case 'volumeMoves':
+      case 'localImages':
+      case 'revisions':
+      case 'deployments':
+      case 'localVolumes':
+      case 'clusters':
+        break
+      default:
+        change satisfies never
+    }
+  }
+
+  #onNetwork(network: Network): void {
+    if (network.driverState === undefined) this.#dirty.networks.add(network.id)
+  }
+
+  #removeNetwork(id: string): void {
+    if (id === this.#allocation.ingressId) this.#markServices(this.#store.view)
+    this.#allocation.removeNetwork(id)
+    this.#forget('networks', id)
+    // Objects that waited for it continue without it.
+    this.#onAllocated(id)
+    this.#retry('networks')
+  }
+
+  #onService({ id, before, after }: TableChange<'services'>): void {
+    const isComplete = before === undefined && after?.endpoint !== undefined
+    if (after === undefined) {
+      this.#forget('services', id)
+      this.#allocation.removeService(id)
+      this.#retry('services')
+    } else if (before?.spec !== after.spec && !isComplete) this.#dirty.services.add(id)
+  }
+
+  #onTask(id: string, task: Task | undefined): void {
+    if (task === undefined || task.status.state > TaskState.Running) this.#allocation.freeTask(id)
+    if (task === undefined || !needsGrant(task)) this.#forget('tasks', id)
+    else if (this.#waiting.tasks.reasonOf(id) === undefined) this.#dirty.tasks.add(id)
+  }
+
+  #forget(kind: Kind, id: string): void {
+    this.#dirty[kind].delete(id)
+    this.#waiting[kind].delete(id)
+  }
+
+  /** For each address that was freed, some of those who wait for one of that network try again. */
+  #retryFreed(): void {
+    for (const networkId of this.#allocation.takeFreed()) this.#retryFor(networkId, retriesPerAddress)
+  }
+
+  /** A network or service has all it needs: whoever waits for it tries again. */
+  #onAllocated(id: string): void {
+    this.#retryFor(id, Infinity)
+  }
+
+  #retryFor(cause: string, limit: number): void {
+    for (const kind of kinds)
+      for (const id of this.#waiting[kind].take(cause, limit)) this.#dirty[kind].add(id)
+  }
+
+  #retryTasks(view: View, serviceId: string): void {
+    if (this.#waiting.tasks.size === 0) return
+    for (const { id } of view.tasks.by('service', serviceId)) {
+      if (this.#waiting.tasks.reasonOf(id) === undefined) continue
+      this.#waiting.tasks.delete(id)
+      this.#dirty.tasks.add(id)
+    }
+  }
+
+  /** The ingress network has come or gone, which concerns every service with ports. */
+  #markServices(view: View): void {
+    for (const { id } of view.services.list()) this.#dirty.services.add(id)
+  }
+
+  #retry(kind: Kind): void {
+    for (const id of this.#waiting[kind].takeAll()) this.#dirty[kind].add(id)
+  }
+
+  /** Networks first, since services need them, and services before tasks. */
+  async #allocateAll(signal: AbortSignal): Promise<void> {
+    const work = new Work(this.#store, signal)
+    await work.inBatches(
+      () => this.#nextKind() !== undefined,
+      () => this.#writeChunk(work),
+    )
+    await work.end()
+  }
+
+  #nextKind(): Kind | undefined {
+    return kinds.find((kind) => this.#dirty[kind].size > 0)
+  }
+
+  /** @returns how many objects it has looked at. */
+  #writeChunk(work: Work): number {
+    const kind = this.#nextKind()
+    if (kind === undefined) return 0
+    const ids = this.#takeChunk(kind)
+    work.update((tx) => {
+      for (const id of kind === 'networks' ? ingressFirst(tx, ids) : ids) {
+        this.#waiting[kind].delete(id)
+        this.#allocate(tx, kind, id)
+      }
+      this.#retryFreed()
+      this.#tellOfShortage(tx)
+    })
+    return ids.length
+  }
+
+  #takeChunk(kind: Kind): readonly string[] {
+    const ids: string[] = []
+    let ports = 0
+    for (const id of this.#dirty[kind]) {
+      ports += portsOf(this.#store.view, id)
+      if (ids.length === chunkSize || (ids.length > 0 && ports > portsPerChunk)) break
+      ids.push(id)
+    }
+    for (const id of ids) this.#dirty[kind].delete(id)
+    return ids
+  }
+
+  #tellOfShortage(view: View): void {
+    for (const { networkId, free, size } of this.#allocation.takeShort()) {
+      const network = view.networks.get(networkId)?.spec.Name
+      this.#env.log.warn({ network, free, size }, 'network is running out of addresses')
+    }
+  }
+
+  #allocate(tx: Tx, kind: Kind, id: string): void {
+    try {
+      switch (kind) {
+        case 'networks':
+          this.#allocateNetwork(tx, tx.networks.get(id))
+          break
+        case 'services':
+          this.#allocateService(tx, tx.services.get(id))
+          break
+        case 'tasks':
+          this.#allocateTask(tx, tx.tasks.get(id))
+          break
+        case 'nodes':
+          this.#allocateNode(tx, tx.nodes.get(id))
+          break
+        default:
+          kind satisfies never
+      }
+    } catch (error) {
+      if (!(error instanceof AllocationError)) throw error
+      if (kind === 'services') this.#freeFormerPorts(tx, tx.services.get(id))
+      this.#wait(tx, kind, id, error)
+    }
+  }
+
+  /** A service that waits hands over the ports that others want and it does not. A swap would otherwise never end. */
+  #freeFormerPorts(tx: Tx, service: Service | undefined): void {
+    if (service?.endpoint === undefined) return
+    const { id, endpoint } = service
+    const held = heldPorts(service)
+    const isWanted = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
+      tx.services.by('publishedPort', `${PublishedPort}/${Protocol}`).some((other) => other.id !== id)
+    const ports = endpoint.ports.filter((port) => held.includes(port) || !isWanted(port))
+    if (ports.length === endpoint.ports.length) return
+    this.#allocation.keepPorts(id, ports)
+    tx.update('services', id, { endpoint: { ...endpoint, ports } })
+    this.#retry('services')
+  }
+
+  #allocateNetwork(tx: Tx, network: Network | undefined): void {
+    if (network === undefined || network.driverState !== undefined) return
+    tx.update('networks', network.id, this.#allocation.allocateNetwork(network, clusterOf(tx)))
+    this.#onAllocated(network.id)
+    if (network.id === this.#allocation.ingressId) this.#markServices(tx)
+  }
+
+  #allocateService(tx: Tx, service: Service | undefined): void {
+    if (service === undefined) return
+    const before = service.endpoint
+    const endpoint = this.#allocation.allocateService(tx, service)
+    if (endpoint !== before) {
+      tx.update('services', service.id, { endpoint })
+      // Ports may have become free, and tasks may wait for networks that they no longer need.
+      if (before !== undefined) {
+        this.#retry('services')
+        this.#retryTasks(tx, service.id)
+      }
+    }
+    this.#onAllocated(service.id)
+  }
+
+  #allocateTask(tx: Tx, task: Task | undefined): void {
+    if (task === undefined || !needsGrant(task)) return
+    const service = tx.services.get(task.serviceId ?? '')
+    // The orchestrator removes what a deleted service leaves behind.
+    if (task.serviceId !== undefined && service === undefined) return
+    const reason = service && this.#waiting.services.reasonOf(service.id)
+    if (service !== undefined && reason !== undefined) throw new AllocationError(reason, service.id)
+    tx.update('tasks', task.id, this.#grant(tx, task, service))
+  }
+
+  /** All that a task needs. @throws {AllocationError} and takes nothing. */
+  #grant(tx: Tx, task: NewObject<Task>, service: Service | undefined) {
+    return {
+      networks: this.#allocation.allocateTask(tx, task, service),
+      ...(service?.endpoint === undefined ? {} : { endpoint: service.endpoint }),
+      status: { ...nextStatus(task), timestampMs: tx.nowMs },
+    }
+  }
+
+  /** Whether new objects may get something before the next tick. They must not pass those that wait. */
+  #mayGive(kind: 'services' | 'tasks'): boolean {
+    return !this.#mustRestart && this.#unread === undefined && this.#waiting[kind].size === 0
+  }
+
+  /** Whether the service has all that its present spec asks for. */
+  #isAllocated({ id, spec }: Service): boolean {
+    const isKnown = this.#store.view.services.get(id)?.spec === spec
+    return isKnown && !this.#dirty.services.has(id) && this.#waiting.services.reasonOf(id) === undefined
+  }
+
+  #allocateNode(tx: Tx, node: Node | undefined): void {
+    if (node === undefined) return
+    const index = this.#allocation.allocateNode(node.id)
+    if (index !== node.index) tx.update('nodes', node.id, { index })
+  }
+
+  /** Notes the reason, and tells those who ask: users see it on the tasks that wait. */
+  #wait(tx: Tx, kind: Kind, id: string, error: AllocationError): void {
+    // A network that cannot be had says itself why.
+    const reason = this.#waiting.networks.reasonOf(error.causeId ?? '') ?? error.message
+    const isFirst = this.#waiting[kind].size === 0
+    this.#waiting[kind].add(id, reason, error.causeId === undefined ? [] : [error.causeId])
+    // The service's tasks have to say something else now.
+    if (kind === 'services') this.#onAllocated(id)
+    if (isFirst) this.#env.log.warn({ kind, id, reason }, 'cannot allocate; retrying when something is freed')
+    const task = kind === 'tasks' ? tx.tasks.get(id) : undefined
+    if (task !== undefined && task.status.err !== reason)
+      tx.update('tasks', id, { status: { ...task.status, timestampMs: tx.nowMs, err: reason } })
+  }
+}
+
+/** New, and still to run. */
+function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
+  return status.state === TaskState.New && desiredState <= TaskState.Complete
+}
+
+/** The next tick tries again if something is scarce, and says why the object waits. */
+function unlessScarce<T>(object: T, complete: () => T): T {
+  try {
+    return complete()
+  } catch (error) {
+    if (error instanceof AllocationError) return object
+    throw error
+  }
+}
+
+/** How many ports the service, or the task's service, publishes; 0 for other objects. */
+function portsOf({ services, tasks }: View, id: string): number {
+  return services.get(tasks.get(id)?.serviceId ?? id)?.spec.EndpointSpec?.Ports?.length ?? 0
+}
+
+/** A container that attached itself to a network is there already: neither scheduler nor agent see to it. */
+function nextStatus({ spec }: NewObject<Task>) {
+  return spec.NetworkAttachmentSpec === undefined
+    ? { state: TaskState.Pending, message: 'pending task scheduling' }
+    : { state: TaskState.Running, message: 'started' }
+}
+
+export const allocatorLoop: LoopFactory = (env, store) => new Allocator(env, store)
+
+/** The ingress network gets the first subnet, the others follow in the order of their creation. */
+function ingressFirst(view: View, ids: readonly string[]): readonly string[] {
+  const rank = (id: string) => (view.networks.get(id)?.spec.Ingress === true ? 0 : 1)
+  const createdAtMs = (id: string) => view.networks.get(id)?.createdAtMs ?? 0
+  return ids.toSorted((a, b) => rank(a) - rank(b) || createdAtMs(a) - createdAtMs(b))
+}

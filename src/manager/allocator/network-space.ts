@@ -1,0 +1,294 @@
+import {
+  formatIp,
+  formatIpSubnet,
+  parseIp,
+  parseIpSubnet,
+  type IpAddress,
+  type IpFamily,
+  type IpSubnet,
+} from '../../model/ip.js'
+import {
+  predefinedNetworkLabel,
+  vxlanIdsOption,
+  type Network,
+  type NetworkIpam,
+} from '../../model/objects.js'
+import type { IPAMConfig } from '../../model/spec/index.js'
+import { AddressPool } from './address-pool.js'
+import { lowShare } from './address-use.js'
+import type { DefaultPools } from './default-pools.js'
+import { SubnetSpace } from './subnet-space.js'
+import { VxlanIds } from './vxlan-ids.js'
+
+/** The fields of a network that the allocator sets. */
+export type NetworkPatch = Pick<Network, 'driverState' | 'ipam'>
+
+/** Says why something cannot be had. The text ends up in `Status.Err` of the tasks that wait for it. */
+export class AllocationError extends Error {
+  override readonly name = 'AllocationError'
+  /** The network or service that is waited for, if it is known. */
+  readonly causeId: string | undefined
+
+  constructor(message: string, causeId?: string) {
+    super(message)
+    this.causeId = causeId
+  }
+}
+
+interface Space {
+  readonly name: string
+  readonly reserved: readonly IpSubnet[]
+  readonly vxlanIds: readonly number[]
+  /** IPv4 first. */
+  readonly pools: readonly AddressPool[]
+}
+
+const families: readonly IpFamily[] = [4, 6]
+
+/** Whether a network lives on each node by itself: its addresses are the engine's business. */
+export function isNodeLocal({ spec }: Pick<Network, 'spec'>): boolean {
+  return spec.Labels?.[predefinedNetworkLabel] === 'true' || driverOf(spec) !== 'overlay'
+}
+
+/** Subnets, VXLAN ids and addresses of all networks. */
+export class NetworkSpaces {
+  readonly #subnets = new SubnetSpace()
+  readonly #vxlanIds = new VxlanIds()
+  readonly #spaces = new Map<string, Space>()
+  /** Networks with few addresses left, and whether that has been told. */
+  readonly #short = new Map<string, 'new' | 'told'>()
+
+  /** Addresses left to hand out, and all there are, in the family that has the fewest left. */
+  counts(networkId: string): { readonly free: number; readonly size: number } {
+    const pools = this.#spaces.get(networkId)?.pools ?? []
+    const counts = families.flatMap((family) => {
+      const own = pools.filter(({ subnet }) => subnet.family === family)
+      if (own.length === 0) return []
+      const sum = (count: (pool: AddressPool) => number) =>
+        own.reduce((total, pool) => total + count(pool), 0)
+      return { free: sum(({ freeCount }) => freeCount), size: sum(({ size }) => size) }
+    })
+    return counts.sort((a, b) => a.free - b.free)[0] ?? { free: 0, size: 0 }
+  }
+
+  /** The networks that ran low on addresses since the last call, each once until it has more again. */
+  takeShort(): readonly string[] {
+    const ids = [...this.#short].filter(([, state]) => state === 'new').map(([id]) => id)
+    for (const id of ids) this.#short.set(id, 'told')
+    return ids
+  }
+
+  /** Takes what a network already has. */
+  restore(network: Network): void {
+    const configs = network.ipam?.configs ?? []
+    const pools = configs.flatMap(({ subnet, range, gateway }) => {
+      const parsed = parseIpSubnet(subnet)
+      if (parsed === undefined) return []
+      const pool = new AddressPool(parsed, parseIpSubnet(range ?? ''))
+      for (const address of [parseIp(gateway) ?? [], auxiliaryAddresses(network)].flat()) pool.take(address)
+      return pool
+    })
+    const reserved = configs.flatMap(({ subnet, range }) => parseIpSubnet(range ?? subnet) ?? [])
+    for (const subnet of reserved) this.#subnets.take(subnet)
+    const vxlanIds = this.#vxlanIds.restore(network)
+    this.#spaces.set(network.id, { name: network.spec.Name ?? network.id, reserved, vxlanIds, pools })
+  }
+
+  /**
+   * Gives a new network its subnets, gateways and VXLAN id.
+   * @throws {AllocationError} when they are not to be had; nothing is taken then.
+   * Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go. Unlike there, a network with IPv6 has
+   * subnets of both families.
+   */
+  allocate(network: Network, defaults: DefaultPools): NetworkPatch {
+    const { spec } = network
+    const name = driverOf(spec)
+    const spare = { name: spec.Name ?? network.id, reserved: [], vxlanIds: [], pools: [] }
+    if (isNodeLocal(network)) {
+      this.#spaces.set(network.id, spare)
+      return { driverState: { name, options: { ...spec.Options } } }
+    }
+    const reserved: IpSubnet[] = []
+    try {
+      const subnets = this.#takeSubnets(network, defaults, reserved)
+      const configs = subnets.map(({ config, pool, range }) => ({
+        subnet: formatIpSubnet(pool.subnet),
+        ...(range === undefined ? {} : { range: formatIpSubnet(range) }),
+        gateway: takeGateway(network, config, pool),
+      }))
+      const vxlanIds = this.#takeVxlanIds(network)
+      const pools = subnets.map(({ pool }) => pool)
+      this.#spaces.set(network.id, { name: spare.name, reserved, vxlanIds, pools })
+      const ipam: NetworkIpam = { driver: spec.IPAM?.Driver || 'default', configs }
+      return { driverState: overlayState(network, vxlanIds), ipam }
+    } catch (error) {
+      for (const subnet of reserved) this.#subnets.free(subnet)
+      throw error
+    }
+  }
+
+  /** Frees all that a network has. */
+  remove(networkId: string): void {
+    const space = this.#spaces.get(networkId)
+    for (const subnet of space?.reserved ?? []) this.#subnets.free(subnet)
+    this.#vxlanIds.free(space?.vxlanIds ?? [])
+    this.#spaces.delete(networkId)
+    this.#short.delete(networkId)
+  }
+
+  /**
+   * The next free address of a network in each of its families, as `10.0.1.5/24`, IPv4 first. Empty on networks
+   * without addresses.
+   * @param wanted addresses that a user chose, without a prefix.
+   * @throws {AllocationError} when one is missing, or the network is not allocated; nothing is taken then.
+   */
+  nextAddresses(networkId: string, wanted: readonly string[] = []): readonly string[] {
+    const space = this.#spaces.get(networkId)
+    if (space === undefined) throw new AllocationError(`network ${networkId} is not allocated yet`, networkId)
+    const taken: string[] = []
+    for (const family of families) {
+      const pools = space.pools.filter(({ subnet }) => subnet.family === family)
+      if (pools.length === 0) continue
+      const chosen = wanted.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
+      const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
+      if (address === undefined) {
+        for (const other of taken) this.freeAddress(networkId, other)
+        throw new AllocationError(
+          chosen === undefined
+            ? `no available IPv${family} addresses on this network's address pools: ${space.name} (${networkId})`
+            : `address ${formatIp(chosen)} is in use, or not in a subnet of network ${space.name}`,
+          networkId,
+        )
+      }
+      taken.push(address)
+    }
+    if (!this.#short.has(networkId) && this.#isShort(networkId)) this.#short.set(networkId, 'new')
+    return taken
+  }
+
+  /** Takes an address of before a restart. */
+  restoreAddress(networkId: string, address: string): void {
+    const parsed = addressIn(address)
+    if (parsed === undefined) return
+    for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.restore(parsed)
+  }
+
+  freeAddress(networkId: string, address: string): void {
+    const parsed = addressIn(address)
+    if (parsed === undefined) return
+    for (const pool of this.#spaces.get(networkId)?.pools ?? []) pool.free(parsed)
+    if (!this.#isShort(networkId)) this.#short.delete(networkId)
+  }
+
+  #isShort(networkId: string): boolean {
+    const { free, size } = this.counts(networkId)
+    return free < size * lowShare
+  }
+
+  #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {
+    return wantedConfigs(network).map(({ family, config }) => {
+      const subnet = this.#takeSubnet(network, config, family, defaults, reserved)
+      const range = parseIpSubnet(config.IPRange ?? '')
+      const pool = new AddressPool(subnet, range)
+      for (const address of auxiliaryAddresses(network)) pool.take(address)
+      return { config, pool, range }
+    })
+  }
+
+  #takeSubnet(
+    network: Network,
+    config: IPAMConfig,
+    family: IpFamily,
+    defaults: DefaultPools,
+    reserved: IpSubnet[],
+  ): IpSubnet {
+    const wanted = parseIpSubnet(config.Subnet ?? '')
+    if (wanted === undefined || wanted.base === 0n) {
+      const { pools, prefixLength } = defaults[family]
+      const subnet = this.#subnets.next(pools, wanted?.prefixLength ?? prefixLength)
+      if (subnet === undefined)
+        throw new AllocationError(
+          `network ${network.spec.Name}: could not find an available, non-overlapping IPv${family} address ` +
+            'pool among the defaults to assign to the network',
+          network.id,
+        )
+      reserved.push(subnet)
+      return subnet
+    }
+    const used = parseIpSubnet(config.IPRange ?? '') ?? wanted
+    if (!this.#subnets.take(used))
+      throw new AllocationError(
+        `network ${network.spec.Name}: Pool overlaps with other one on this address space`,
+        network.id,
+      )
+    reserved.push(used)
+    return wanted
+  }
+
+  #takeVxlanIds(network: Network): readonly number[] {
+    const taken = this.#vxlanIds.take(network)
+    if (!('missing' in taken)) return taken
+    throw new AllocationError(
+      taken.missing === undefined
+        ? `network ${network.spec.Name}: no VXLAN id is left`
+        : `network ${network.spec.Name}: VXLAN id ${taken.missing} is in use by another network`,
+      network.id,
+    )
+  }
+}
+
+/** `overlay` where the user gave no driver. */
+function driverOf({ Driver }: Network['spec']): string {
+  return Driver || 'overlay'
+}
+
+function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullable<Network['driverState']> {
+  return { name: driverOf(spec), options: { ...spec.Options, [vxlanIdsOption]: vxlanIds.join(',') } }
+}
+
+/** The subnets that a network needs, IPv4 first: those of the spec, and one of each family that has none there. */
+function wantedConfigs({ spec }: Network) {
+  const given = (spec.IPAM?.Config ?? []).map((config) => ({
+    family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,
+    config,
+  }))
+  return families.flatMap((family) => {
+    const own = given.filter((one) => one.family === family)
+    const isWanted = family === 4 || spec.EnableIPv6 === true
+    return own.length === 0 && isWanted ? [{ family, config: {} }] : own
+  })
+}
+
+function auxiliaryAddresses({ spec }: Network): readonly IpAddress[] {
+  return (spec.IPAM?.Config ?? [])
+    .flatMap(({ AuxiliaryAddresses }) => Object.values(AuxiliaryAddresses ?? {}))
+    .flatMap((address) => parseIp(address) ?? [])
+}
+
+function firstFree(pools: readonly AddressPool[]): string | undefined {
+  for (const pool of pools) {
+    const address = pool.next()
+    if (address !== undefined) return pool.format(address)
+  }
+  return undefined
+}
+
+function takeGiven(pools: readonly AddressPool[], address: IpAddress): string | undefined {
+  return pools.find((pool) => pool.take(address))?.format(address)
+}
+
+function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPool): string {
+  const wanted = parseIp(Gateway ?? '')
+  const address = wanted ?? pool.next()
+  if (address !== undefined && (wanted === undefined || pool.take(wanted))) return formatIp(address)
+  const reason =
+    wanted === undefined
+      ? `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`
+      : `gateway ${Gateway} is not available`
+  throw new AllocationError(`network ${network.spec.Name}: ${reason}`, network.id)
+}
+
+/** The address in `10.0.1.2/24`, or in `10.0.1.2`. */
+function addressIn(text: string): IpAddress | undefined {
+  return parseIp(text.split('/')[0] ?? '')
+}

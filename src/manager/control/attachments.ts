@@ -1,0 +1,159 @@
+import { newId } from '../../env/id.js'
+import type { Env } from '../../env/env.js'
+import { clusterError } from '../../model/errors.js'
+import type { Task } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { Store, View } from '../../store/store.js'
+import { findNetwork } from './lookup.js'
+
+/** A container that no service made, and the network that it wants to join. */
+export interface AttachmentRequest {
+  readonly nodeId: string
+  readonly containerId: string
+  /** Other containers find it by these names. */
+  readonly names: readonly string[]
+  /** Name or ID. */
+  readonly network: string
+  /** Wanted by the user, without a prefix. Empty: any. */
+  readonly addresses: readonly string[]
+}
+
+export interface NetworkIdentity {
+  readonly id: string
+  readonly name: string
+}
+
+/** Behaviour: moby daemon/cluster/networks.go, how long a node waits for its attachment. */
+const timeoutMs = 10_000
+
+/** Containers that no service made, in attachable networks: a task without a service holds the addresses of each. */
+export class Attachments {
+  readonly #env: Env
+  readonly #store: Store
+
+  constructor(env: Env, store: Store) {
+    this.#env = env
+    this.#store = store
+  }
+
+  /** Resolves a name, an ID or the start of an ID, which workers cannot do by themselves. @throws {SwarmError} NotFound. */
+  find(ref: string): NetworkIdentity {
+    const { id, spec } = findNetwork(this.#store.view, ref)
+    return { id, name: spec.Name ?? '' }
+  }
+
+  /**
+   * @returns a task with addresses for the container.
+   * @throws {SwarmError} NotFound; PermissionDenied for other networks; FailedPrecondition if the address is taken,
+   *   none is left, or the node has too many attachments; Unavailable if the allocator takes too long.
+   * Behaviour: moby/swarmkit manager/resourceapi/allocator.go, AttachNetwork.
+   */
+  async attach({ nodeId, containerId, names, network: ref, addresses }: AttachmentRequest): Promise<Task> {
+    const id = newId(this.#env)
+    await this.#store.update((tx) => {
+      const network = findNetwork(tx, ref)
+      if (network.spec.Attachable !== true) {
+        throw clusterError('PermissionDenied', `network ${ref} not manually attachable`)
+      }
+      const aliases = checkedNames(tx, nodeId, id, names)
+      tx.create('tasks', {
+        id,
+        spec: {
+          NetworkAttachmentSpec: { ContainerID: containerId },
+          Networks: [{ Target: network.id, Aliases: aliases }],
+          Runtime: 'attachment',
+        },
+        slot: 0,
+        nodeId,
+        serviceAnnotations: { name: '', labels: {} },
+        status: { state: TaskState.New, timestampMs: tx.nowMs, message: 'created' },
+        desiredState: TaskState.Running,
+        networks: [{ networkId: network.id, addresses, aliases }],
+      })
+    })
+    const task = await this.#allocated(id)
+    if (task?.status.state === TaskState.Running) return task
+    await this.detach(nodeId, id)
+    if (task?.status.err !== undefined) throw clusterError('FailedPrecondition', task.status.err)
+    throw clusterError('Unavailable', `network ${ref} gives no address`)
+  }
+
+  /**
+   * Replaces the names by which other containers find this one.
+   * @throws {SwarmError} NotFound; FailedPrecondition if the node has too many names.
+   */
+  async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
+    await this.#store.update((tx) => {
+      const task = attachmentOf(tx, nodeId, id)
+      if (task === undefined) throw clusterError('NotFound', `attachment ${id} not found`)
+      const aliases = checkedNames(tx, nodeId, id, names)
+      tx.update('tasks', id, {
+        spec: { ...task.spec, NetworkAttachmentSpec: { ContainerID: containerId } },
+        networks: task.networks.map((network) => ({ ...network, aliases })),
+      })
+    })
+  }
+
+  /** The container has left: its addresses are free. One that is gone already stays so. */
+  async detach(nodeId: string, id: string): Promise<void> {
+    await this.#store.update((tx) => {
+      if (attachmentOf(tx, nodeId, id) !== undefined) tx.remove('tasks', id)
+    })
+  }
+
+  /** The attachments of a node, or of one of its containers. */
+  list(nodeId: string, containerId?: string): readonly Task[] {
+    const all = this.#store.view.tasks.by('node', nodeId).filter(isAttachment)
+    return containerId === undefined
+      ? all
+      : all.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
+  }
+
+  /** Resolves when the allocator has given the task its addresses, has said why it cannot, or takes too long. */
+  #allocated(id: string): Promise<Task | undefined> {
+    const { view } = this.#store
+    const isSettled = (task: Task | undefined) =>
+      task === undefined || task.status.state === TaskState.Running || task.status.err !== undefined
+    if (isSettled(view.tasks.get(id))) return Promise.resolve(view.tasks.get(id))
+    return new Promise((resolve) => {
+      const end = () => {
+        unwatch()
+        cancelTimer()
+        resolve(view.tasks.get(id))
+      }
+      const cancelTimer = this.#env.after(timeoutMs, end)
+      const unwatch = this.#store.watch(({ changes }) => {
+        if (changes.some((change) => change.table === 'tasks' && change.id === id && isSettled(change.after)))
+          end()
+      })
+    })
+  }
+}
+
+/** Managers keep all attachments, and send their names to other nodes. This is enough for about 3,000 of one node. */
+const maxBytesPerNode = 1024 * 1024
+const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
+
+/**
+ * The names without those that no DNS query can contain. They would appear in responses to other nodes' containers.
+ * @throws {SwarmError} FailedPrecondition if the node's attachments take too much room with them.
+ */
+function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
+  const usable = names.filter((name) => /^[^\p{C}\p{Z}]+$/u.test(name))
+  const bytes = view.tasks
+    .by('node', nodeId)
+    .filter((task) => isAttachment(task) && task.id !== id)
+    .reduce((sum, { networks }) => sum + bytesOf(networks[0]?.aliases ?? []), bytesOf(usable))
+  if (bytes <= maxBytesPerNode) return usable
+  throw clusterError(
+    'FailedPrecondition',
+    `node ${nodeId} has too many containers and aliases in attachable networks: disconnect some`,
+  )
+}
+
+function attachmentOf(view: View, nodeId: string, id: string): Task | undefined {
+  const task = view.tasks.get(id)
+  return task !== undefined && task.nodeId === nodeId && isAttachment(task) ? task : undefined
+}
+
+const isAttachment = ({ spec }: Task): boolean => spec.NetworkAttachmentSpec !== undefined

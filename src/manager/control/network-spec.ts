@@ -1,0 +1,107 @@
+import { mtuOption } from '../../model/data-path-network.js'
+import { SwarmError, clusterError } from '../../model/errors.js'
+import { formatIpSubnet, parseIpSubnet } from '../../model/ip.js'
+import { checkServiceOrNetworkName } from '../../model/names.js'
+import { predefinedNetworkLabel, vxlanIdsOption } from '../../model/objects.js'
+import { lastVxlanId, reservedSubnetIn } from '../../model/reserved-ranges.js'
+import { canonical, NetworkSpecSchema, type NetworkSpec } from '../../model/spec/index.js'
+import { checkIpamConfigs } from './ipam-config.js'
+
+/** What Linux takes for a device that carries IPv4. */
+const minMtu = 68
+const maxMtu = 65535
+
+/** Drivers that every engine has and that swarm knows. */
+const drivers: ReadonlySet<string> = new Set(['overlay', 'bridge', 'host', 'macvlan', 'ipvlan'])
+
+/** What a spec means where it says nothing. A subnet of IPv6 switches IPv6 on. */
+export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
+  const driver = sent.Driver ?? ''
+  const hasSubnet6 = (sent.IPAM?.Config ?? []).some(({ Subnet }) => parseIpSubnet(Subnet ?? '')?.family === 6)
+  return canonical(NetworkSpecSchema, {
+    ...sent,
+    Driver: driver === '' ? 'overlay' : driver,
+    Scope: 'swarm',
+    EnableIPv4: sent.EnableIPv4 ?? true,
+    EnableIPv6: hasSubnet6 || (sent.EnableIPv6 ?? false),
+  })
+}
+
+/**
+ * @throws {SwarmError} with Docker's texts, in its order.
+ * Behaviour: dockerd 28.5; moby/swarmkit manager/controlapi/network.go, validateNetworkSpec.
+ */
+export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void {
+  checkIpamConfigs(spec.IPAM?.Config ?? [])
+  if ((spec.Name ?? '').trim() === '') throw new SwarmError('InvalidArgument', 'invalid name: name is empty')
+  if (spec.Ingress === true && spec.Attachable === true) throw invalid('ingress network cannot be attachable')
+  checkServiceOrNetworkName(spec.Name)
+  if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
+    throw clusterError(
+      'PermissionDenied',
+      `label ${predefinedNetworkLabel} is for internally created predefined networks and cannot be applied by users`,
+    )
+  }
+  const { Driver: driver = '', IPAM: ipam } = spec
+  if (!drivers.has(driver) && !isPlugin)
+    throw new SwarmError('NotFound', `plugin ${JSON.stringify(driver)} not found`)
+  if (spec.Ingress === true && driver !== 'overlay') {
+    throw clusterError('Unimplemented', 'only overlay driver is currently supported for ingress network')
+  }
+  const ipamDriver = ipam?.Driver ?? ''
+  if (ipamDriver !== '' && ipamDriver !== 'default') {
+    throw invalid(`error during lookup of plugin ${ipamDriver}`)
+  }
+  validateConfigReference(spec)
+  if (driver === 'overlay') validateOverlay(spec)
+}
+
+function invalid(description: string): SwarmError {
+  return clusterError('InvalidArgument', description)
+}
+
+/**
+ * Docker accepts these and fails later, on each node. A configuration is a network of one host, so nodes can only
+ * follow it in networks that they make by themselves.
+ */
+function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options }: NetworkSpec): void {
+  if (ConfigOnly === true) {
+    throw invalid(
+      'a configuration-only network belongs to one host: create it on each node, without --scope swarm and without the overlay driver',
+    )
+  }
+  if ((ConfigFrom?.Network ?? '') === '') return
+  if (Driver === 'overlay') {
+    throw invalid(
+      'an overlay network cannot take its configuration from a network of the host: give its options here',
+    )
+  }
+  if ((IPAM?.Config ?? []).length > 0 || Object.keys(Options ?? {}).length > 0) {
+    throw invalid(
+      'user supplied configurations are not supported if the network depends on a configuration network',
+    )
+  }
+}
+
+function validateOverlay({ EnableIPv4, IPAM, Options }: NetworkSpec): void {
+  if (EnableIPv4 === false) {
+    throw invalid('overlay networks always have IPv4: leave out --ipv4=false, and add --ipv6 to have both')
+  }
+  for (const { Subnet = '' } of IPAM?.Config ?? []) {
+    const subnet = parseIpSubnet(Subnet)
+    // `0.0.0.0/24` asks for any subnet of that size.
+    const reserved = subnet === undefined || subnet.base === 0n ? undefined : reservedSubnetIn(subnet)
+    if (reserved !== undefined) {
+      throw invalid(
+        `ipam configuration: subnet ${Subnet} overlaps with ${formatIpSubnet(reserved)}, which the swarm itself uses between its nodes: choose another subnet`,
+      )
+    }
+  }
+  const mtu = Options?.[mtuOption]
+  if (mtu !== undefined && !(/^\d+$/.test(mtu) && Number(mtu) >= minMtu && Number(mtu) <= maxMtu))
+    throw invalid(`option ${mtuOption}: ${JSON.stringify(mtu)} is no MTU from ${minMtu} to ${maxMtu}`)
+  for (const id of (Options?.[vxlanIdsOption] || undefined)?.split(',') ?? []) {
+    if (!/^\d+$/.test(id) || Number(id) < 1 || Number(id) > lastVxlanId)
+      throw invalid(`option ${vxlanIdsOption}: ${JSON.stringify(id)} is no VXLAN id from 1 to ${lastVxlanId}`)
+  }
+}

@@ -1,0 +1,89 @@
+import { newId } from '../../env/id.js'
+import { SwarmError, clusterError } from '../../model/errors.js'
+import { predefinedNetworkLabel, type Network } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { Tx } from '../../store/store.js'
+import type { ControlContext } from './context.js'
+import type { Control } from './interface.js'
+import { findNetwork } from './lookup.js'
+import { normaliseNetworkSpec, validateNetworkSpec } from './network-spec.js'
+import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
+
+const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
+
+/**
+ * Makes a network of the cluster.
+ * @throws {SwarmError} with Docker's texts, in its order.
+ * Behaviour: moby daemon/server/router/network, daemon/cluster/networks.go; moby/swarmkit
+ * manager/controlapi/network.go.
+ */
+export async function createNetwork(
+  { env, store }: ControlContext,
+  { spec: sent, isPlugin = false }: Parameters<Control['createNetwork']>[0],
+): Promise<{ readonly id: string }> {
+  const spec = normaliseNetworkSpec(sent)
+  const id = newId(env)
+  await store.update((tx) => addNetwork(tx, { id, spec }, isPlugin))
+  return { id }
+}
+
+/**
+ * The same inside of a transaction.
+ * @param network its spec is normalised.
+ * @throws as `createNetwork`.
+ */
+export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, isPlugin = false): void {
+  const name = spec.Name ?? ''
+  if (tx.networks.by('name', name.toLowerCase()).length > 0) {
+    throw new SwarmError('AlreadyExists', `network with name ${name} already exists`)
+  }
+  if (predefinedNames.has(name)) {
+    throw new SwarmError('PermissionDenied', `${name} is a pre-defined network and cannot be created`)
+  }
+  validateNetworkSpec(spec, isPlugin)
+  const ingress = spec.Ingress === true ? ingressNetwork(tx) : undefined
+  if (ingress !== undefined) {
+    throw clusterError('AlreadyExists', `ingress network (${ingress.id}) is already present`)
+  }
+  tx.create('networks', { id, spec })
+}
+
+/**
+ * Removes a network that nobody uses.
+ * @throws {SwarmError} NotFound; FailedPrecondition.
+ * Behaviour: moby/swarmkit manager/controlapi/network.go, RemoveNetwork.
+ */
+export async function removeNetwork(
+  { store }: ControlContext,
+  { id: ref }: { readonly id: string },
+): Promise<void> {
+  await store.update((tx) => {
+    const network = findNetwork(tx, ref)
+    const obstacle = obstacleToRemoval(tx, network)
+    if (obstacle !== undefined) throw clusterError('FailedPrecondition', obstacle)
+    tx.remove('networks', network.id)
+  })
+}
+
+/** Why a network cannot be removed, in Docker's words. Undefined if it can. */
+export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undefined {
+  if (spec.Ingress === true) {
+    const service = tx.services.list().find((candidate) => needsIngress(candidate.spec))
+    return service && `ingress network cannot be removed because service ${service.id} depends on it`
+  }
+  if (Object.hasOwn(spec.Labels ?? {}, predefinedNetworkLabel)) {
+    return `network ${id} (${spec.Name}) is a swarm predefined network and cannot be removed`
+  }
+  const [service] = tx.services.by('network', id)
+  if (service !== undefined) return `network ${id} is in use by service ${service.id}`
+  // Those of a service that is gone are about to stop, though nobody may have told them yet.
+  const task = tx.tasks
+    .by('network', id)
+    .find(
+      ({ serviceId, desiredState, status }) =>
+        desiredState <= TaskState.Running &&
+        status.state <= TaskState.Running &&
+        (serviceId === undefined || tx.services.get(serviceId) !== undefined),
+    )
+  return task && `network ${id} is in use by task ${task.id}`
+}

@@ -1,0 +1,118 @@
+import { SwarmError } from '../../../model/errors.js'
+import { parseImageReference } from '../../../model/image-reference.js'
+import {
+  imageSourceLabel,
+  localDigestOf,
+  ownRegistry,
+  usesLocalImage,
+  type FoundImage,
+} from '../../../model/local-images.js'
+import type { Platform, ServiceSpec } from '../../../model/spec/index.js'
+import { hostnameOf } from '../../../store/local-images.js'
+import type { View } from '../../../store/store.js'
+import type { Control } from '../interface.js'
+
+/** The manager that has received a request. */
+interface ImageFinder {
+  readonly view: View
+  readonly nodeId: string
+  readonly images: {
+    /**
+     * Looks for an image on this manager's engine.
+     * @param keep gives the image Skep's tag, so that it outlives its own tag.
+     */
+    find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
+  }
+}
+
+interface Pinned {
+  readonly specs: readonly ServiceSpec[]
+  /** Absent if empty, because an older leader does not know the field. */
+  readonly found: { readonly images?: readonly FoundImage[] }
+}
+
+const imageId = /^(sha256:[0-9a-f]{12,64}|[0-9a-f]{64})$/
+
+/**
+ * Pins the images of services with `skep.image=local` before `control` sees their specs. This runs on the manager that
+ * the client talks to, because only its engine has the image.
+ *
+ * The writes also throw InvalidArgument for a missing image, and Unavailable without an engine.
+ */
+export function pinningControl(control: Control, finder: ImageFinder): Control {
+  async function pinOne<Args extends { readonly spec: ServiceSpec }>(args: Args): Promise<Args> {
+    const { specs, found } = await pinAll(finder, [args.spec], true)
+    return { ...args, spec: specs[0], ...found }
+  }
+  return {
+    ...control,
+    createService: async (args) => control.createService(await pinOne(args)),
+    // A rollback ignores the spec in the request.
+    updateService: async (args) =>
+      control.updateService(args.rollback === 'none' ? await pinOne(args) : args),
+    deployStack: async (args) => {
+      const { specs, found } = await pinAll(finder, args.stack.services, !args.dryRun)
+      return control.deployStack({ ...args, stack: { ...args.stack, services: specs }, ...found })
+    },
+  }
+}
+
+async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: boolean): Promise<Pinned> {
+  const specs: ServiceSpec[] = []
+  const images: FoundImage[] = []
+  for (const spec of sent) {
+    const reference = spec.TaskTemplate?.ContainerSpec?.Image ?? ''
+    const [name = '', digest] = reference.split('@')
+    const known = finder.view.localImages.get(digest ?? '')
+    if (!usesLocalImage(spec.Labels)) {
+      const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
+      // The pin goes with the label, because no registry knows the digest of a config.
+      const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
+      specs.push(losesLabel ? withImage(spec, name, []) : spec)
+    } else if (known !== undefined) {
+      specs.push(withImage(spec, `${name}@${known.id}`, [known.platform]))
+    } else if (imageId.test(reference) || parseImageReference(reference) !== undefined) {
+      const image = await find(finder, spec.Name ?? '', { name, digest }, keep)
+      images.push(image)
+      const shown = imageId.test(name) ? `${ownRegistry}/image` : name
+      specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
+    } else {
+      // The leader refuses it, in Docker's words.
+      specs.push(spec)
+    }
+  }
+  return { specs, found: images.length === 0 ? {} : { images } }
+}
+
+async function find(
+  { view, nodeId, images }: ImageFinder,
+  service: string,
+  { name, digest }: { readonly name: string; readonly digest: string | undefined },
+  keep: boolean,
+): Promise<FoundImage> {
+  // Docker's CLI appends the digest that a registry has for the tag. That may be a stranger's image, so the tag counts.
+  const hasTag = parseImageReference(name)?.tag !== undefined
+  const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
+  for (const reference of references) {
+    const image = await images.find(reference, keep)
+    if (image !== undefined) return { ...image, nodeId }
+  }
+  const node = view.nodes.get(nodeId)
+  const host = node === undefined ? 'this manager' : hostnameOf(node)
+  throw new SwarmError(
+    'InvalidArgument',
+    `service ${service} has the label ${imageSourceLabel}=local, but ${host} has no image ${name}: build or load the image on ${host}, or remove the label to pull it from a registry`,
+  )
+}
+
+function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platform[]): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...task,
+      ContainerSpec: { ...task.ContainerSpec, Image },
+      Placement: { ...task.Placement, Platforms },
+    },
+  }
+}

@@ -1,0 +1,28 @@
+import type { ControlContext } from '../context.js'
+import { removeRevisions } from '../../../store/revisions.js'
+import type { Tx } from '../../../store/store.js'
+import { findService } from '../lookup.js'
+import { stackOf } from '../../../model/stack.js'
+import { forgetRemovedStack } from '../stacks/history.js'
+
+/**
+ * Removes a service at once. Its tasks are stopped by the orchestrator, which sees it go.
+ * @throws {SwarmError} NotFound; InvalidArgument when `id` is ambiguous.
+ */
+export async function removeService(
+  { store }: ControlContext,
+  { id: ref }: { readonly id: string },
+): Promise<void> {
+  await store.update((tx) => {
+    const service = findService(tx, ref)
+    const stack = stackOf(service)
+    deleteService(tx, service.id)
+    if (stack !== undefined) forgetRemovedStack(tx, stack)
+  })
+}
+
+/** The same inside of a transaction, without the history of its stack. */
+export function deleteService(tx: Tx, id: string): void {
+  removeRevisions(tx, id)
+  tx.remove('services', id)
+}

@@ -1,0 +1,21 @@
+import type { Service } from '../../../model/objects.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { View } from '../../../store/store.js'
+import { isJob } from '../services/validate-spec.js'
+
+/**
+ * Gives a service without a restart policy `on-failure`. Compose never restarts such a container, and Swarm always
+ * does. With `on-failure`, a one-shot service runs once, and a server survives a crash or a reboot. A service that
+ * publishes a port is a server, so it keeps Swarm's default.
+ */
+export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task = {}, EndpointSpec: endpoint } = spec
+  if (task.RestartPolicy !== undefined || isJob(spec) || (endpoint?.Ports ?? []).length > 0) return spec
+  return { ...spec, TaskTemplate: { ...task, RestartPolicy: { Condition: 'on-failure' } } }
+}
+
+/** Whether a task of the service has exited with 0. */
+export function hasCompletedTask(view: View, { id }: Service): boolean {
+  return view.tasks.by('service', id).some(({ status }) => status.state === TaskState.Complete)
+}

@@ -1,0 +1,128 @@
+import { createHash } from 'node:crypto'
+import { SwarmError } from '../../../model/errors.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { recordImages } from '../../../store/local-images.js'
+import { copiesOf, ensureCopy } from '../../../store/local-volumes.js'
+import type { Tx } from '../../../store/store.js'
+import { namedVolume } from '../../../store/volume-moves.js'
+import type { ControlContext } from '../context.js'
+import type { Control, StackChange, StackPlan } from '../interface.js'
+import { findNetwork } from '../lookup.js'
+import { deleteService } from '../services/remove.js'
+import { dropUnusedFiles, placeFiles, type PlacedFiles } from './files.js'
+import { keepState } from './history.js'
+import { applyNetwork, dropNetworks } from './networks.js'
+import { checkLabelled } from './ownership.js'
+import { applyServices } from './services.js'
+import { checkVolumes } from './volumes.js'
+
+type Args = Parameters<Control['deployStack']>[0]
+
+/** Ends the transaction of a dry run, so that nothing of it stays. */
+class DryRun extends Error {
+  readonly plan: StackPlan
+
+  constructor(plan: StackPlan) {
+    super('dry run')
+    this.plan = plan
+  }
+}
+
+/**
+ * Creates and changes what a stack consists of in one transaction. A dry run does the same and takes it back, so a
+ * plan has passed every check.
+ * @throws {SwarmError} as the calls for the single objects; Aborted when the plan behind `basis` is out of date.
+ */
+export async function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
+  try {
+    return await context.store.update((tx) => {
+      const changes = [...applyStack(context, tx, args)]
+      const plan = { basis: basisOf(changes), changes }
+      if (args.basis !== undefined && args.basis !== plan.basis) {
+        throw new SwarmError('Aborted', `stack ${args.name} has changed since the plan was made`)
+      }
+      if (args.dryRun) throw new DryRun(plan)
+      return plan
+    })
+  } catch (error) {
+    if (error instanceof DryRun) return error.plan
+    throw error
+  }
+}
+
+/** New objects have other IDs each time, so only names and what was there before count. */
+function basisOf(changes: readonly StackChange[]): string {
+  const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])
+  return createHash('sha256').update(JSON.stringify(known)).digest('hex')
+}
+
+function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<StackChange> {
+  const { name, stack } = args
+  checkLabelled(name, stack)
+  checkVolumes(tx, name, stack.services)
+  // Others may have changed the stack since its last deployment. Without this, nobody could go back to that.
+  keepState(tx, name)
+  recordFoundVolumes(tx, args)
+  recordImages(tx, args.images)
+  for (const spec of stack.networks) yield applyNetwork(context, tx, args, spec)
+  const configs = placeFiles(context, tx, 'config', name, stack.configs)
+  const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
+  yield* configs.changes
+  yield* secrets.changes
+  // First, so that other services can take their ports.
+  const dropped = [...dropServices(tx, args)]
+  yield* applyServices(
+    context,
+    tx,
+    args,
+    stack.services.map((spec) => withIds(tx, spec, configs, secrets)),
+  )
+  yield* dropped
+  yield* dropNetworks(tx, args)
+  keepState(tx, name, { author: args.author })
+  yield* dropUnusedFiles(tx, 'config', name, configs)
+  yield* dropUnusedFiles(tx, 'secret', name, secrets)
+}
+
+function recordFoundVolumes(tx: Tx, { foundVolumes = [] }: Args): void {
+  for (const { name, nodeId } of foundVolumes) {
+    if (copiesOf(tx, namedVolume(name)).length === 0) ensureCopy(tx, namedVolume(name), nodeId)
+  }
+}
+
+function withIds(tx: Tx, spec: ServiceSpec, configs: PlacedFiles, secrets: PlacedFiles): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  const { Configs = [], Secrets = [], ...container } = task.ContainerSpec ?? {}
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...task,
+      Networks: (task.Networks ?? []).map((network) => ({
+        ...network,
+        Target: findNetwork(tx, network.Target ?? '').id,
+      })),
+      ContainerSpec: {
+        ...container,
+        Configs: Configs.map((reference) => {
+          const { id, name } = configs.find(reference.ConfigName ?? '')
+          return { ...reference, ConfigID: id, ConfigName: name }
+        }),
+        Secrets: Secrets.map((reference) => {
+          const { id, name } = secrets.find(reference.SecretName ?? '')
+          return { ...reference, SecretID: id, SecretName: name }
+        }),
+      },
+    },
+  }
+}
+
+function* dropServices(tx: Tx, { name: stack, stack: { services }, prune }: Args): Generator<StackChange> {
+  const names = new Set(services.map(({ Name }) => Name))
+  for (const { id, spec } of tx.services.list().filter((service) => stackOf(service) === stack)) {
+    const { Name: name = '' } = spec
+    if (names.has(name)) continue
+    if (prune) deleteService(tx, id)
+    yield { kind: 'service', name, action: prune ? 'remove' : 'leave', before: spec }
+  }
+}

@@ -1,0 +1,143 @@
+import { createHmac } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
+import { newId } from '../../../env/id.js'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { SwarmError } from '../../../model/errors.js'
+import type { Config, Secret } from '../../../model/objects.js'
+import type { ConfigSpec, SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import type { Tx } from '../../../store/store.js'
+import type { ControlContext } from '../context.js'
+import type { StackChange } from '../interface.js'
+import { checkedConfig, checkedSecret } from '../secrets.js'
+import { isNamedAfter, nameConflict } from './ownership.js'
+
+export interface PlacedFiles {
+  readonly changes: readonly StackChange[]
+  /** IDs. */
+  readonly placed: ReadonlySet<string>
+  /** @param name as the stack has it. @throws {SwarmError} NotFound. */
+  readonly find: (name: string) => { readonly id: string; readonly name: string }
+}
+
+const hashLength = 8
+const hashedPattern = /\.[0-9a-f]{8}$/
+const longestName = 64
+
+/**
+ * Finds or creates the configs or secrets of a stack. Their data never changes, so other data gets another object,
+ * whose name ends with a hash of it. One that has the data already is taken, whatever its name.
+ */
+export function placeFiles(
+  { env }: ControlContext,
+  tx: Tx,
+  kind: 'config' | 'secret',
+  stack: string,
+  specs: readonly (ConfigSpec & SecretSpec)[],
+): PlacedFiles {
+  const table = kind === 'config' ? 'configs' : 'secrets'
+  const placed = new Map<string, Config | Secret>()
+  const changes = specs.map((sent): StackChange => {
+    const spec = kind === 'config' ? checkedConfig(sent) : checkedSecret(sent)
+    const { Name: base = '' } = spec
+    const versions = tx[table]
+      .list()
+      .filter((object) => stackOf(object) === stack && isVersionOf(object.spec.Name ?? '', base))
+    const same = versions.find((object) => hasSameData(object.spec, spec))
+    // A name that the file gives must stay as it is.
+    const name = same?.spec.Name ?? (isNamedAfter(stack, base) ? hashedName(tx, stack, spec) : base)
+    if (same === undefined) {
+      checkNameIsFree(tx[table].by('name', name.toLowerCase())[0], kind, stack)
+      placed.set(base, tx.create(table, { id: newId(env), spec: { ...spec, Name: name } }))
+      return { kind, name, action: 'create' }
+    }
+    placed.set(base, same)
+    if (isDeepStrictEqual(same.spec.Labels, spec.Labels)) return { kind, name, action: 'keep' }
+    tx.update(table, same.id, { spec: { ...same.spec, Labels: spec.Labels ?? {} } })
+    return { kind, name, action: 'update', note: 'labels' }
+  })
+  return {
+    changes,
+    placed: new Set([...placed.values()].map(({ id }) => id)),
+    find: (name) => {
+      const object = placed.get(name) ?? tx[table].by('name', name.toLowerCase())[0]
+      if (object === undefined) throw new SwarmError('NotFound', `${kind} ${name} not found`)
+      return { id: object.id, name: object.spec.Name ?? '' }
+    },
+  }
+}
+
+/** @throws {SwarmError} AlreadyExists. */
+function checkNameIsFree(
+  existing: Config | Secret | undefined,
+  kind: 'config' | 'secret',
+  stack: string,
+): void {
+  if (existing === undefined) return
+  const { Name: name = '' } = existing.spec
+  if (stackOf(existing) !== stack) throw nameConflict(kind, name, stackOf(existing))
+  throw new SwarmError(
+    'AlreadyExists',
+    `${kind} ${name} already exists with other data, which cannot change: give it a new \`name\`, or remove that key`,
+  )
+}
+
+/**
+ * Removes configs or secrets of a stack that an earlier deployment has named, once neither a service nor one of the
+ * specs to which it can go back uses them.
+ */
+export function* dropUnusedFiles(
+  tx: Tx,
+  kind: 'config' | 'secret',
+  stack: string,
+  { placed }: PlacedFiles,
+): Generator<StackChange> {
+  const table = kind === 'config' ? 'configs' : 'secrets'
+  const candidates = tx[table]
+    .list()
+    .filter((object) => stackOf(object) === stack && hashedPattern.test(object.spec.Name ?? ''))
+    .filter(({ id }) => !placed.has(id) && tx.services.by(kind, id).length === 0)
+  if (candidates.length === 0) return
+  const earlier = [
+    ...tx.revisions.list().map(({ spec }) => spec),
+    ...tx.services.list().flatMap(({ previousSpec }) => previousSpec ?? []),
+    ...tx.deployments.list().flatMap(({ services }) => services),
+  ]
+  const kept = new Set(earlier.flatMap((spec) => filesOf(spec, kind)))
+  for (const { id, spec } of candidates) {
+    if (kept.has(id)) continue
+    tx.remove(table, id)
+    yield { kind, name: spec.Name ?? '', action: 'remove' }
+  }
+}
+
+function filesOf(
+  { TaskTemplate: task }: ServiceSpec,
+  kind: 'config' | 'secret',
+): readonly (string | undefined)[] {
+  const { Configs = [], Secrets = [] } = task?.ContainerSpec ?? {}
+  return kind === 'config' ? Configs.map(({ ConfigID }) => ConfigID) : Secrets.map(({ SecretID }) => SecretID)
+}
+
+function isVersionOf(name: string, base: string): boolean {
+  const start = hashedStart(base)
+  return name === base || (name.startsWith(start) && name.length === start.length + hashLength)
+}
+
+function hashedStart(base: string): string {
+  return `${base.slice(0, longestName - hashLength - 1)}.`
+}
+
+function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
+  return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
+}
+
+/** With a key, since anyone who sees the name of a secret could otherwise try out passwords. */
+function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
+  const key = clusterOf(tx)?.joinTokens.manager ?? ''
+  const hash = createHmac('sha256', key)
+    .update(JSON.stringify([stack, Data, Templating]))
+    .digest('hex')
+    .slice(0, hashLength)
+  return hashedStart(base) + hash
+}

@@ -1,0 +1,51 @@
+import { groupBy } from '../../../env/group-by.js'
+import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { Tx } from '../../../store/store.js'
+
+/** Whether a deployment gives the service new tasks although its spec is the same. */
+export function mustRunAgain(tx: Tx, service: Service): boolean {
+  const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
+  // No task served when this update began, so another attempt stops nothing that works.
+  const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
+  return isPausedOneShot || hasGivenUp(tx, service)
+}
+
+/** Whether a replica has failed and its restart policy does not start it again. */
+function hasGivenUp(tx: Tx, service: Service): boolean {
+  const tasks = tx.tasks
+    .by('service', service.id)
+    .filter((task) => task.jobIteration === service.jobStatus?.iteration)
+  const slots = groupBy(tasks, ({ slot, nodeId = '' }) => (isPerNode(service) ? nodeId : String(slot)))
+  return [...slots.values()].some((slotTasks) => {
+    const last = slotTasks.reduce((a, b) => (madeAtMs(b) > madeAtMs(a) ? b : a))
+    const hasFailed = last.status.state === TaskState.Failed || last.status.state === TaskState.Rejected
+    return hasFailed && last.desiredState === TaskState.Shutdown && !slotTasks.some(isWanted)
+  })
+}
+
+/**
+ * Whether a deployment of the same spec clears the status of a failed update. A paused update continues only after its
+ * new tasks have recovered, because it would otherwise stop more of the tasks that work.
+ */
+export function isFailureOver(tx: Tx, service: Service): boolean {
+  const state = service.updateStatus?.state
+  if (state !== 'paused' && state !== 'rollback_paused') return state === 'rollback_completed'
+  const stableSinceMs = tx.clusterMs - monitorPeriodMs(service.spec.UpdateConfig)
+  return tx.tasks
+    .by('service', service.id)
+    .filter((task) => isWanted(task) && task.specVersion === service.specVersion)
+    .every(
+      ({ status: { state, appliedAtMs, timestampMs } }) =>
+        state === TaskState.Running && (appliedAtMs ?? timestampMs) <= stableSinceMs,
+    )
+}
+
+function isWanted({ desiredState }: Task): boolean {
+  return desiredState <= TaskState.Complete
+}
+
+function isPerNode({ spec: { Mode: mode } }: Service): boolean {
+  return mode?.Global !== undefined || mode?.GlobalJob !== undefined
+}

@@ -1,0 +1,100 @@
+import { isDeepStrictEqual } from 'node:util'
+import { newId } from '../../../env/id.js'
+import { SwarmError } from '../../../model/errors.js'
+import type { Network } from '../../../model/objects.js'
+import type { NetworkSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import type { Tx } from '../../../store/store.js'
+import type { ControlContext } from '../context.js'
+import type { Control, StackChange } from '../interface.js'
+import { normaliseNetworkSpec, validateNetworkSpec } from '../network-spec.js'
+import { addNetwork, obstacleToRemoval } from '../networks.js'
+import { isNamedAfter, nameConflict } from './ownership.js'
+
+type Args = Parameters<Control['deployStack']>[0]
+
+/**
+ * Creates a network of a stack, or checks the existing one. As in Compose, projects share a network if they give it the
+ * same `name`.
+ * @throws {SwarmError} as `addNetwork`; AlreadyExists; FailedPrecondition if the existing network has other settings.
+ */
+export function applyNetwork(
+  { env }: ControlContext,
+  tx: Tx,
+  { name: stack, networkPlugins = [] }: Args,
+  sent: NetworkSpec,
+): StackChange {
+  const spec = normaliseNetworkSpec(sent)
+  const name = spec.Name ?? ''
+  const [existing] = tx.networks.by('name', name.toLowerCase())
+  if (existing === undefined) {
+    addNetwork(tx, { id: newId(env), spec }, networkPlugins.includes(spec.Driver ?? ''))
+    return { kind: 'network', name, action: 'create' }
+  }
+  const owner = stackOf(existing)
+  if (owner !== stack && isNamedAfter(stack, name)) throw nameConflict('network', name, owner)
+  checkSameSettings(existing, spec)
+  if (owner !== stack) {
+    const note = `shared: it belongs to ${owner === undefined ? 'no stack' : `stack ${owner}`}`
+    return { kind: 'network', name, action: 'keep', note }
+  }
+  if (isDeepStrictEqual(existing.spec.Labels, spec.Labels)) return { kind: 'network', name, action: 'keep' }
+  validateNetworkSpec(spec, true)
+  tx.update('networks', existing.id, { spec: { ...existing.spec, Labels: spec.Labels ?? {} } })
+  return { kind: 'network', name, action: 'update', note: 'labels' }
+}
+
+function checkSameSettings({ spec: existing }: Network, wanted: NetworkSpec): void {
+  const before = settingsOf(existing)
+  const changed = Object.entries(settingsOf(wanted)).flatMap(([key, value]) =>
+    isDeepStrictEqual(value, before[key])
+      ? []
+      : `${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`,
+  )
+  if (changed.length === 0) return
+  throw new SwarmError(
+    'FailedPrecondition',
+    `network ${existing.Name} cannot change (${changed.join(', ')}): give it a new \`name\`, and its services move to the new network. Or remove the network and its services first`,
+  )
+}
+
+/** All that is fixed when a network is created, by its keys in a Compose file. */
+function settingsOf(spec: NetworkSpec): Readonly<Record<string, unknown>> {
+  return {
+    driver: spec.Driver,
+    driver_opts: spec.Options ?? {},
+    internal: spec.Internal ?? false,
+    attachable: spec.Attachable ?? false,
+    enable_ipv4: spec.EnableIPv4 ?? true,
+    enable_ipv6: spec.EnableIPv6 ?? false,
+    'ipam.driver': spec.IPAM?.Driver || 'default',
+    'ipam.options': spec.IPAM?.Options ?? {},
+    'ipam.config': spec.IPAM?.Config ?? [],
+    ingress: spec.Ingress ?? false,
+    config_from: spec.ConfigFrom?.Network ?? '',
+  }
+}
+
+/** Removes the networks that the stack no longer has, if `docker network rm` would remove them. */
+export function* dropNetworks(
+  tx: Tx,
+  { name: stack, stack: { networks }, prune }: Args,
+): Generator<StackChange> {
+  const names = new Set(networks.map(({ Name }) => Name))
+  for (const network of tx.networks.list().filter((one) => stackOf(one) === stack)) {
+    const { Name: name = '' } = network.spec
+    if (names.has(name)) continue
+    const obstacle = prune ? obstacleToRemoval(tx, network) : undefined
+    if (!prune || obstacle !== undefined) {
+      yield {
+        kind: 'network',
+        name,
+        action: 'leave',
+        ...(obstacle !== undefined && { note: `not removed: ${obstacle}` }),
+      }
+      continue
+    }
+    tx.remove('networks', network.id)
+    yield { kind: 'network', name, action: 'remove' }
+  }
+}

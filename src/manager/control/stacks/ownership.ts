@@ -1,0 +1,34 @@
+import { SwarmError } from '../../../model/errors.js'
+import { stackLabel } from '../../../model/stack.js'
+import type { StackChange, StackSpec } from '../interface.js'
+
+/** @throws {SwarmError} InvalidArgument for an object that the next deployment would not recognise as the stack's. */
+export function checkLabelled(stack: string, { networks, configs, secrets, services }: StackSpec): void {
+  const stray = [...networks, ...configs, ...secrets, ...services].find(
+    ({ Labels }) => Labels?.[stackLabel] !== stack,
+  )
+  if (stray !== undefined)
+    throw new SwarmError('InvalidArgument', `${stray.Name} needs the label ${stackLabel}=${stack}`)
+}
+
+/**
+ * AlreadyExists: the stack wants a name that another stack has, or an object outside all stacks.
+ * @param owner the other stack.
+ */
+export function nameConflict(
+  kind: StackChange['kind'] | 'volume',
+  name: string,
+  owner: string | undefined,
+): SwarmError {
+  const whose = owner === undefined ? 'belongs to no stack' : `belongs to stack ${owner}`
+  const wayOut = kind === 'service' ? 'remove the other one' : 'set `external: true` to share it'
+  return new SwarmError(
+    'AlreadyExists',
+    `${kind} ${name} already exists and ${whose}: choose another name, or ${wayOut}`,
+  )
+}
+
+/** Whether a name looks like one that Compose derives from the name of the stack. */
+export function isNamedAfter(stack: string, name: string): boolean {
+  return name.startsWith(`${stack}_`)
+}

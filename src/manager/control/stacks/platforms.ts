@@ -1,0 +1,22 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Service } from '../../../model/objects.js'
+import { hasPlatform } from '../../../model/platform.js'
+import type { ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { View } from '../../../store/store.js'
+
+/** The task template of a spec, for comparisons. Other platforms alone replace no task. */
+export function withoutPlatforms({ TaskTemplate: task }: ServiceSpec): TaskSpec {
+  return { ...task, Placement: { Preferences: [], ...task?.Placement, Platforms: [] } }
+}
+
+/** Whether `next` has new platforms that exclude the node of a task. An update would leave that task where it is. */
+export function isOnWrongPlatform(view: View, service: Service, next: ServiceSpec): boolean {
+  const platforms = next.TaskTemplate?.Placement?.Platforms ?? []
+  const former = service.spec.TaskTemplate?.Placement?.Platforms
+  if (platforms.length === 0 || isDeepStrictEqual(platforms, former)) return false
+  return view.tasks.by('service', service.id).some(({ desiredState, nodeId = '' }) => {
+    const node = view.nodes.get(nodeId)
+    return desiredState <= TaskState.Complete && node !== undefined && !hasPlatform(node, platforms)
+  })
+}

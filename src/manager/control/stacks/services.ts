@@ -1,0 +1,197 @@
+import { isDeepStrictEqual } from 'node:util'
+import { newId } from '../../../env/id.js'
+import { findCycle, waitingText, type Dependency } from '../../../model/dependencies.js'
+import { SwarmError } from '../../../model/errors.js'
+import { isSameTag, parseImageReference } from '../../../model/image-reference.js'
+import { usesLocalImage } from '../../../model/local-images.js'
+import type { Service } from '../../../model/objects.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackOf } from '../../../model/stack.js'
+import { currentRevision } from '../../../store/revisions.js'
+import type { Tx } from '../../../store/store.js'
+import type { ControlContext } from '../context.js'
+import type { Control, StackChange, StackSpec } from '../interface.js'
+import { findService } from '../lookup.js'
+import { addService } from '../services/create.js'
+import { normaliseServiceSpec } from '../services/normalise.js'
+import { changeService } from '../services/update.js'
+import { checkPortConflicts } from '../services/validate-cluster.js'
+import { isJob, validateServiceSpec } from '../services/validate-spec.js'
+import { hasCompletedTask, withDefaultRestart } from './default-restart.js'
+import { mustRunAgain, isFailureOver } from './former-failures.js'
+import { keepOrder } from './keep-order.js'
+import { nameConflict } from './ownership.js'
+import { isOnWrongPlatform, withoutPlatforms } from './platforms.js'
+
+interface PlannedService {
+  readonly name: string
+  readonly existing: Service | undefined
+  readonly spec: ServiceSpec
+}
+
+/**
+ * Creates and changes services of a stack.
+ * @param specs name networks, configs and secrets by ID.
+ */
+export function applyServices(
+  context: ControlContext,
+  tx: Tx,
+  { name: stack, stack: { dependencies }, registryAuths = {} }: Parameters<Control['deployStack']>[0],
+  specs: readonly ServiceSpec[],
+): readonly StackChange[] {
+  const planned = specs.map((sent) => naming(sent.Name, () => planService(tx, stack, sent)))
+  checkDependencies(tx, planned, dependencies)
+  const renewed = new Set(planned.filter(getsNewTasks).map(({ name }) => name))
+  const changes = planned.map((service) => {
+    const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
+    const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
+    const isForced = mustRestart && service.existing !== undefined && !getsNewTasks(service)
+    const wanted = isForced ? { ...service, spec: forced(service.spec) } : service
+    const registryAuth = registryAuths[registryOf(service.spec)]
+    return naming(service.name, () => applyService(context, tx, wanted, { dependsOn, registryAuth }))
+  })
+  // Ports may move between the services, so only the final state counts.
+  return changes.map((change) => {
+    const service = findService(tx, change.name)
+    if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
+      naming(change.name, () => checkPortConflicts(tx, service.spec, service.id))
+    return { ...change, revision: currentRevision(tx, service).number }
+  })
+}
+
+/** Docker's error texts are about a single service, and do not name it. */
+function naming<T>(name: string | undefined, action: () => T): T {
+  try {
+    return action()
+  } catch (error) {
+    if (!(error instanceof SwarmError) || error.message.startsWith(`service ${name} `)) throw error
+    throw new SwarmError(error.code, `service ${name}: ${error.message}`, { cause: error })
+  }
+}
+
+function planService(tx: Tx, stack: string, sent: ServiceSpec): PlannedService {
+  const [existing] = tx.services.by('name', (sent.Name ?? '').toLowerCase())
+  if (existing !== undefined && stackOf(existing) !== stack)
+    throw nameConflict('service', sent.Name ?? '', stackOf(existing))
+  const spec =
+    existing === undefined ? normaliseServiceSpec(withDefaultRestart(sent)) : nextSpec(tx, sent, existing)
+  validateServiceSpec(spec)
+  return { name: spec.Name ?? '', existing, spec }
+}
+
+function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
+  const complete = (spec: ServiceSpec) =>
+    keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
+  const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
+  const plain = complete(sent)
+  // The default alone is no reason to restart a server that `docker stack deploy` created.
+  const spec =
+    keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
+  const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
+  return keepsTasks(spec) && needsNewTasks ? forced(spec) : spec
+}
+
+function getsNewTasks({ existing, spec }: Omit<PlannedService, 'name'>): boolean {
+  return existing !== undefined && !isDeepStrictEqual(withoutPlatforms(spec), withoutPlatforms(existing.spec))
+}
+
+function forced(spec: ServiceSpec): ServiceSpec {
+  const { TaskTemplate: task = {} } = spec
+  return { ...spec, TaskTemplate: { ...task, ForceUpdate: (task.ForceUpdate ?? 0) + 1 } }
+}
+
+/** @throws {SwarmError} InvalidArgument for a dependency that would keep its service waiting forever. */
+function checkDependencies(
+  tx: Tx,
+  planned: readonly PlannedService[],
+  dependencies: StackSpec['dependencies'],
+): void {
+  const fail = (text: string) => {
+    throw new SwarmError('InvalidArgument', text)
+  }
+  for (const { serviceName, dependsOn, condition } of dependencies) {
+    const spec =
+      planned.find(({ name }) => name === dependsOn)?.spec ??
+      tx.services.by('name', dependsOn.toLowerCase())[0]?.spec
+    if (spec === undefined) {
+      fail(`service ${serviceName} depends on ${dependsOn}, which does not exist`)
+    } else if (condition === 'completed' && !isJob(spec) && restartsAlways(spec)) {
+      fail(
+        `service ${serviceName} waits for ${dependsOn} to complete, but ${dependsOn} restarts whenever it ends: set its restart policy to "no" or "on-failure"`,
+      )
+    }
+  }
+  const cycle = findCycle(
+    planned.map(({ name }) => name),
+    (name) => dependencies.flatMap(({ serviceName, dependsOn }) => (serviceName === name ? [dependsOn] : [])),
+  )
+  if (cycle !== undefined) fail(`services depend on each other: ${cycle.join(' -> ')}`)
+}
+
+function restartsAlways({ TaskTemplate: task }: ServiceSpec): boolean {
+  return (task?.RestartPolicy?.Condition ?? 'any') === 'any'
+}
+
+function registryOf({ TaskTemplate: task }: ServiceSpec): string {
+  return parseImageReference(task?.ContainerSpec?.Image ?? '')?.domain ?? ''
+}
+
+const checkedLater = (): void => undefined
+
+function applyService(
+  { env }: ControlContext,
+  tx: Tx,
+  { name, existing, spec }: PlannedService,
+  more: { readonly dependsOn: readonly Dependency[]; readonly registryAuth: string | undefined },
+): StackChange {
+  const { dependsOn } = more
+  const auth = more.registryAuth !== undefined && { registryAuth: more.registryAuth }
+  const waits = {
+    dependsOn: dependsOn.length === 0 ? undefined : dependsOn,
+    waitsFor: waitingText(dependsOn),
+  }
+  if (existing === undefined) {
+    const id = newId(env)
+    addService(tx, { id, spec, ...auth }, checkedLater)
+    if (dependsOn.length > 0) tx.update('services', id, waits)
+    return { kind: 'service', name, action: 'create', after: spec }
+  }
+  const { id, version, spec: before } = existing
+  if (isDeepStrictEqual(spec, before)) {
+    const { registryAuth, updateStatus } = existing
+    // An unchanged service does not wait. But it may need the new login when a task moves to another node.
+    const next = {
+      dependsOn: waits.dependsOn,
+      registryAuth: more.registryAuth ?? registryAuth,
+      updateStatus: isFailureOver(tx, existing) ? undefined : updateStatus,
+    }
+    if (!isDeepStrictEqual(next, { dependsOn: existing.dependsOn, registryAuth, updateStatus })) {
+      tx.update('services', id, next)
+    }
+    return { kind: 'service', name, action: 'keep' }
+  }
+  changeService(tx, { id, version, spec, ...auth, registryAuthFrom: 'spec', rollback: 'none' }, checkedLater)
+  tx.update('services', id, waits)
+  return { kind: 'service', name, action: 'update', before, after: spec }
+}
+
+/** Keeps what no Compose file can say: forced updates, and the digest and platforms that were found for a bare tag. */
+function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
+  const container = spec.TaskTemplate?.ContainerSpec
+  const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
+  const sent = container?.Image ?? ''
+  // No registry knows the digest of a local image.
+  const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
+  // Without a digest, no registry has answered, so the platforms came from the file.
+  const Platforms =
+    keepsDigest && former.includes('@') ? before.TaskTemplate?.Placement?.Platforms : undefined
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...spec.TaskTemplate,
+      ...(Platforms !== undefined && { Placement: { Platforms, ...spec.TaskTemplate?.Placement } }),
+      ForceUpdate: before.TaskTemplate?.ForceUpdate ?? 0,
+      ContainerSpec: { ...container, ...(keepsDigest && { Image: former }) },
+    },
+  }
+}

@@ -1,0 +1,45 @@
+import { isDeepStrictEqual } from 'node:util'
+import { SwarmError } from '../../../model/errors.js'
+import type { ServiceSpec } from '../../../model/spec/index.js'
+import { stackLabel } from '../../../model/stack.js'
+import type { View } from '../../../store/store.js'
+import { isNamedAfter, nameConflict } from './ownership.js'
+
+/** A named volume that a stack creates, as one of its mounts describes it. */
+interface DeclaredVolume {
+  readonly name: string
+  readonly stack: string
+  readonly settings: { readonly driver: string; readonly driver_opts: Readonly<Record<string, string>> }
+}
+
+/**
+ * Compares the volumes of a stack with those that services mount now. Engines ignore the options of a mount if its
+ * volume exists.
+ * @throws {SwarmError} FailedPrecondition for other options; AlreadyExists if two stacks derive the same name.
+ */
+export function checkVolumes(view: View, stack: string, services: readonly ServiceSpec[]): void {
+  const existing = view.services.list().flatMap(({ spec }) => declaredVolumes(spec))
+  for (const { name, settings } of services.flatMap(declaredVolumes)) {
+    const same = existing.filter((volume) => volume.name === name)
+    const own = same.filter((volume) => volume.stack === stack)
+    const rival = same.find((volume) => isNamedAfter(volume.stack, name))
+    if (own.length === 0 && rival !== undefined && isNamedAfter(stack, name)) {
+      throw nameConflict('volume', name, rival.stack)
+    }
+    if (own.length === 0 || own.some((volume) => isDeepStrictEqual(volume.settings, settings))) continue
+    // The options may hold a password, so the text does not show them.
+    throw new SwarmError(
+      'FailedPrecondition',
+      `volume ${name} cannot get another driver or other driver_opts: give it a new \`name\`. Or remove its services, and then run 'docker volume rm ${name}' on each node that has it`,
+    )
+  }
+}
+
+function declaredVolumes({ TaskTemplate: task }: ServiceSpec): readonly DeclaredVolume[] {
+  return (task?.ContainerSpec?.Mounts ?? []).flatMap(({ Source: name = '', VolumeOptions: options }) => {
+    const stack = options?.Labels?.[stackLabel]
+    if (name === '' || stack === undefined) return []
+    const { Name: driver, Options = {} } = options?.DriverConfig ?? {}
+    return [{ name, stack, settings: { driver: driver || 'local', driver_opts: { ...Options } } }]
+  })
+}

@@ -1,0 +1,504 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../env/env.js'
+import { clusterError, errorText, hasCode } from '../../model/errors.js'
+import type { LogBatch, LogRequest } from '../../model/logs.js'
+import type { StopScope } from '../../model/node-absence.js'
+import type { NodeFacts } from '../../model/node-facts.js'
+import { madeAtMs, type TaskStatus } from '../../model/objects.js'
+import { checkedDataPath } from '../../model/peer-checks.js'
+import { TaskState } from '../../model/task-state.js'
+import type { TableChange } from '../../store/apply.js'
+import type { Commit, Store, Tx } from '../../store/store.js'
+import {
+  CloseCode,
+  protocolVersion,
+  type AgentMessage,
+  type Connection,
+  type LogFrame,
+  type LostNode,
+  type ManagerMessage,
+  type TunnelMessage,
+  type SessionMessage,
+} from '../../wire/index.js'
+import type { HostProbe } from './absence.js'
+import { concernsNode } from './assignment-set.js'
+import { DirectSessions } from './direct-sessions.js'
+import { LogBroker } from './logs/log-broker.js'
+import { NetworkFeed } from './networks/network-feed.js'
+import { NodeLiveness } from './node-liveness.js'
+import { PushQueue } from './push-queue.js'
+import { RateLimit } from './rate-limit.js'
+import { RelayLink } from './relay/relay-link.js'
+import { SessionRelay } from './relay/session-relay.js'
+import { SessionFacts, concernsItsSession } from './session-facts.js'
+import { Session, type SessionHost } from './session.js'
+import { StoreWriter } from './store-writer.js'
+import { reportedStatus } from './task-status.js'
+
+/** Identity of the other end of a connection, proven by its certificate. */
+export interface PeerIdentity {
+  readonly nodeId: string
+}
+
+export interface DispatcherOptions {
+  /** Node ID of this manager: statuses say which manager took them. */
+  readonly managerId: string
+  /** A connection to the leader's `acceptRelay`. Without it only a leader serves sessions. */
+  readonly dialLeader?: () => Promise<Connection>
+  /** Whether other managers are there to relay sessions. Default: never. */
+  readonly hasRelays?: () => boolean
+  /**
+   * Whether the agent of this manager's own node is at work, with a session or not. Both are one process, so nobody has
+   * to guess. Default: not known.
+   */
+  readonly isOwnAgentAlive?: () => boolean
+  /** Returns undefined if the node's host cannot be probed, which is the default. */
+  readonly probeOf?: (nodeId: string) => HostProbe | undefined
+}
+
+type StatusReport = Extract<AgentMessage, { readonly type: 'status' }>
+type RefusedStatus = Extract<ManagerMessage, { readonly type: 'status-ack' }>['refused'][number]
+type Hello = Extract<AgentMessage, { readonly type: 'hello' }>
+
+const notLeaderText = 'this manager does not lead the swarm'
+
+/** Heartbeats are asked for at whole multiples of this. */
+const beatStepMs = 100
+
+/**
+ * The managers' side of all nodes: who lives, what each is to run, what became of it, and their logs. That is
+ * done by the leader, between `start` and `stop`; the others relay to it.
+ *
+ * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. See DESIGN.md for what differs.
+ */
+export class Dispatcher {
+  readonly #env: Env
+  readonly #store: Store
+  readonly #options: DispatcherOptions
+  readonly #relay: SessionRelay | undefined
+  #term: Term | undefined
+
+  constructor(env: Env, store: Store, options: DispatcherOptions) {
+    this.#env = env
+    this.#store = store
+    this.#options = options
+    if (options.dialLeader === undefined) return
+    this.#relay = new SessionRelay(env, {
+      dial: options.dialLeader,
+      leads: () => this.#term !== undefined,
+      serve: (connection, peer) => this.accept(connection, peer, peer.addr),
+    })
+  }
+
+  /**
+   * This manager leads now.
+   * @param formerLeaderId node of the manager that led before: why else would this one lead?
+   */
+  start(formerLeaderId?: string): void {
+    if (this.#term !== undefined) return
+    const lost = this.#relay?.recentlyLost() ?? []
+    const former = formerLeaderId === undefined ? [] : [{ nodeId: formerLeaderId, agoMs: 0 }]
+    this.#term = new Term(this.#env, this.#store, this.#options, [...former, ...lost])
+    this.#relay?.leaderChanged()
+  }
+
+  /** It no longer leads: sessions end, and it writes nothing. */
+  stop(): Promise<void> {
+    this.#term?.stop()
+    this.#term = undefined
+    return Promise.resolve()
+  }
+
+  /** Number of nodes with a session. 0 if this manager does not lead. */
+  get sessionCount(): number {
+    return this.#term?.sessionCount ?? 0
+  }
+
+  /** The managers that nodes can have sessions with. None if this manager does not lead. */
+  get managers(): SessionMessage['managers'] {
+    return this.#term?.managers ?? []
+  }
+
+  /** Another manager leads, or none: relayed sessions look for the leader. */
+  leaderChanged(): void {
+    this.#relay?.leaderChanged()
+  }
+
+  /** This manager ends. */
+  async close(): Promise<void> {
+    await this.stop()
+    await this.#relay?.stop()
+  }
+
+  /** Serves a connection of the node `identity.nodeId`, whose address is `remoteAddress`. */
+  accept(connection: Connection, identity: PeerIdentity, remoteAddress: string): void {
+    if (this.#term !== undefined) this.#term.accept(connection, identity, remoteAddress)
+    else if (this.#relay !== undefined)
+      this.#relay.accept(connection, { nodeId: identity.nodeId, addr: remoteAddress })
+    else connection.close(CloseCode.NotLeader, notLeaderText)
+  }
+
+  /** Serves the sessions that another manager relays. */
+  acceptRelay(connection: Connection): void {
+    if (this.#term === undefined) connection.close(CloseCode.NotLeader, notLeaderText)
+    else this.#term.acceptRelay(connection)
+  }
+
+  /**
+   * Tells a node to open a tunnel to a manager.
+   * @throws {SwarmError} Unavailable when this manager does not lead, or the node has no session.
+   */
+  openTunnel(nodeId: string, message: TunnelMessage): void {
+    if (this.#term === undefined) throw clusterError('Unavailable', notLeaderText)
+    this.#term.openTunnel(nodeId, message)
+  }
+
+  /**
+   * The logs of all matching tasks, wherever they are; in the order of their time where the end is known.
+   * Ends by itself unless following; with `signal` in any case.
+   * @throws {SwarmError} InvalidArgument for an empty selector; Unavailable when this manager does not
+   *   lead, or no longer; at the end Unknown with `warning: incomplete log stream. …` when something is missing.
+   */
+  logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
+    return LogBroker.read(this.#term?.logs, request, signal)
+  }
+}
+
+/** One time of leadership. */
+class Term implements SessionHost {
+  readonly logs: LogBroker
+  readonly networks: NetworkFeed
+  readonly #env: Env
+  readonly #store: Store
+  readonly #options: DispatcherOptions
+  readonly #writer: StoreWriter
+  readonly #liveness: NodeLiveness
+  readonly #facts: SessionFacts
+  readonly #rateLimit: RateLimit
+  readonly #unwatch: () => void
+  /** All connections, also those that have not said hello yet. */
+  readonly #connections = new Set<Session>()
+  readonly #direct: DirectSessions
+  /** From managers that relay. */
+  readonly #links = new Set<RelayLink>()
+  /** The one valid session of each node. */
+  readonly #sessions = new Map<string, Session>()
+  readonly #queue: PushQueue
+
+  /** @param lost nodes whose connections broke before this manager led. */
+  constructor(env: Env, store: Store, options: DispatcherOptions, lost: readonly LostNode[]) {
+    this.#env = env
+    this.#store = store
+    this.#options = options
+    this.#writer = new StoreWriter(env, store)
+    this.#rateLimit = new RateLimit(env)
+    this.#facts = new SessionFacts(store.view, options.managerId)
+    this.#liveness = new NodeLiveness(env, store, this.#writer, {
+      isAlive: (nodeId) => nodeId === options.managerId && options.isOwnAgentAlive?.() === true,
+      configuredPeriodMs: () => this.#facts.configuredPeriodMs,
+      probeOf: (nodeId) => options.probeOf?.(nodeId),
+      onSilent: (nodeId) => this.#sessions.get(nodeId)?.close(CloseCode.Silent, 'heartbeat failure'),
+    })
+    this.logs = new LogBroker(env, store.view, (nodeId) => this.#openSession(nodeId))
+    this.#queue = new PushQueue(env, {
+      sessionMessage: ({ id, nodeId }) => {
+        const node = store.view.nodes.get(nodeId)
+        return node && this.#facts.message(id, node)
+      },
+      onOpened: (nodeId) => this.logs.onNodeOpened(nodeId),
+    })
+    this.networks = new NetworkFeed(env, store, {
+      onTables: (nodeId) => this.#pushOpen(this.#sessions.get(nodeId)),
+      onDrained: (taskId) => this.#pushTask(taskId, store.view.tasks.get(taskId)?.nodeId),
+    })
+    this.#liveness.start(this.#facts.heartbeatPeriodMs)
+    this.#liveness.lostBefore(lost)
+    this.#direct = new DirectSessions(env, () => options.hasRelays?.() === true)
+    this.#unwatch = store.watch((commit) => this.#onCommit(commit))
+  }
+
+  get sessionCount(): number {
+    return this.#sessions.size
+  }
+
+  get managers(): SessionMessage['managers'] {
+    return this.#facts.managers
+  }
+
+  openTunnel(nodeId: string, message: TunnelMessage): void {
+    const session = this.#openSession(nodeId)
+    if (session === undefined) throw clusterError('Unavailable', `node ${nodeId} is not available`)
+    session.send(message)
+  }
+
+  stop(): void {
+    this.#unwatch()
+    this.#liveness.stop()
+    this.#direct.stop()
+    this.#writer.stop()
+    this.logs.stop()
+    this.networks.stop()
+    this.#sessions.clear()
+    for (const session of this.#connections) session.close(CloseCode.NotLeader, 'node must disconnect')
+    for (const link of this.#links) link.close(CloseCode.NotLeader, 'this manager no longer leads the swarm')
+  }
+
+  accept(connection: Connection, { nodeId }: PeerIdentity, addr: string): void {
+    const session = this.#serve(connection, nodeId, addr)
+    if (session !== undefined && nodeId !== this.#options.managerId) this.#direct.add(session)
+  }
+
+  acceptRelay(connection: Connection): void {
+    const link = new RelayLink(this.#env, connection, {
+      accept: (relayed, { nodeId, addr }) => void this.#serve(relayed, nodeId, addr),
+      onLost: (nodes) => this.#liveness.lostBefore(nodes),
+      onClosed: (closed) => this.#links.delete(closed),
+    })
+    this.#links.add(link)
+  }
+
+  onMessage(session: Session, message: AgentMessage): void {
+    if (message.type === 'hello') {
+      this.#hello(session, message)
+      return
+    }
+    if (this.#sessions.get(session.nodeId) !== session) {
+      session.close(CloseCode.BadMessage, 'the first message must be a hello')
+      return
+    }
+    this.#liveness.heard(session.nodeId)
+    switch (message.type) {
+      case 'heartbeat': {
+        const periodMs = this.#drawPeriodMs()
+        this.#liveness.heard(session.nodeId, periodMs)
+        session.send({ type: 'heartbeat', periodMs })
+        break
+      }
+      case 'description':
+        session.descriptions.run(() =>
+          this.#logged(
+            session,
+            'description',
+            this.#liveness.describe(session.nodeId, this.#checked(session, message)),
+          ),
+        )
+        break
+      case 'resync':
+        session.resync()
+        break
+      case 'status':
+        this.#logged(session, 'status report', this.#takeReport(session, message))
+        break
+      case 'leave':
+        this.#liveness.left(session.nodeId, message.reason ?? 'the node left the swarm')
+        break
+      case 'stopping':
+        this.#logged(session, 'notice of a stop', this.#takeStop(session, message.scope))
+        break
+      case 'log-end':
+        this.logs.onEnd(session.nodeId, message.subscriptionId, message.errors)
+        break
+      case 'network-ack':
+        this.networks.acknowledged(session.nodeId, message.revision)
+        break
+      default:
+        message satisfies never
+    }
+  }
+
+  onLogFrame(session: Session, frame: LogFrame): void {
+    if (this.#sessions.get(session.nodeId) !== session) return
+    this.#liveness.heard(session.nodeId)
+    this.logs.onFrame(session.nodeId, frame)
+  }
+
+  onClosed(session: Session): void {
+    this.#connections.delete(session)
+    this.#direct.delete(session)
+    this.#queue.delete(session)
+    if (this.#sessions.get(session.nodeId) !== session) return
+    this.#sessions.delete(session.nodeId)
+    this.logs.onNodeLost(session.nodeId)
+    this.#liveness.lost(session.nodeId, session.closeCode)
+  }
+
+  #serve(connection: Connection, nodeId: string, addr: string): Session | undefined {
+    const session = new Session(this.#env, this.#store.view, this, { connection, nodeId, addr })
+    if (session.isClosed) return undefined
+    this.#connections.add(session)
+    return session
+  }
+
+  #hello(session: Session, hello: Hello): void {
+    const { nodeId } = session
+    session.greeted()
+    if (hello.protocol !== protocolVersion) {
+      const text = `this manager speaks version ${protocolVersion} of the protocol, not ${hello.protocol}`
+      session.close(CloseCode.Version, text)
+    } else if (this.#isBlacklisted(nodeId)) {
+      session.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
+    } else if (this.#store.view.nodes.get(nodeId) === undefined) {
+      session.close(CloseCode.NotFound, `node ${nodeId} not found`)
+    } else if (!this.#rateLimit.take(nodeId)) {
+      session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
+    } else {
+      // First, so that the scheduler never sees the node ready with an outdated build.
+      this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
+      this.#logged(session, 'registration', this.#register(session, hello))
+    }
+  }
+
+  #noteBuild(nodeId: string, { build }: Hello): Promise<void> {
+    return this.#writer.write((tx) => {
+      const node = tx.nodes.get(nodeId)
+      if (node !== undefined && !isDeepStrictEqual(node.build, build)) tx.update('nodes', nodeId, { build })
+    })
+  }
+
+  async #register(session: Session, hello: Hello): Promise<void> {
+    const { nodeId } = session
+    const previous = this.#sessions.get(nodeId)
+    this.#sessions.set(nodeId, session)
+    if (previous !== undefined && previous !== session) {
+      this.logs.onNodeLost(nodeId)
+      previous.close(CloseCode.Replaced, 'the node opened another session')
+    }
+    await this.#liveness.opened(
+      nodeId,
+      session.addr,
+      this.#checked(session, hello),
+      this.#facts.heartbeatPeriodMs,
+    )
+    if (session.isClosed || this.#sessions.get(nodeId) !== session) return
+    this.#queue.tell(session)
+  }
+
+  #checked({ nodeId }: Session, facts: NodeFacts): NodeFacts {
+    if (facts.dataPath === undefined) return facts
+    const { dataPath, fault } = checkedDataPath(facts.dataPath)
+    if (fault !== undefined) this.#env.log.warn({ node: nodeId, fault }, 'refused the data path of a node')
+    return { ...facts, dataPath }
+  }
+
+  /** Responds after the commit, so that the next leader knows of the stop. The node may be this leader itself. */
+  async #takeStop(session: Session, scope: StopScope): Promise<void> {
+    this.#liveness.stopping(session.nodeId, scope)
+    await this.#writer.committed()
+    session.send({ type: 'stopping-ack' })
+  }
+
+  /** Answers only once all is committed: what is acknowledged is never lost. */
+  async #takeReport(session: Session, { report, updates }: StatusReport): Promise<void> {
+    const { nodeId } = session
+    const refused: RefusedStatus[] = []
+    const own = updates.filter(({ taskId }) => {
+      const task = this.#store.view.tasks.get(taskId)
+      if (task === undefined || task.nodeId === nodeId) return task !== undefined
+      refused.push({ taskId, reason: 'cannot update a task not assigned this node' })
+      return false
+    })
+    refused.push(...(await this.#noteStatuses(own)))
+    session.send({ type: 'status-ack', report, refused })
+  }
+
+  /** @returns those that can never be written: the node is not to repeat them. */
+  async #noteStatuses(updates: StatusReport['updates']): Promise<readonly RefusedStatus[]> {
+    try {
+      const note = (tx: Tx) => updates.forEach(({ taskId, status }) => this.#noteStatus(tx, taskId, status))
+      await this.#writer.write(note, updates.length)
+      return []
+    } catch (error) {
+      if (!hasCode(error, 'InvalidArgument')) throw error
+      const [first, ...more] = updates
+      if (first !== undefined && more.length === 0) return [{ taskId: first.taskId, reason: error.message }]
+      // One of them must not take the others with it.
+      return (await Promise.all(updates.map((update) => this.#noteStatuses([update])))).flat()
+    }
+  }
+
+  #noteStatus(tx: Tx, taskId: string, reported: TaskStatus): void {
+    const task = tx.tasks.get(taskId)
+    const applied = { atMs: tx.clusterMs, by: this.#options.managerId }
+    const status = task === undefined ? undefined : reportedStatus(task, reported, applied)
+    if (status !== undefined) tx.update('tasks', taskId, { status })
+  }
+
+  #onCommit(commit: Commit): void {
+    if (this.#facts.onCommit(commit)) for (const session of this.#sessions.values()) this.#tellOpen(session)
+    // It may keep tasks from being told to stop.
+    this.networks.onCommit(commit)
+    for (const change of commit.changes) {
+      if (change.table === 'tasks') {
+        this.#measureStart(change)
+        if (concernsNode(change.before, change.after))
+          this.#pushTask(change.id, change.after?.nodeId ?? change.before?.nodeId)
+      } else if (change.table === 'nodes') {
+        if (change.after === undefined) this.#removeNode(change.id)
+        else if (concernsItsSession(change.before, change.after))
+          this.#tellOpen(this.#sessions.get(change.id))
+      }
+    }
+    this.logs.onCommit(commit)
+  }
+
+  /** Only the manager that took the report counts it. */
+  #measureStart({ before, after }: TableChange<'tasks'>): void {
+    const hasStarted = after?.status.state === TaskState.Running && before?.status.state !== TaskState.Running
+    const { appliedAtMs, appliedBy } = after?.status ?? {}
+    if (!hasStarted || appliedAtMs === undefined || appliedBy !== this.#options.managerId) return
+    this.#env.measure('scheduling', appliedAtMs - madeAtMs(after))
+  }
+
+  #removeNode(nodeId: string): void {
+    const session = this.#sessions.get(nodeId)
+    this.#sessions.delete(nodeId)
+    this.#liveness.forget(nodeId)
+    this.#rateLimit.forget(nodeId)
+    this.logs.onNodeLost(nodeId)
+    session?.close(CloseCode.NodeRemoved, `node ${nodeId} was removed from swarm`)
+  }
+
+  #pushTask(taskId: string, nodeId = ''): void {
+    const session = this.#sessions.get(nodeId)
+    if (session?.touch(taskId) === true) this.#queue.push(session)
+  }
+
+  #pushOpen(session: Session | undefined): void {
+    if (session?.isOpen === true) this.#queue.push(session)
+  }
+
+  #tellOpen(session: Session | undefined): void {
+    if (session?.isOpen === true) this.#queue.tell(session)
+  }
+
+  #openSession(nodeId: string): Session | undefined {
+    const session = this.#sessions.get(nodeId)
+    return session?.isOpen === true ? session : undefined
+  }
+
+  /**
+   * Spread by a tenth to either side, so that nodes that started together do not beat together; but in steps, so
+   * that this process wakes up for some beats at a time.
+   */
+  #drawPeriodMs(): number {
+    const periodMs = this.#facts.heartbeatPeriodMs
+    const spreadMs = Math.ceil(periodMs / 10)
+    const stepMs = Math.min(beatStepMs, spreadMs)
+    const drawnMs = periodMs - spreadMs + stepMs + this.#env.randomInt(2 * spreadMs - stepMs + 1)
+    return Math.ceil(drawnMs - ((this.#env.monotonicMs() + drawnMs) % stepMs))
+  }
+
+  #isBlacklisted(nodeId: string): boolean {
+    return this.#store.view.clusters
+      .list()
+      .some(({ blacklistedCertificates }) => nodeId in blacklistedCertificates)
+  }
+
+  /** A write failed: leadership is lost, or about to be. The node will say it again to the next leader. */
+  #logged(session: Session, what: string, work: Promise<void>): void {
+    work.catch((error: unknown) => {
+      this.#env.log.warn({ node: session.nodeId, err: errorText(error) }, `could not commit a ${what}`)
+      session.close(CloseCode.NotLeader, 'the manager could not commit')
+    })
+  }
+}

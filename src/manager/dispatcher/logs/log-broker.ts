@@ -1,0 +1,155 @@
+import type { Env } from '../../../env/env.js'
+import { newId } from '../../../env/id.js'
+import { SwarmError, clusterError } from '../../../model/errors.js'
+import type { LogBatch, LogRequest, LogSelector, LogSource, TaskPlace } from '../../../model/logs.js'
+import type { Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { Commit, View } from '../../../store/store.js'
+import { logMessageBytes, type LogFrame, type ManagerMessage } from '../../../wire/index.js'
+import { LogSubscription, type LogNodes } from './log-subscription.js'
+
+interface NodeSession {
+  send(message: ManagerMessage): void
+}
+
+/**
+ * Brings readers of logs together with the nodes whose tasks write them.
+ * Behaviour: moby/swarmkit manager/logbroker.
+ */
+export class LogBroker {
+  readonly #env: Env
+  readonly #view: View
+  readonly #nodes: LogNodes
+  readonly #subscriptions = new Map<string, LogSubscription>()
+
+  /** @param session the open session of a node. */
+  constructor(env: Env, view: View, session: (nodeId: string) => NodeSession | undefined) {
+    this.#env = env
+    this.#view = view
+    this.#nodes = {
+      session,
+      isAway: (nodeId) => ['down', 'disconnected'].includes(view.nodes.get(nodeId)?.status.state ?? 'down'),
+      tasks: (nodeId) => view.tasks.by('node', nodeId),
+      hasTask: (taskId) => view.tasks.get(taskId) !== undefined,
+    }
+  }
+
+  /** See `Dispatcher.logs`. The subscription begins with the first read. */
+  static async *read(
+    broker: LogBroker | undefined,
+    request: LogRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogBatch, void, undefined> {
+    if (request.selector.serviceIds.length === 0 && request.selector.taskIds.length === 0)
+      throw clusterError('InvalidArgument', 'log selector must not be empty')
+    if (broker === undefined) throw new SwarmError('Unavailable', 'this manager does not lead the swarm')
+    yield* broker.#subscribe(request, signal)
+  }
+
+  async *#subscribe(request: LogRequest, signal: AbortSignal): AsyncGenerator<LogBatch, void, undefined> {
+    if (signal.aborted) return
+    const tasks = selectedTasks(this.#view, request.selector)
+    const nodeCount = new Set(tasks.map(({ nodeId }) => nodeId)).size
+    const id = newId(this.#env)
+    const subscription = new LogSubscription(this.#env, id, request, this.#nodes, nodeCount)
+    const onAbort = () => subscription.cancel()
+    signal.addEventListener('abort', onAbort, { once: true })
+    this.#subscriptions.set(subscription.id, subscription)
+    try {
+      for (const task of tasks) this.#include(subscription, task)
+      for (const taskId of request.selector.taskIds) {
+        if (this.#view.tasks.get(taskId) === undefined) subscription.missing(`task ${taskId} not found`)
+      }
+      yield* subscription.read()
+    } finally {
+      this.#subscriptions.delete(subscription.id)
+      signal.removeEventListener('abort', onAbort)
+      subscription.cancel()
+    }
+  }
+
+  stop(): void {
+    for (const subscription of this.#subscriptions.values()) {
+      subscription.fail(clusterError('Unavailable', 'the manager lost its leadership while it read the logs'))
+    }
+  }
+
+  onCommit(commit: Commit): void {
+    if (this.#subscriptions.size === 0) return
+    for (const change of commit.changes) {
+      if (change.table !== 'tasks' || change.after === undefined) continue
+      for (const subscription of this.#subscriptions.values()) {
+        if (subscription.request.options.follow && subscription.matches(change.after))
+          this.#include(subscription, change.after)
+      }
+    }
+  }
+
+  onNodeOpened(nodeId: string): void {
+    for (const subscription of this.#subscriptions.values()) subscription.nodeOpened(nodeId)
+  }
+
+  onNodeLost(nodeId: string): void {
+    for (const subscription of this.#subscriptions.values()) subscription.nodeLost(nodeId)
+  }
+
+  onFrame(nodeId: string, { subscriptionId, messages, positions = new Map() }: LogFrame): void {
+    const subscription = this.#current(nodeId, subscriptionId)
+    // Frames that were on their way when the reader went are no fault.
+    if (subscription === undefined) return
+    const own = new Map<LogSource, boolean>()
+    const isOwn = (source: LogSource) => {
+      const known = own.get(source) ?? this.#isOf(nodeId, source, subscription)
+      own.set(source, known)
+      return known
+    }
+    subscription.take(nodeId, {
+      messages: messages.filter((message) => {
+        if (isOwn(message.source)) return true
+        subscription.dropped(nodeId, logMessageBytes(message))
+        return false
+      }),
+      positions: new Map(
+        [...positions].filter(([taskId]) => this.#view.tasks.get(taskId)?.nodeId === nodeId),
+      ),
+    })
+  }
+
+  onEnd(nodeId: string, subscriptionId: string, errors: readonly string[]): void {
+    this.#current(nodeId, subscriptionId)?.nodeEnded(nodeId, errors)
+  }
+
+  #current(nodeId: string, name: string): LogSubscription | undefined {
+    const subscription = this.#subscriptions.get(name.slice(0, name.indexOf('.')))
+    return subscription?.isCurrent(nodeId, name) === true ? subscription : undefined
+  }
+
+  /** A node speaks for its own tasks only. One that was removed meanwhile may have had more to say. */
+  #isOf(nodeId: string, place: TaskPlace, subscription: LogSubscription): boolean {
+    if (place.nodeId !== nodeId) return false
+    const task = this.#view.tasks.get(place.taskId)
+    if (task === undefined) return subscription.knows(place.taskId)
+    return task.nodeId === nodeId && (task.serviceId ?? '') === place.serviceId && subscription.matches(task)
+  }
+
+  #include(subscription: LogSubscription, task: Task): void {
+    const { options, selector } = subscription.request
+    const isChosen = selector.taskIds.includes(task.id)
+    if (task.nodeId === undefined || task.status.state < TaskState.Assigned) {
+      if (isChosen && !options.follow) subscription.missing(`task ${task.id} has not been scheduled`)
+      return
+    }
+    // A service's tasks that have not run have written nothing.
+    if (!options.follow && !isChosen && task.status.state < TaskState.Running) return
+    subscription.addNode(task.nodeId)
+  }
+}
+
+/** The tasks that there are of those that somebody wants to read. */
+export function selectedTasks(view: View, { serviceIds, taskIds }: LogSelector): readonly Task[] {
+  const tasks = [
+    ...serviceIds.flatMap((serviceId) => view.tasks.by('service', serviceId)),
+    ...taskIds.flatMap((taskId) => view.tasks.get(taskId) ?? []),
+  ]
+  return [...new Set(tasks)]
+}

@@ -1,0 +1,105 @@
+import type { Env } from '../../../env/env.js'
+
+/**
+ * How long the nodes have to take a container out of their balancing. A busy node needs seconds, and connections are lost
+ * when the container stops earlier.
+ */
+const acknowledgeMs = 5000
+
+/** Containers that one commit told to stop. */
+interface Wave {
+  readonly revision: number
+  readonly tasks: readonly DrainingTask[]
+  /** Nodes that may still open connections to them. */
+  readonly waitsFor: Set<string>
+  readonly cancelTimer: () => void
+}
+
+export interface DrainingTask {
+  readonly id: string
+  /** How long it goes on after no node sends it new connections. */
+  readonly delayMs: number
+}
+
+/**
+ * Containers that must stop, but not yet, because other nodes still open connections to them. The wait is bounded, so
+ * that a node that does not answer delays nothing for long.
+ */
+export class Drains {
+  readonly #env: Env
+  readonly #onDrained: (taskId: string) => void
+  readonly #waves = new Set<Wave>()
+  readonly #held = new Set<string>()
+  /** Timers of containers that no longer get new connections. */
+  readonly #delays = new Set<() => void>()
+
+  constructor(env: Env, onDrained: (taskId: string) => void) {
+    this.#env = env
+    this.#onDrained = onDrained
+  }
+
+  holds(taskId: string): boolean {
+    return this.#held.has(taskId)
+  }
+
+  /** @param waitsFor nodes that have to acknowledge `revision`. */
+  begin(revision: number, tasks: readonly DrainingTask[], waitsFor: ReadonlySet<string>): void {
+    for (const { id } of tasks) this.#held.add(id)
+    const wave: Wave = {
+      revision,
+      tasks,
+      waitsFor: new Set(waitsFor),
+      cancelTimer: this.#env.after(acknowledgeMs, () => {
+        this.#env.log.warn(
+          { nodes: [...wave.waitsFor], tasks: tasks.map(({ id }) => id) },
+          'nodes may still send connections to stopping containers; stopping these containers anyway',
+        )
+        this.#unbalanced(wave)
+      }),
+    }
+    this.#waves.add(wave)
+    if (wave.waitsFor.size === 0) this.#unbalanced(wave)
+  }
+
+  acknowledged(nodeId: string, revision: number): void {
+    for (const wave of this.#waves) {
+      if (wave.revision > revision || !wave.waitsFor.delete(nodeId)) continue
+      if (wave.waitsFor.size === 0) this.#unbalanced(wave)
+    }
+  }
+
+  /** The node is down: nothing waits for it. */
+  lost(nodeId: string): void {
+    this.acknowledged(nodeId, Infinity)
+  }
+
+  stop(): void {
+    for (const { cancelTimer } of this.#waves) cancelTimer()
+    for (const cancel of this.#delays) cancel()
+    this.#waves.clear()
+    this.#delays.clear()
+  }
+
+  /** No node opens connections to these containers now. */
+  #unbalanced(wave: Wave): void {
+    wave.cancelTimer()
+    this.#waves.delete(wave)
+    for (const { id, delayMs } of wave.tasks) {
+      if (delayMs === 0) this.#release(id)
+      else this.#releaseLater(id, delayMs)
+    }
+  }
+
+  #releaseLater(taskId: string, delayMs: number): void {
+    const cancel = this.#env.after(delayMs, () => {
+      this.#delays.delete(cancel)
+      this.#release(taskId)
+    })
+    this.#delays.add(cancel)
+  }
+
+  #release(taskId: string): void {
+    this.#held.delete(taskId)
+    this.#onDrained(taskId)
+  }
+}

@@ -1,0 +1,285 @@
+import { isDeepStrictEqual } from 'node:util'
+import { clusterOf } from '../../../model/cluster-of.js'
+import { defaultDataPathPort } from '../../../model/cluster-defaults.js'
+import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
+import { isOutOfService } from '../../../model/node-absence.js'
+import type { Network, Node, Service, Task } from '../../../model/objects.js'
+import { peerAddress } from '../../../model/peer-checks.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { Commit, View } from '../../../store/store.js'
+import { ChangeLog } from './change-log.js'
+import { Claims, type Dispute } from './claims.js'
+import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow, usesAddresses } from './rows.js'
+import { TrackedTable } from './tracked-table.js'
+
+/** What a commit means for the nodes. */
+export interface Effect {
+  /** Nodes that have something new to hear. */
+  readonly nodeIds: Set<string>
+  /** Tasks that served until now and have to stop. */
+  readonly draining: Task[]
+  /** Nodes that claim what is another one's, from now on. */
+  readonly disputes: Dispute[]
+}
+
+const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], disputes: [] })
+
+/**
+ * The network tables of the whole cluster, kept up to date from commits. It looks at what a commit changed, never at all
+ * tasks; `setTask` and the like may be called with what is known already.
+ */
+export class NetworkIndex {
+  /** Whether all that the store held at the start is in the tables. Before, nobody may be told of them. */
+  isBuilt = false
+  readonly #view: View
+  /** Index of the last log entry that is in the tables. */
+  #revision: number
+  readonly #tables = new Map<string, TrackedTable>()
+  #ingressId: string | undefined
+  readonly #nodes = new Map<string, DataPathNode>()
+  readonly #nodeLog: ChangeLog
+  /** The networks in which a task or service has a row, by its ID. */
+  readonly #networksOf = new Map<string, readonly string[]>()
+  /** The networks in which a node has endpoints. */
+  readonly #networksOfNode = new Map<string, Set<string>>()
+  readonly #claims: Claims
+  readonly #disputes = new Map<string, Dispute>()
+  readonly #onLoopback = new Set<string>()
+  #effect = noEffect()
+
+  constructor(view: View, revision: number) {
+    this.#view = view
+    this.#revision = revision
+    this.#nodeLog = new ChangeLog(revision)
+    this.#claims = new Claims(view)
+    for (const network of view.networks.list()) {
+      const row = networkRow(network)
+      if (row !== undefined) this.#addTable(row)
+    }
+  }
+
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** UDP port of the data path. */
+  get port(): number {
+    return clusterOf(this.#view)?.dataPathPort ?? defaultDataPathPort
+  }
+
+  /** Nodes that can carry traffic, by ID. */
+  get nodes(): ReadonlyMap<string, DataPathNode> {
+    return this.#nodes
+  }
+
+  /** Whether nobody may send the node anything: its address or key is another one's, or its address is a loopback address. */
+  isCutOff(nodeId: string): boolean {
+    return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
+  }
+
+  table(networkId: string): TrackedTable | undefined {
+    return this.#tables.get(networkId)
+  }
+
+  /**
+   * The networks of which a node has the table. Nodes probe each other through the ingress network, so a node with any
+   * network needs that one too, even if no port is published.
+   */
+  tablesOf(nodeId: string): ReadonlySet<string> {
+    const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
+    if (this.#ingressId === undefined || own.has(this.#ingressId)) return own
+    return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
+  }
+
+  /** A node that runs published containers gets connections from every other node. */
+  needsAllNodes(nodeId: string): boolean {
+    return this.#ingress?.members.has(nodeId) === true
+  }
+
+  /** Whether a node has endpoints in one of these networks. */
+  isMember(nodeId: string, networkIds: ReadonlySet<string>): boolean {
+    for (const networkId of this.#networksOfNode.get(nodeId) ?? []) if (networkIds.has(networkId)) return true
+    return false
+  }
+
+  /** Changes of nodes after `revision`; undefined where they are no longer known. */
+  nodesSince(revision: number): ReadonlySet<string> | undefined {
+    return this.#nodeLog.since(revision)
+  }
+
+  /** The nodes that have the table of one of the networks in which the task has a row. */
+  nodesThatKnow(taskId: string): ReadonlySet<string> {
+    const nodeIds = new Set<string>()
+    for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addAudience(networkId, nodeIds)
+    return nodeIds
+  }
+
+  /** @returns what has changed since the last call, this commit included. */
+  onCommit({ index, changes }: Commit): Effect {
+    this.#revision = index
+    for (const change of changes) {
+      switch (change.table) {
+        case 'networks':
+          this.setNetwork(change.id, change.after)
+          break
+        case 'services':
+          this.setService(change.id, change.after)
+          break
+        case 'tasks':
+          this.setTask(change.id, change.after)
+          break
+        case 'nodes':
+          this.setNode(change.id, change.after)
+          if (isOutOfService(change.before) !== isOutOfService(change.after))
+            for (const task of this.#view.tasks.by('node', change.id)) this.setTask(task.id, task)
+          break
+        case 'clusters':
+          if (change.before?.dataPathPort !== change.after?.dataPathPort)
+            for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
+          break
+        default:
+      }
+    }
+    const effect = this.#effect
+    this.#effect = noEffect()
+    return effect
+  }
+
+  setNetwork(id: string, network: Network | undefined): void {
+    const row = network && networkRow(network)
+    const known = this.#tables.get(id)
+    if (isDeepStrictEqual(known?.network, row)) return
+    if (known !== undefined) this.#dropTable(known)
+    if (row === undefined) return
+    this.#addTable(row)
+    this.#concern(id)
+    // No spec names the ingress network; but there is one, which comes once.
+    const { services } = this.#view
+    const users = row.ingress ? services.unsorted() : services.by('network', id)
+    for (const service of users) this.setService(service.id, service)
+    for (const task of this.#view.tasks.by('network', id)) this.setTask(task.id, task)
+  }
+
+  setService(id: string, service: Service | undefined): void {
+    const before = this.#networksOf.get(id) ?? []
+    const now = service === undefined ? [] : [...networksOfService(service)]
+    for (const networkId of new Set([...before, ...now])) {
+      const table = this.#tables.get(networkId)
+      if (table === undefined) continue
+      const wasPublishing = this.#isPublishing
+      const row = service && now.includes(networkId) ? serviceRow(service, table.network) : undefined
+      const isNew = table.setService(this.#revision, id, row)
+      if (isNew) this.#concern(networkId)
+      if (this.#isPublishing !== wasPublishing)
+        for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
+    }
+    this.#file(id, now)
+  }
+
+  setTask(id: string, task: Task | undefined): void {
+    const before = this.#networksOf.get(id) ?? []
+    const now =
+      task === undefined || !usesAddresses(task) ? [] : task.networks.map(({ networkId }) => networkId)
+    if (before.length === 0 && now.length === 0) return
+    const node = this.#view.nodes.get(task?.nodeId ?? '')
+    let hasServed = false
+    for (const networkId of new Set([...before, ...now])) {
+      const table = this.#tables.get(networkId)
+      if (table === undefined) continue
+      const known = table.endpoints.get(id)
+      const place = task?.networks.find((network) => network.networkId === networkId)
+      const row = task && place && endpointRow(task, place, node)
+      if (!table.setEndpoint(this.#revision, id, row)) continue
+      hasServed ||= known?.serving === true
+      if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
+      if (row !== undefined) this.#joinOrLeave(row.nodeId, table)
+      this.#concern(networkId)
+    }
+    this.#file(id, now)
+    if (hasServed && task !== undefined && isStopping(task)) this.#effect.draining.push(task)
+  }
+
+  setNode(id: string, node: Node | undefined): void {
+    const row = node && nodeRow(node)
+    const rivals = this.#claims.set(id, row)
+    if (row === undefined || row.simulated === true || peerAddress(row.addr) !== undefined)
+      this.#onLoopback.delete(id)
+    else this.#onLoopback.add(id)
+    this.#setRow(id, row)
+    for (const rival of rivals) this.#setRow(rival, this.#nodes.get(rival))
+  }
+
+  #setRow(id: string, row: DataPathNode | undefined): void {
+    const dispute = this.#claims.disputeOf(id)
+    const isNews = !isDeepStrictEqual(this.#disputes.get(id), dispute)
+    if (!isNews && isDeepStrictEqual(this.#nodes.get(id), row)) return
+    if (dispute === undefined) this.#disputes.delete(id)
+    else this.#disputes.set(id, dispute)
+    if (isNews && dispute !== undefined) this.#effect.disputes.push(dispute)
+    if (row === undefined) this.#nodes.delete(id)
+    else this.#nodes.set(id, row)
+    this.#nodeLog.note(this.#revision, id)
+    this.#effect.nodeIds.add(id)
+    for (const networkId of this.#networksOfNode.get(id) ?? []) {
+      this.#tables.get(networkId)?.noteMember(this.#revision, id)
+      this.#concern(networkId)
+    }
+    for (const nodeId of this.#ingress?.members.keys() ?? []) this.#effect.nodeIds.add(nodeId)
+  }
+
+  #addTable(row: DataPathNetwork): void {
+    this.#tables.set(row.id, new TrackedTable(row, this.#revision))
+    if (row.ingress) this.#ingressId = row.id
+  }
+
+  #dropTable({ network: { id }, members }: TrackedTable): void {
+    this.#concern(id)
+    for (const nodeId of members.keys()) this.#networksOfNode.get(nodeId)?.delete(id)
+    this.#tables.delete(id)
+    if (this.#ingressId === id) this.#ingressId = undefined
+  }
+
+  get #ingress(): TrackedTable | undefined {
+    return this.#ingressId === undefined ? undefined : this.#tables.get(this.#ingressId)
+  }
+
+  get #isPublishing(): boolean {
+    return this.#ingress?.hasServices === true
+  }
+
+  #file(id: string, networkIds: readonly string[]): void {
+    if (networkIds.length === 0) this.#networksOf.delete(id)
+    else this.#networksOf.set(id, networkIds)
+  }
+
+  /** After a change of the table's endpoints on that node. */
+  #joinOrLeave(nodeId: string, { network: { id }, members }: TrackedTable): void {
+    const networkIds = this.#networksOfNode.get(nodeId)
+    if (members.has(nodeId)) {
+      if (networkIds === undefined) this.#networksOfNode.set(nodeId, new Set([id]))
+      else networkIds.add(id)
+    } else if (networkIds?.delete(id) === true) {
+      this.#effect.nodeIds.add(nodeId)
+      if (networkIds.size === 0) this.#networksOfNode.delete(nodeId)
+    }
+  }
+
+  /** The table has changed. */
+  #concern(networkId: string): void {
+    // Until then nobody is told, and afterwards everybody.
+    if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
+  }
+
+  #addAudience(networkId: string, nodeIds: Set<string>): void {
+    const table = this.#tables.get(networkId)
+    if (table === undefined) return
+    const ofIngress = table.hasServices ? this.#nodes : this.#networksOfNode
+    for (const nodeId of (networkId === this.#ingressId ? ofIngress : table.members).keys())
+      nodeIds.add(nodeId)
+  }
+}
+
+/** It runs and takes connections, but must stop. */
+export function isStopping({ status, desiredState }: Task): boolean {
+  return status.state === TaskState.Running && status.serving !== false && desiredState > TaskState.Complete
+}

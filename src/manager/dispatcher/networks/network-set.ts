@@ -1,0 +1,123 @@
+import type { DataPathNode } from '../../../model/data-path.js'
+import type { NetworkChange, NetworkTablesMessage } from '../../../wire/index.js'
+import type { NetworkIndex } from './network-index.js'
+
+export type TableChanges = Pick<
+  NetworkTablesMessage,
+  'kind' | 'revision' | 'port' | 'nodes' | 'removedNodes' | 'networks' | 'removedNetworks'
+>
+
+/**
+ * How much of the networks one node has been told. Keeps only the revision, because the tables know the changes since
+ * then. So any number of changes in between become one, and a set costs next to no memory.
+ */
+export class NetworkSet {
+  readonly #index: NetworkIndex
+  readonly #nodeId: string
+  /** The tables that the node has. */
+  #told = new Set<string>()
+  /** Undefined: the node has nothing, or what it has is unknown. */
+  #revision: number | undefined
+  #port = 0
+  #self: DataPathNode | undefined
+  #hasAllNodes = false
+
+  constructor(index: NetworkIndex, nodeId: string) {
+    this.#index = index
+    this.#nodeId = nodeId
+  }
+
+  /** Forgets what was told. */
+  reset(): void {
+    this.#revision = undefined
+  }
+
+  /** What became different since the last call; undefined where nothing did, or the node can carry no traffic. */
+  takeChanges(): TableChanges | undefined {
+    const self = this.#index.nodes.get(this.#nodeId)
+    if (self === undefined || !this.#index.isBuilt) {
+      this.reset()
+      return undefined
+    }
+    const changes = this.#changes(self) ?? this.#complete()
+    this.#revision = this.#index.revision
+    this.#told = new Set(this.#index.tablesOf(this.#nodeId))
+    this.#port = this.#index.port
+    this.#self = self
+    this.#hasAllNodes = this.#index.needsAllNodes(this.#nodeId)
+    const { kind, nodes, removedNodes, networks, removedNetworks } = changes
+    const count = nodes.length + removedNodes.length + networks.length + removedNetworks.length
+    return kind === 'incremental' && count === 0 ? undefined : changes
+  }
+
+  #complete(): TableChanges {
+    const networkIds = this.#index.tablesOf(this.#nodeId)
+    const networks = [...networkIds].flatMap((id) => this.#index.table(id)?.whole() ?? [])
+    const nodes = [...this.#index.nodes.values()].filter(({ id }) => this.#needs(id, networkIds))
+    const { revision, port } = this.#index
+    return { kind: 'complete', revision, port, nodes, removedNodes: [], networks, removedNetworks: [] }
+  }
+
+  /** Undefined where only a complete set will do. */
+  #changes(self: DataPathNode): TableChanges | undefined {
+    const since = this.#revision
+    if (since === undefined || this.#port !== this.#index.port) return undefined
+    const networkIds = this.#index.tablesOf(this.#nodeId)
+    const networks: NetworkChange[] = []
+    const nodeIds = new Set<string>()
+    const look = (ids: Iterable<string>) => {
+      for (const id of ids) nodeIds.add(id)
+    }
+    for (const id of networkIds) {
+      const table = this.#index.table(id)
+      if (table === undefined) continue
+      const isKnown = this.#told.has(id)
+      const change = isKnown ? table.changeSince(since) : table.whole()
+      if (change !== undefined) networks.push(change)
+      const members = isKnown ? table.membersSince(since) : table.members.keys()
+      if (members === undefined) return undefined
+      look(members)
+    }
+    const removedNetworks = [...this.#told].filter((id) => !networkIds.has(id))
+    for (const id of removedNetworks) {
+      const table = this.#index.table(id)
+      const gone = table?.membersSince(since)
+      if (table === undefined || gone === undefined) return undefined
+      look(gone)
+      look(table.members.keys())
+    }
+    const needsAll = this.#index.needsAllNodes(this.#nodeId)
+    if (needsAll !== this.#hasAllNodes) look(this.#index.nodes.keys())
+    if (needsAll || this.#hasAllNodes) {
+      const changed = this.#index.nodesSince(since)
+      if (changed === undefined) return undefined
+      look(changed)
+    }
+    if (self !== this.#self) nodeIds.add(this.#nodeId)
+    return {
+      kind: 'incremental',
+      revision: this.#index.revision,
+      port: this.#index.port,
+      ...this.#split(nodeIds, networkIds),
+      networks,
+      removedNetworks,
+    }
+  }
+
+  #split(nodeIds: ReadonlySet<string>, networkIds: ReadonlySet<string>) {
+    const nodes: DataPathNode[] = []
+    const removedNodes: string[] = []
+    for (const id of nodeIds) {
+      const node = this.#index.nodes.get(id)
+      if (node !== undefined && this.#needs(id, networkIds)) nodes.push(node)
+      else removedNodes.push(id)
+    }
+    return { nodes, removedNodes }
+  }
+
+  #needs(nodeId: string, networkIds: ReadonlySet<string>): boolean {
+    if (nodeId === this.#nodeId) return true
+    if (this.#index.isCutOff(nodeId)) return false
+    return this.#index.needsAllNodes(this.#nodeId) || this.#index.isMember(nodeId, networkIds)
+  }
+}

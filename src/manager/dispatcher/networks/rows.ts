@@ -1,0 +1,156 @@
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+} from '../../../model/data-path.js'
+import { dataPathNetwork } from '../../../model/data-path-network.js'
+import { joinedNetworks } from '../../../model/joined-networks.js'
+import { networkLabelsOf } from '../../../model/network-labels.js'
+import { isOutOfService } from '../../../model/node-absence.js'
+import {
+  predefinedNetworkLabel,
+  taskName,
+  type Network,
+  type Node,
+  type Service,
+  type Task,
+  type TaskNetwork,
+} from '../../../model/objects.js'
+import { statusAddress } from '../../../model/node-address.js'
+import { checkedDataPath, hostAddress } from '../../../model/peer-checks.js'
+import type { PortConfig } from '../../../model/spec/index.js'
+import { TaskState } from '../../../model/task-state.js'
+import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
+
+/** Rows of the network tables, each made of the store's objects alone. */
+
+/** The node reports the ID. Any other text would let it choose a name in the network, such as `example.com`. */
+const shortId = /^[0-9a-f]{12}/
+
+/** Undefined for networks that Skep does not carry, and for those that the allocator has not seen yet. */
+export function networkRow(network: Network): DataPathNetwork | undefined {
+  const { spec, driverState } = network
+  const row = dataPathNetwork(network)
+  const isPredefined = spec.Labels?.[predefinedNetworkLabel] === 'true'
+  return driverState?.name !== 'overlay' || isPredefined || !(row.vxlanId > 0) ? undefined : row
+}
+
+/** Undefined for a node that cannot carry traffic, or has no number yet. */
+export function nodeRow(node: Node): DataPathNode | undefined {
+  const { id, index, dataPath, witness } = node
+  if (index === undefined || dataPath === undefined || dataPath.problem !== undefined) return undefined
+  // It has no containers, whatever it says.
+  if (witness === true) return undefined
+  const addr = dataPathAddress(node)
+  if (addr === undefined) return undefined
+  // An older leader may have stored the description unchecked.
+  const { otherAddrs, publicKeys, simulated } = checkedDataPath(dataPath).dataPath
+  return {
+    id,
+    index,
+    addr,
+    ...(otherAddrs !== undefined && { otherAddrs }),
+    ...(publicKeys !== undefined && { publicKeys }),
+    ...(simulated !== undefined && { simulated }),
+  }
+}
+
+/** Where other nodes send packets for this one's containers. */
+export function dataPathAddress(node: Node): string | undefined {
+  const named = node.dataPath?.addr ?? ''
+  return named === '' ? seenAddress(node) : hostAddress(named)
+}
+
+/** Where managers see the node. Undefined before its first session. */
+export function seenAddress(node: Node): string | undefined {
+  return hostAddress(statusAddress(node.managerAddr, node.status.addr))
+}
+
+/** Undefined where the task has no container that uses addresses: not yet, or no longer. */
+export function endpointRow(
+  task: Task,
+  { addresses, aliases }: TaskNetwork,
+  node: Node | undefined,
+): DataPathEndpoint | undefined {
+  const { id, nodeId, serviceId, status, desiredState } = task
+  if (nodeId === undefined || addresses.length === 0 || !usesAddresses(task)) return undefined
+  const isWanted = desiredState <= TaskState.Complete && status.isolated !== true && !isOutOfService(node)
+  const isRunning = status.state === TaskState.Running
+  const serving = isWanted && isRunning && status.serving !== false
+  return {
+    id,
+    nodeId,
+    ...(serviceId !== undefined && { serviceId }),
+    addresses: addresses.map(plain),
+    // A container that attached itself to a network brings its names along.
+    names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
+    serving,
+    ...(isWanted && !serving && { phase: isRunning ? 'started' : 'starting' }),
+  }
+}
+
+export function usesAddresses({ status }: Pick<Task, 'status'>): boolean {
+  return status.state >= TaskState.Assigned && status.state <= TaskState.Running
+}
+
+/** Behaviour: moby daemon/container_operations.go, buildEndpointDNSNames. */
+function endpointNames(task: Task, node: Node | undefined): readonly string[] {
+  const containerId = task.status.container?.containerId ?? ''
+  const names = [taskName(task), shortId.exec(containerId)?.[0] ?? '', hostnameOf(task, node)]
+  return [...new Set(names)].filter((name) => name !== '')
+}
+
+function hostnameOf(task: Task, node: Node | undefined): string {
+  const { Hostname = '' } = task.spec.ContainerSpec ?? {}
+  if (!Hostname.includes('{{') || node === undefined) return Hostname
+  const { Hostname: hostname = '', Platform: platform = {} } = node.description ?? {}
+  try {
+    const context = taskTemplateContext(task, { id: node.id, hostname, platform })
+    return expandContainerSpec({ Hostname }, context).Hostname ?? ''
+  } catch (error) {
+    // The node refuses such a task, and says why.
+    if (error instanceof TemplateError) return ''
+    throw error
+  }
+}
+
+/** The networks in which a service may have a row. */
+export function networksOfService({ spec, endpoint }: Service): ReadonlySet<string> {
+  return new Set([
+    ...(endpoint?.virtualIPs ?? []).map(({ networkId }) => networkId),
+    ...joinedNetworks(spec).flatMap(({ Target }) => Target ?? []),
+  ])
+}
+
+/** Undefined until the allocator has looked at the service. */
+export function serviceRow(
+  { id, spec, endpoint }: Service,
+  { id: networkId, ingress }: DataPathNetwork,
+): DataPathService | undefined {
+  if (endpoint === undefined) return undefined
+  const ports = ingress ? endpoint.ports.filter(isPublishedEverywhere) : []
+  if (ingress && ports.length === 0) return undefined
+  const aliases = joinedNetworks(spec).flatMap(({ Target, Aliases = [] }) =>
+    Target === networkId ? Aliases : [],
+  )
+  const { drainDelayMs: _forManagers, ...options } = networkLabelsOf(spec.Labels)
+  return {
+    id,
+    names: [...new Set([spec.Name ?? '', ...aliases])].filter((name) => name !== ''),
+    virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
+      virtualIp.networkId === networkId && virtualIp.addr !== '' ? [plain(virtualIp.addr)] : [],
+    ),
+    ports,
+    options,
+  }
+}
+
+function isPublishedEverywhere({ PublishMode }: PortConfig): boolean {
+  return PublishMode !== 'host'
+}
+
+/** Without its prefix. */
+function plain(cidr: string): string {
+  return cidr.split('/')[0] ?? cidr
+}

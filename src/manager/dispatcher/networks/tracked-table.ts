@@ -1,0 +1,104 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { DataPathEndpoint, DataPathNetwork, DataPathService } from '../../../model/data-path.js'
+import type { NetworkChange } from '../../../wire/index.js'
+import { ChangeLog } from './change-log.js'
+
+/** The table of one network, with what has changed in it lately. */
+export class TrackedTable {
+  readonly network: DataPathNetwork
+  readonly #endpoints = new Map<string, DataPathEndpoint>()
+  readonly #services = new Map<string, DataPathService>()
+  /** How many endpoints each node has here. */
+  readonly #members = new Map<string, number>()
+  readonly #rowLog: ChangeLog
+  readonly #memberLog: ChangeLog
+  /** What was told last: many nodes are told the same. */
+  #told: { readonly since: number; readonly change: NetworkChange } | undefined
+
+  constructor(network: DataPathNetwork, revision: number) {
+    this.network = network
+    this.#rowLog = new ChangeLog(revision)
+    this.#memberLog = new ChangeLog(revision)
+  }
+
+  get members(): ReadonlyMap<string, number> {
+    return this.#members
+  }
+
+  get endpoints(): ReadonlyMap<string, DataPathEndpoint> {
+    return this.#endpoints
+  }
+
+  get hasServices(): boolean {
+    return this.#services.size > 0
+  }
+
+  /** @returns whether anything is different now. */
+  setEndpoint(revision: number, id: string, endpoint: DataPathEndpoint | undefined): boolean {
+    const before = this.#endpoints.get(id)
+    if (isDeepStrictEqual(before, endpoint)) return false
+    if (endpoint === undefined) this.#endpoints.delete(id)
+    else this.#endpoints.set(id, endpoint)
+    this.#note(revision, id)
+    if (before?.nodeId === endpoint?.nodeId) return true
+    if (endpoint !== undefined) this.#count(revision, endpoint.nodeId, 1)
+    if (before !== undefined) this.#count(revision, before.nodeId, -1)
+    return true
+  }
+
+  /** @returns whether anything is different now. */
+  setService(revision: number, id: string, service: DataPathService | undefined): boolean {
+    if (isDeepStrictEqual(this.#services.get(id), service)) return false
+    if (service === undefined) this.#services.delete(id)
+    else this.#services.set(id, service)
+    this.#note(revision, id)
+    return true
+  }
+
+  /** What other nodes need to know of a member has changed. */
+  noteMember(revision: number, nodeId: string): void {
+    this.#memberLog.note(revision, nodeId)
+  }
+
+  /** Nodes that became members, left, or changed after `revision`; undefined where that is no longer known. */
+  membersSince(revision: number): ReadonlySet<string> | undefined {
+    return this.#memberLog.since(revision)
+  }
+
+  whole(): NetworkChange {
+    const { network } = this
+    return {
+      id: network.id,
+      network,
+      endpoints: [...this.#endpoints.values()],
+      services: [...this.#services.values()],
+      removed: [],
+    }
+  }
+
+  /** What has changed after `revision`; the whole table where that is no longer known. */
+  changeSince(revision: number): NetworkChange | undefined {
+    if (this.#told?.since === revision) return this.#told.change
+    const ids = this.#rowLog.since(revision)
+    if (ids === undefined) return this.whole()
+    if (ids.size === 0) return undefined
+    const endpoints = [...ids].flatMap((id) => this.#endpoints.get(id) ?? [])
+    const services = [...ids].flatMap((id) => this.#services.get(id) ?? [])
+    const removed = [...ids].filter((id) => !this.#endpoints.has(id) && !this.#services.has(id))
+    const change = { id: this.network.id, endpoints, services, removed }
+    this.#told = { since: revision, change }
+    return change
+  }
+
+  #note(revision: number, id: string): void {
+    this.#rowLog.note(revision, id)
+    this.#told = undefined
+  }
+
+  #count(revision: number, nodeId: string, amount: 1 | -1): void {
+    const before = this.#members.get(nodeId) ?? 0
+    if (before + amount === 0) this.#members.delete(nodeId)
+    else this.#members.set(nodeId, before + amount)
+    if (before === 0 || before + amount === 0) this.noteMember(revision, nodeId)
+  }
+}

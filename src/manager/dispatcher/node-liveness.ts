@@ -1,0 +1,355 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
+import type { StopScope } from '../../model/node-absence.js'
+import type { NodeFacts } from '../../model/node-facts.js'
+import { statusAddress } from '../../model/node-address.js'
+import type { Evidence, Node } from '../../model/objects.js'
+import type { Store, View } from '../../store/store.js'
+import { CloseCode, type LostNode } from '../../wire/index.js'
+import { Absence, probeIntervalMs, type AbsenceFacts, type HostProbe } from './absence.js'
+import { Brake } from './brake.js'
+import { claimsOf } from './networks/claims.js'
+import { dataPathAddress } from './networks/rows.js'
+import { Orphans } from './orphans.js'
+import type { StoreWriter } from './store-writer.js'
+import { verdictTimer } from './verdict-timer.js'
+
+/** Time that a healthy agent needs to connect to another manager. */
+const reconnectMs = 3000
+/** The same if its manager died. The agent may notice that only when its next heartbeat gets no response. */
+const relayGoneGraceMs = 12_000
+/** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
+const missedHeartbeats = 3
+/** A node that is so many periods late with a heartbeat may have vanished. Periods differ by a tenth. */
+const missedBeats = 1.3
+/** A new leader gives the nodes so many periods to find it. */
+const unknownGracePeriods = 4
+
+/** `Status.Message` of a disconnected node. */
+const awayMessages: Readonly<Record<Evidence | 'none', string>> = {
+  none: 'the connection to skepd was lost',
+  'daemon-stopped': 'skepd has stopped; its tasks stay for up to 2 minutes',
+  'engine-stopped': 'skepd has stopped, together with its containers',
+  'host-responds': 'skepd is away, but its host is up; its tasks stay for up to 2 minutes',
+}
+
+interface Watched {
+  periodMs: number
+  /** Monotonic. */
+  lastHeardMs: number
+  allowedSilenceMs: number
+  timerDueMs: number
+  cancelTimer: () => void
+}
+
+export interface NodeLivenessHost {
+  /** Whether a node is known to live although nothing is heard of it: a slow start costs it no tasks. */
+  isAlive(nodeId: string): boolean
+  /** The heartbeat period in the cluster's spec. */
+  configuredPeriodMs(): number
+  /** Undefined if the node's host cannot be probed. */
+  probeOf(nodeId: string): HostProbe | undefined
+  /** A node with a session has fallen silent. */
+  onSilent(nodeId: string): void
+}
+
+/**
+ * Which nodes live, and what the store says of that. Heartbeats stay in memory; only a change of state is
+ * written.
+ */
+export class NodeLiveness {
+  readonly #env: Env
+  readonly #store: Pick<Store, 'clock' | 'appliedIndex'>
+  readonly #view: View
+  readonly #writer: StoreWriter
+  readonly #host: NodeLivenessHost
+  /** Nodes with a session. */
+  readonly #watched = new Map<string, Watched>()
+  /** Nodes without one that are not down yet. */
+  readonly #absences = new Map<string, Absence>()
+  readonly #orphans: Orphans
+  readonly #brake: Brake
+  #periodMs = 0
+  #stopped = false
+
+  constructor(
+    env: Env,
+    store: Pick<Store, 'view' | 'clock' | 'appliedIndex'>,
+    writer: StoreWriter,
+    host: NodeLivenessHost,
+  ) {
+    this.#env = env
+    this.#store = store
+    this.#view = store.view
+    this.#writer = writer
+    this.#host = host
+    this.#orphans = new Orphans(env, store, writer)
+    this.#brake = new Brake(env, store, () => this.#release())
+  }
+
+  /** Takes over from another leader: nobody knows yet who lives. */
+  start(heartbeatPeriodMs: number): void {
+    this.#periodMs = heartbeatPeriodMs
+    const nowMs = this.#store.clock.nowMs()
+    const graceMs = unknownGracePeriods * heartbeatPeriodMs
+    for (const node of this.#view.nodes.list()) {
+      const { state, evidence, tasksHeldUntilMs, sinceMs = nowMs } = node.status
+      if (state === 'down') {
+        if (tasksHeldUntilMs !== undefined) this.#brake.hold(tasksHeldUntilMs)
+        this.#orphans.schedule(node)
+      } else if (state === 'disconnected') {
+        this.#awaitReturn(node.id, { cause: 'unknown', graceMs, evidence, elapsedMs: nowMs - sinceMs })
+      } else {
+        const message = `Node moved to "unknown" state due to leadership change in cluster`
+        if (state !== 'unknown') this.#write(node.id, { state: 'unknown', message })
+        this.#awaitReturn(node.id, { cause: 'unknown', graceMs, quietMs: Math.min(reconnectMs, graceMs / 2) })
+      }
+    }
+  }
+
+  stop(): void {
+    this.#stopped = true
+    for (const { cancelTimer } of this.#watched.values()) cancelTimer()
+    for (const absence of this.#absences.values()) absence.cancel()
+    this.#orphans.stop()
+    this.#brake.stop()
+    this.#watched.clear()
+    this.#absences.clear()
+  }
+
+  /** The node has a session. Resolves once that is committed. */
+  async opened(nodeId: string, peerAddr: string, facts: NodeFacts, periodMs: number): Promise<void> {
+    this.forget(nodeId)
+    this.#brake.returned(nodeId)
+    this.#periodMs = periodMs
+    const watched: Watched = {
+      periodMs,
+      lastHeardMs: this.#env.monotonicMs(),
+      allowedSilenceMs: missedHeartbeats * periodMs,
+      timerDueMs: 0,
+      cancelTimer: () => undefined,
+    }
+    this.#watched.set(nodeId, watched)
+    this.#guard(nodeId, watched, watched.allowedSilenceMs)
+    await this.#writer.write((tx) => {
+      const node = tx.nodes.get(nodeId)
+      if (node === undefined || this.#watched.get(nodeId) !== watched) return
+      const addr = statusAddress(node.managerAddr, peerAddr)
+      const { state, addr: knownAddr } = node.status
+      const same = state === 'ready' && knownAddr === addr
+      if (same && isKnown(node, facts)) return
+      const status = same
+        ? node.status
+        : { state: 'ready' as const, message: '', addr, sinceMs: tx.clusterMs }
+      tx.update('nodes', nodeId, { status, ...this.#patchOf({ ...node, status }, facts) })
+    })
+  }
+
+  /** Anything came from the node. `periodMs` is the time to its next heartbeat. */
+  heard(nodeId: string, periodMs?: number): void {
+    const watched = this.#watched.get(nodeId)
+    if (watched === undefined) return
+    watched.lastHeardMs = this.#env.monotonicMs()
+    if (periodMs === undefined) return
+    watched.periodMs = periodMs
+    watched.allowedSilenceMs = missedHeartbeats * periodMs
+    // Only a period that became much shorter than it was is worth another timer.
+    const lateMs = watched.timerDueMs - (watched.lastHeardMs + watched.allowedSilenceMs)
+    if (lateMs <= periodMs) return
+    watched.cancelTimer()
+    this.#guard(nodeId, watched, watched.allowedSilenceMs)
+  }
+
+  /** The session ended. This changes nothing if the node has already said why. */
+  lost(nodeId: string, closeCode: number | undefined): void {
+    if (!this.#watched.has(nodeId)) return
+    const node = this.#view.nodes.get(nodeId)
+    const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
+    if (closeCode === CloseCode.GoingAway) {
+      // Agents of cluster version 1 send no `stopping`. A witness has no tasks to keep.
+      if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
+      else this.stopping(nodeId, 'daemon')
+    } else if (closeCode === CloseCode.Broken) {
+      this.#awaitReturn(nodeId, lost)
+    } else if (closeCode !== CloseCode.RelayGone) {
+      this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
+    } else if (node?.managerAddr !== undefined && node.witness !== true) {
+      // A manager relays its own session, so it is the one that is gone.
+      this.#awaitReturn(nodeId, lost)
+    } else {
+      const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
+      this.#awaitReturn(nodeId, { ...lost, graceMs, quietMs: reconnectMs })
+    }
+  }
+
+  /** Other managers saw these nodes' connections break; they may have come to this one since. */
+  lostBefore(nodes: readonly LostNode[]): void {
+    for (const { nodeId, agoMs } of nodes) {
+      const absence = this.#absences.get(nodeId)
+      if (absence?.cause !== 'unknown' || absence.evidence !== undefined) continue
+      const graceMs = Math.max(reconnectMs, this.#timeoutMs - agoMs)
+      this.#awaitReturn(nodeId, { cause: 'lost', graceMs, elapsedMs: agoMs })
+    }
+  }
+
+  /** The node's daemon stops in order. A node that is down stays down. */
+  stopping(nodeId: string, scope: StopScope): void {
+    if (!this.#watched.has(nodeId)) return
+    if (scope === 'host') this.left(nodeId, 'the host has shut down')
+    else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
+  }
+
+  /** The node said that it goes, or that it can run nothing. It may still report on its tasks. */
+  left(nodeId: string, reason: string): void {
+    this.forget(nodeId)
+    this.#down(nodeId, reason)
+  }
+
+  /** Cancels all timers and probes of the node. */
+  forget(nodeId: string): void {
+    this.#watched.get(nodeId)?.cancelTimer()
+    this.#watched.delete(nodeId)
+    this.#absences.get(nodeId)?.cancel()
+    this.#absences.delete(nodeId)
+    this.#orphans.cancel(nodeId)
+  }
+
+  describe(nodeId: string, facts: NodeFacts): Promise<void> {
+    return this.#writer.write((tx) => {
+      const node = tx.nodes.get(nodeId)
+      if (node !== undefined && !isKnown(node, facts)) tx.update('nodes', nodeId, this.#patchOf(node, facts))
+    })
+  }
+
+  /** A node may no longer have a part in the data path. */
+  #patchOf(node: Node, { description, dataPath }: NodeFacts) {
+    const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
+    const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
+    // A node that copies another one's claim makes it later, so the log shows which came first.
+    const since = claims.map(
+      (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
+    )
+    return { description, dataPath, claimedSince: since.length > 0 ? Object.fromEntries(since) : undefined }
+  }
+
+  /** One timer per node: it looks again when a heartbeat has come since. */
+  #guard(nodeId: string, watched: Watched, delayMs: number): void {
+    watched.timerDueMs = this.#env.monotonicMs() + delayMs
+    watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {
+      const silentMs = this.#env.monotonicMs() - watched.lastHeardMs
+      if (silentMs < watched.allowedSilenceMs) {
+        this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
+        return
+      }
+      // The daemon may hang on a host that is up. There is time for two probes.
+      if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
+      else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
+      this.#host.onSilent(nodeId)
+    })
+  }
+
+  /** Docker's heartbeat rule, for a node without a session. */
+  get #timeoutMs(): number {
+    return Math.max(reconnectMs, missedHeartbeats * this.#host.configuredPeriodMs())
+  }
+
+  #awaitReturn(nodeId: string, facts: AbsenceFacts): void {
+    this.forget(nodeId)
+    if (this.#stopped) return
+    const absence: Absence = new Absence(this.#env, facts, {
+      probe: this.#host.probeOf(nodeId),
+      timeoutMs: this.#timeoutMs,
+      onAway: (evidence) => {
+        const message = awayMessages[evidence ?? 'none']
+        this.#env.log.info({ node: nodeId, reason: message }, 'node is disconnected')
+        this.#write(nodeId, { state: 'disconnected', message, ...(evidence !== undefined && { evidence }) })
+      },
+      onExpired: () => this.#vanished(nodeId, facts.cause, absence.evidence),
+    })
+    this.#absences.set(nodeId, absence)
+  }
+
+  /** The node's time is up. If many others vanished with it, its tasks stay where they are for a while. */
+  #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
+    if (this.#host.isAlive(nodeId)) {
+      this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
+      return
+    }
+    this.forget(nodeId)
+    const suspects = this.#suspects(cause, evidence)
+    const restarting = [...this.#absences].filter(([, absence]) => absence.evidence !== undefined)
+    const present = new Set([...this.#watched, ...restarting].map(([id]) => id))
+    for (const id of suspects) present.delete(id)
+    const heldUntilMs = this.#brake.vanished(nodeId, suspects, present.size, this.#periodMs)
+    const isUnknown = this.#view.nodes.get(nodeId)?.status.state === 'unknown'
+    this.#down(nodeId, `heartbeat failure${isUnknown ? ' for node in "unknown" state' : ''}`, heldUntilMs)
+  }
+
+  /**
+   * Nodes that may share the fate of one that vanished: they miss a heartbeat, or are away with the same evidence. Nodes
+   * that a new leader has not seen yet count only for each other.
+   */
+  #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
+    const nowMs = this.#env.monotonicMs()
+    const waiting = [...this.#absences].filter(
+      ([, other]) => other.evidence === evidence && (other.cause === cause || other.cause === 'lost'),
+    )
+    const silent = [...this.#watched].filter(
+      ([, { lastHeardMs, periodMs }]) => nowMs - lastHeardMs > missedBeats * periodMs,
+    )
+    return [...waiting, ...silent].map(([nodeId]) => nodeId)
+  }
+
+  /** Enough waited: what ran on nodes that are still down may move. */
+  #release(): void {
+    for (const { id, status } of this.#view.nodes.list()) {
+      if (status.tasksHeldUntilMs === undefined) continue
+      this.#writer
+        .write((tx) => {
+          const node = tx.nodes.get(id)
+          if (node?.status.tasksHeldUntilMs === undefined) return
+          const { tasksHeldUntilMs: _over, ...rest } = node.status
+          tx.update('nodes', id, { status: rest })
+        })
+        .catch((error: unknown) => {
+          this.#env.log.warn({ node: id, err: errorText(error) }, 'could not release the tasks of the node')
+        })
+    }
+  }
+
+  #down(nodeId: string, message: string, tasksHeldUntilMs?: number): void {
+    this.#env.log.warn({ node: nodeId, reason: message }, 'node is down')
+    this.#write(nodeId, {
+      state: 'down',
+      message,
+      ...(tasksHeldUntilMs !== undefined && { tasksHeldUntilMs }),
+    })
+  }
+
+  #write(nodeId: string, status: Omit<Node['status'], 'addr' | 'sinceMs'>): void {
+    const { state } = status
+    this.#writer
+      .write((tx) => {
+        const before = tx.nodes.get(nodeId)?.status
+        // A session that came meanwhile knows better. Only a session ends the state `down`.
+        if (before === undefined || before.state === 'down' || this.#watched.has(nodeId)) return
+        if (before.state === state && before.evidence === status.evidence) return
+        const sinceMs = before.state === state ? (before.sinceMs ?? tx.clusterMs) : tx.clusterMs
+        tx.update('nodes', nodeId, { status: { ...status, addr: before.addr, sinceMs } })
+      })
+      .then(() => {
+        const node = this.#view.nodes.get(nodeId)
+        if (node?.status.state === 'down' && !this.#watched.has(nodeId) && !this.#stopped)
+          this.#orphans.schedule(node)
+      })
+      .catch((error: unknown) => {
+        // Only lost leadership does this; the next leader finds out by itself.
+        this.#env.log.debug({ node: nodeId, err: errorText(error) }, `could not mark the node as ${state}`)
+      })
+  }
+}
+
+function isKnown(node: Node, { description, dataPath }: NodeFacts): boolean {
+  return isDeepStrictEqual(node.description, description) && isDeepStrictEqual(node.dataPath, dataPath)
+}

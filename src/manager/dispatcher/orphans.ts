@@ -1,0 +1,66 @@
+import type { Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
+import type { Node } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { Store } from '../../store/store.js'
+import type { StoreWriter } from './store-writer.js'
+import { verdictTimer } from './verdict-timer.js'
+
+const orphanAfterMs = 24 * 60 * 60 * 1000
+
+/** Gives up the tasks of nodes that stay down. */
+export class Orphans {
+  readonly #env: Env
+  readonly #store: Pick<Store, 'view' | 'clock'>
+  readonly #writer: StoreWriter
+  /** Cancel functions, by the IDs of the nodes that are down. */
+  readonly #timers = new Map<string, () => void>()
+
+  constructor(env: Env, store: Pick<Store, 'view' | 'clock'>, writer: StoreWriter) {
+    this.#env = env
+    this.#store = store
+    this.#writer = writer
+  }
+
+  /** The time counts from when the node went down, also under another leader. */
+  schedule({ id, status }: Node): void {
+    this.cancel(id)
+    const nowMs = this.#store.clock.nowMs()
+    const leftMs = Math.max(0, (status.sinceMs ?? nowMs) + orphanAfterMs - nowMs)
+    this.#timers.set(
+      id,
+      verdictTimer(this.#env, leftMs, () => this.#orphan(id)),
+    )
+  }
+
+  cancel(nodeId: string): void {
+    this.#timers.get(nodeId)?.()
+    this.#timers.delete(nodeId)
+  }
+
+  stop(): void {
+    for (const nodeId of this.#timers.keys()) this.cancel(nodeId)
+  }
+
+  #orphan(nodeId: string): void {
+    for (const { id, status } of this.#store.view.tasks.by('node', nodeId)) {
+      if (!canBeOrphan(status.state)) continue
+      this.#writer
+        .write((tx) => {
+          const task = tx.tasks.get(id)
+          if (task === undefined || !canBeOrphan(task.status.state) || !this.#timers.has(nodeId)) return
+          const message = 'Task belonged to a node that was down for 24 hours'
+          tx.update('tasks', id, {
+            status: { ...task.status, state: TaskState.Orphaned, timestampMs: tx.nowMs, message },
+          })
+        })
+        .catch((error: unknown) => {
+          this.#env.log.warn({ task: id, err: errorText(error) }, 'could not orphan the task')
+        })
+    }
+  }
+}
+
+function canBeOrphan(state: TaskState): boolean {
+  return state >= TaskState.Assigned && state <= TaskState.Running
+}

@@ -1,0 +1,34 @@
+import { Budget } from '../../env/budget.js'
+import type { Env } from '../../env/env.js'
+
+/**
+ * For requests of a node that are short but cost much, and of which only the newest matters. After a few in a row, one runs
+ * per second.
+ */
+export class Throttle {
+  readonly #env: Env
+  readonly #budget: Budget
+  #cancel: (() => void) | undefined
+
+  constructor(env: Env) {
+    this.#env = env
+    this.#budget = new Budget(env, { perSecond: 1, burst: 3 })
+  }
+
+  /** Runs `work` now or later. It replaces work that still waits. */
+  run(work: () => void): void {
+    this.cancel()
+    const { waitMs } = this.#budget
+    if (waitMs > 0) {
+      this.#cancel = this.#env.after(waitMs, () => this.run(work))
+      return
+    }
+    this.#budget.spend(1)
+    work()
+  }
+
+  cancel(): void {
+    this.#cancel?.()
+    this.#cancel = undefined
+  }
+}

@@ -1,0 +1,18 @@
+import type { Env } from '../../env/env.js'
+
+/** A timer that fires this late shows that this process was suspended. */
+const lateMs = 1000
+const resumeGraceMs = 2000
+
+/**
+ * As `Env.after`, for timers that declare a node dead. If this process was suspended, it first gets time to read what
+ * the nodes sent meanwhile.
+ */
+export function verdictTimer(env: Env, delayMs: number, fn: () => void): () => void {
+  const dueMs = env.monotonicMs() + delayMs
+  let cancel = env.after(delayMs, () => {
+    if (env.monotonicMs() - dueMs < lateMs) fn()
+    else cancel = env.after(resumeGraceMs, fn)
+  })
+  return () => cancel()
+}

@@ -1,0 +1,265 @@
+import { crc32 } from 'node:zlib'
+import {
+  blobColumn,
+  manifestSchema,
+  numberColumn,
+  putManifest,
+  textColumn,
+  type DatabaseThread,
+  type Manifest,
+  type SealedColumn,
+  type Sealer,
+  type SqlOp,
+  type SqlRow,
+} from '../../env/db/index.js'
+import { chunksOf } from '../../env/chunks.js'
+import type { Env } from '../../env/env.js'
+import type { Companion } from '../../store/persistence.js'
+import type { Commit } from '../../store/store.js'
+import { toEvent, type SwarmEvent } from './event.js'
+
+/** So many events of the objects, and as many of tasks, can be asked for later. Docker keeps 256, in memory. */
+const keptEvents = 10_000
+
+/** Tasks tell much more than the rest and must not crowd it out. */
+type Kind = 'objects' | 'tasks'
+const kinds: readonly Kind[] = ['objects', 'tasks']
+
+/** Some milliseconds of work. */
+const rowEvents = 500
+
+/** A row holds events of one kind that became durable together, sealed. */
+export const eventSchema: readonly string[] = [
+  `CREATE TABLE IF NOT EXISTS events (
+    seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, count INTEGER NOT NULL,
+    first_ms INTEGER NOT NULL, last_ms INTEGER NOT NULL, data BLOB NOT NULL)`,
+  manifestSchema,
+]
+
+const sealedEvents: SealedColumn = {
+  table: 'events',
+  column: 'data',
+  key: ['seq'],
+  context: (row) => rowContext(numberColumn(row, 'seq')),
+}
+
+/** Open where a side is not given. Unix nanoseconds, both ends included. */
+export interface TimeRange {
+  readonly since: bigint | undefined
+  readonly until: bigint | undefined
+}
+
+export interface EventQuery extends TimeRange {
+  /** Whether events of tasks are wanted as well. */
+  readonly tasks: boolean
+}
+
+export type EventListener = (event: SwarmEvent) => void
+
+/** The unsealed columns of a row, in the table's order. */
+type EventColumns = readonly [seq: number, kind: string, count: number, firstMs: number, lastMs: number]
+
+interface KeptRow {
+  readonly seq: number
+  readonly count: number
+  /** CRC-32 of the unsealed columns. */
+  readonly checksum: number
+}
+
+interface NewRow extends KeptRow {
+  readonly columns: EventColumns
+  readonly kind: Kind
+  readonly events: readonly SwarmEvent[]
+}
+
+/**
+ * Events of the cluster's objects, as this manager saw them. The events of a commit become durable in the same
+ * transaction as its objects, so that a restart neither loses nor repeats any. A manager that received a snapshot lacks
+ * the events that the snapshot skipped.
+ */
+export class EventLog implements Companion {
+  readonly sealed = sealedEvents
+  readonly #env: Env
+  readonly #db: Pick<DatabaseThread, 'read'>
+  readonly #sealer: Sealer
+  readonly #kept: Readonly<Record<Kind, KeptRow[]>>
+  readonly #listeners = new Set<EventListener>()
+  #pending: SwarmEvent[] = []
+  #nextSeq: number
+  /** Rows up to this one are on disk. Their events are no longer pending. */
+  #durableSeq: number
+
+  /** @param rows those on disk, in order; `open` reads them. */
+  constructor(
+    env: Env,
+    db: Pick<DatabaseThread, 'read'>,
+    sealer: Sealer,
+    rows: readonly (KeptRow & { readonly kind: string })[] = [],
+  ) {
+    this.#env = env
+    this.#db = db
+    this.#sealer = sealer
+    this.#durableSeq = rows.at(-1)?.seq ?? 0
+    this.#nextSeq = this.#durableSeq + 1
+    this.#kept = {
+      objects: rows.filter(({ kind }) => kind === 'objects'),
+      tasks: rows.filter(({ kind }) => kind === 'tasks'),
+    }
+  }
+
+  /**
+   * @param db with `eventSchema`.
+   * @throws {SealError} if a row is damaged.
+   */
+  static async open(env: Env, db: Pick<DatabaseThread, 'read'>, sealer: Sealer): Promise<EventLog> {
+    const rows = (await db.read('SELECT * FROM events ORDER BY seq')).map((row) => {
+      const number = (column: string) => numberColumn(row, column)
+      const kind = textColumn(row, 'kind')
+      sealer.open(blobColumn(row, 'data'), sealedEvents.context(row))
+      return {
+        kind,
+        ...keptRow([number('seq'), kind, number('count'), number('first_ms'), number('last_ms')]),
+      }
+    })
+    return new EventLog(env, db, sealer, rows)
+  }
+
+  /** Describes the rows on disk. */
+  get manifest(): Manifest {
+    return manifestOf(kinds.flatMap((kind) => this.#kept[kind]))
+  }
+
+  /** To be called with each commit, in order. */
+  onCommit({ changes }: Commit): void {
+    const nowMs = this.#env.nowMs()
+    for (const change of changes) {
+      const event = toEvent(change, nowMs)
+      if (event === undefined) continue
+      this.#pending.push(event)
+      for (const listener of this.#listeners) listener(event)
+    }
+    // Only a disk that refuses lets so many wait.
+    if (this.#pending.length > 4 * keptEvents) this.#pending = this.#pending.slice(-2 * keptEvents)
+  }
+
+  /** Calls `listener` with every event from now on, those of tasks included. */
+  listen(listener: EventListener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /**
+   * The events of a time, oldest first, of those up to the call.
+   * @throws {SealError} when a row does not open.
+   */
+  async range(query: EventQuery): Promise<readonly SwarmEvent[]> {
+    const pending = this.#pending
+    const pendingCount = pending.length
+    const rows = await this.#db.read(
+      'SELECT seq, kind, data FROM events WHERE seq <= ? AND last_ms >= ? AND first_ms <= ? ORDER BY seq',
+      [this.#durableSeq, toMs(query.since, 0), toMs(query.until, Number.MAX_SAFE_INTEGER)],
+    )
+    const stored = rows
+      .filter((row) => query.tasks || textColumn(row, 'kind') === 'objects')
+      .flatMap((row) => this.#decode(row))
+    return [...stored, ...pending.slice(0, pendingCount)].filter(
+      (event) => (query.tasks || event.type !== 'task') && isWithin(event, query),
+    )
+  }
+
+  take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void } {
+    const taken = this.#pending
+    const takenCount = taken.length
+    const rows = kinds.flatMap((kind) => {
+      const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
+      // Older ones would go at once.
+      const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
+      return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
+    })
+    const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
+    const done = () => {
+      // A new array: who reads the old one at this moment keeps it. The oldest may have gone meanwhile.
+      const last = taken[takenCount - 1]
+      this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
+      for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)
+      for (const { kind, columns } of rows) this.#kept[kind].push(keptRow(columns))
+      this.#durableSeq = rows.at(-1)?.seq ?? this.#durableSeq
+    }
+    return {
+      ops: this.#write(
+        rows,
+        outdated.flatMap(({ seqs }) => seqs),
+        manifestOf([...outdated.flatMap(({ kind, seqs }) => this.#kept[kind].slice(seqs.length)), ...rows]),
+      ),
+      done,
+    }
+  }
+
+  /** To seal thousands of events takes long: whoever reads the statements can do something else in between. */
+  *#write(rows: readonly NewRow[], outdated: readonly number[], manifest: Manifest): Generator<SqlOp> {
+    for (const row of rows) yield this.#put(row)
+    for (const seq of outdated) yield { sql: 'DELETE FROM events WHERE seq = ?', params: [seq] }
+    if (rows.length + outdated.length > 0) yield putManifest(this.#sealer, manifest)
+  }
+
+  /** The oldest rows that are not needed once `added` events have come. */
+  #outdated(kind: Kind, added: number): readonly number[] {
+    const rows = this.#kept[kind]
+    let surplus = rows.reduce((sum, { count }) => sum + count, added) - keptEvents
+    const seqs: number[] = []
+    for (const { seq, count } of rows) {
+      if (surplus < count) break
+      surplus -= count
+      seqs.push(seq)
+    }
+    return seqs
+  }
+
+  #put({ seq, columns, events }: NewRow): SqlOp {
+    const plain = JSON.stringify(events.map((event) => ({ ...event, timeNs: event.timeNs.toString() })))
+    return {
+      sql: 'INSERT INTO events (seq, kind, count, first_ms, last_ms, data) VALUES (?, ?, ?, ?, ?, ?)',
+      params: [...columns, this.#sealer.seal(Buffer.from(plain), rowContext(seq))],
+    }
+  }
+
+  #decode(row: SqlRow): readonly SwarmEvent[] {
+    const plain = this.#sealer.open(blobColumn(row, 'data'), rowContext(numberColumn(row, 'seq')))
+    const events = JSON.parse(Buffer.from(plain).toString()) as (Omit<SwarmEvent, 'timeNs'> & {
+      readonly timeNs: string
+    })[]
+    return events.map((event) => ({ ...event, timeNs: BigInt(event.timeNs) }))
+  }
+}
+
+function newRow(seq: number, kind: Kind, events: readonly SwarmEvent[]): NewRow {
+  const timesMs = events.map(({ timeNs }) => Number(timeNs / 1_000_000n))
+  const columns = [seq, kind, events.length, Math.min(...timesMs), Math.max(...timesMs)] as const
+  return { kind, events, columns, ...keptRow(columns) }
+}
+
+function keptRow(columns: EventColumns): KeptRow {
+  return { seq: columns[0], count: columns[2], checksum: crc32(columns.join()) }
+}
+
+function manifestOf(rows: readonly KeptRow[]): Manifest {
+  const checksum = rows.reduce((sum, row) => sum + row.checksum, 0)
+  return { name: 'event log', summary: { rows: rows.length, checksum } }
+}
+
+function countOf(rows: readonly NewRow[], kind: Kind): number {
+  return rows.reduce((sum, row) => sum + (row.kind === kind ? row.events.length : 0), 0)
+}
+
+export function isWithin({ timeNs }: SwarmEvent, { since, until }: TimeRange): boolean {
+  return (since === undefined || timeNs >= since) && (until === undefined || timeNs <= until)
+}
+
+function toMs(timeNs: bigint | undefined, otherwise: number): number {
+  return timeNs === undefined ? otherwise : Number(timeNs / 1_000_000n)
+}
+
+/** Binds a sealed row to its place. */
+function rowContext(seq: number): string {
+  return `events/${seq}`
+}

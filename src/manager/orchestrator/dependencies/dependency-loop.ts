@@ -1,0 +1,77 @@
+import { waitingText } from '../../../model/dependencies.js'
+import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { View } from '../../../store/schema.js'
+import type { Commit, Store } from '../../../store/store.js'
+import type { Tx } from '../../../store/transaction.js'
+import { Work } from '../../../store/work.js'
+import { unmetDependencies } from './unmet.js'
+
+/**
+ * Lets deployed services go on once the services that they depend on are ready. `waitsFor` says what is left; the
+ * scheduler and the rollouts only look at that.
+ */
+class DependencyLoop implements Loop {
+  readonly name = 'dependencies'
+  readonly #store: Store
+  /** IDs of the services that wait. */
+  readonly #waiting = new Set<string>()
+  #isDirty = true
+
+  constructor(store: Store) {
+    this.#store = store
+  }
+
+  start(view: View): void {
+    for (const { id, waitsFor } of view.services.list()) if (waitsFor !== undefined) this.#waiting.add(id)
+  }
+
+  stop(): void {
+    this.#waiting.clear()
+  }
+
+  onCommit({ changes }: Commit): void {
+    for (const change of changes) {
+      if (change.table !== 'services') continue
+      if (change.after?.waitsFor === undefined) this.#waiting.delete(change.id)
+      else this.#waiting.add(change.id)
+    }
+    this.#isDirty = true
+  }
+
+  get hasWork(): boolean {
+    return this.#isDirty && this.#waiting.size > 0
+  }
+
+  async tick(signal: AbortSignal): Promise<void> {
+    this.#isDirty = false
+    const work = new Work(this.#store, signal)
+    const ids = [...this.#waiting]
+    await work.inBatches(
+      () => ids.length > 0,
+      () => this.#refresh(work, ids.shift() ?? ''),
+    )
+    await work.end()
+  }
+
+  /** Writes what a service waits for, if that has changed. @returns the number of writes. */
+  #refresh(work: Work, id: string): number {
+    const { view, clock } = this.#store
+    const service = view.services.get(id)
+    if (service === undefined || waitsFor(view, id, clock.nowMs()) === service.waitsFor) return 0
+    const write = (tx: Tx) => {
+      if (tx.services.get(id)?.waitsFor === undefined) return
+      tx.update('services', id, { waitsFor: waitsFor(tx, id, tx.clusterMs) })
+    }
+    work.update(write, () => {
+      this.#isDirty = true
+    })
+    return 1
+  }
+}
+
+function waitsFor(view: View, serviceId: string, nowMs: number): string | undefined {
+  const service = view.services.get(serviceId)
+  return service && waitingText(unmetDependencies(view, service, nowMs))
+}
+
+export const dependencyLoop: LoopFactory = (_env, store) => new DependencyLoop(store)

@@ -1,0 +1,27 @@
+import type { LoopFactory } from '../../store/loop.js'
+import { constraintEnforcer } from './enforcer/constraint-enforcer.js'
+import { volumeEnforcer } from './enforcer/volume-enforcer.js'
+import { dependencyLoop } from './dependencies/dependency-loop.js'
+import { jobLoop } from './jobs/job-loop.js'
+import { localDataLoop } from './local-data/local-data-loop.js'
+import { taskReaper } from './reaper/task-reaper.js'
+import { serviceLoop, type PlacementCheck } from './service-loop.js'
+
+/** Everything that turns services into tasks, to be run while this member leads. */
+export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly LoopFactory[] {
+  return [
+    serviceLoop(fitsInsteadOf),
+    jobLoop,
+    dependencyLoop,
+    constraintEnforcer,
+    volumeEnforcer,
+    localDataLoop,
+    taskReaper,
+  ]
+}
+
+export { modeOf, isJob, replicasOf } from './spec.js'
+export { isTaskDirty } from './update/dirty.js'
+export { isSeenRunning } from './status/slot-state.js'
+export { isSettled, serviceState, serviceStateNames, type ServiceState } from './status/service-state.js'
+export { stabilityNames, stabilityOf } from './status/stability.js'

@@ -1,0 +1,137 @@
+import { dataMountsOf, hasDataMounts } from '../../../model/local-volumes.js'
+import type { Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import { copyOn, holdOn, mayRun, tasksUsing } from '../../../store/local-volumes.js'
+import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Change, Commit, Store, Tx, View } from '../../../store/store.js'
+import { Work } from '../../../store/work.js'
+import { stopTask } from '../enforcer/stop.js'
+import { isLostNode } from '../node.js'
+import { isUnused, recordTask, surplusRecords } from './records.js'
+
+/** Each task rewrites the user lists of its records, which can be long. */
+const tasksPerBatch = 10
+
+/** Keeps the table `localVolumes` up to date, and stops the tasks that use a held copy. */
+class LocalDataLoop implements Loop {
+  readonly name = 'local data'
+  readonly #store: Store
+  /** The last known version of each task, because the reaper may delete it before the next tick. */
+  readonly #dirty = new Map<string, Task>()
+  /** IDs of records that may have lost their last task. */
+  readonly #released = new Set<string>()
+
+  constructor(store: Store) {
+    this.#store = store
+  }
+
+  start(view: View): void {
+    this.#mark(view.tasks.unsorted())
+  }
+
+  stop(): void {
+    this.#dirty.clear()
+  }
+
+  onCommit({ changes }: Commit): void {
+    for (const change of changes) this.#onChange(change)
+  }
+
+  get hasWork(): boolean {
+    return this.#dirty.size + this.#released.size > 0
+  }
+
+  async tick(signal: AbortSignal): Promise<void> {
+    const work = new Work(this.#store, signal)
+    await work.inBatches(
+      () => this.#dirty.size > 0,
+      () => this.#writeBatch(work),
+    )
+    await work.end()
+    if (this.#released.size > 0) await this.#prune(signal)
+  }
+
+  /** @returns the number of tasks in the batch. */
+  #writeBatch(work: Work): number {
+    const batch: Task[] = []
+    for (const task of this.#dirty.values()) {
+      this.#dirty.delete(task.id)
+      if (batch.push(task) === tasksPerBatch) break
+    }
+    const write = (tx: Tx) => {
+      for (const known of batch) {
+        const task = tx.tasks.get(known.id) ?? known
+        recordTask(tx, task)
+        stopIfHeld(tx, task)
+      }
+    }
+    work.update(write, () => this.#mark(batch))
+    return batch.length
+  }
+
+  #onChange({ table, id, before, after }: Change): void {
+    const { view } = this.#store
+    switch (table) {
+      case 'tasks':
+        if (after === undefined) this.#release(before)
+        else if (after.status !== before?.status) this.#mark([after])
+        break
+      case 'nodes':
+        if (isLostNode(after)) this.#mark(view.tasks.by('node', id))
+        break
+      case 'services':
+        if (before !== undefined && before.spec !== after?.spec) this.#mark(view.tasks.by('service', id))
+        break
+      case 'clusters':
+        if (before?.spec !== after?.spec || before?.clusterVersion !== after?.clusterVersion) this.start(view)
+        break
+      case 'localVolumes':
+        if (after?.hold !== undefined) this.#mark(tasksUsing(view, after, after.nodeId))
+        break
+      default:
+    }
+  }
+
+  #mark(tasks: readonly Task[]): void {
+    for (const task of tasks) {
+      if (task.nodeId !== undefined && hasDataMounts(task)) this.#dirty.set(task.id, task)
+    }
+  }
+
+  #release(task: Task | undefined): void {
+    if (task?.volumesRecorded !== true) return
+    for (const mount of dataMountsOf(task)) {
+      const copy = copyOn(this.#store.view, mount, task.nodeId ?? '')
+      if (copy !== undefined) this.#released.add(copy.id)
+    }
+  }
+
+  /** Gives records that became unused a new version, so that those unused for the longest time go first. */
+  async #prune(signal: AbortSignal): Promise<void> {
+    const work = new Work(this.#store, signal)
+    const ifUnused = (write: (tx: Tx, id: string) => void) => (tx: Tx, id: string) => {
+      const copy = tx.localVolumes.get(id)
+      if (copy !== undefined && isUnused(tx, copy)) write(tx, id)
+      return 1
+    }
+    await work.updateEach(
+      this.#released,
+      ifUnused((tx, id) => void tx.update('localVolumes', id, {})),
+    )
+    await work.end()
+    const surplus = new Set(surplusRecords(this.#store.view).map(({ id }) => id))
+    await work.updateEach(
+      surplus,
+      ifUnused((tx, id) => tx.remove('localVolumes', id)),
+    )
+    await work.end()
+  }
+}
+
+function stopIfHeld(tx: Tx, task: Task): void {
+  if (!mayRun(task) || task.desiredState > TaskState.Complete) return
+  const hold = holdOn(tx, task, task.nodeId ?? '')
+  if (hold !== undefined) stopTask(tx, task.id, 'volume enforcer', hold)
+}
+
+export const localDataLoop: LoopFactory = (_env, store) => new LocalDataLoop(store)

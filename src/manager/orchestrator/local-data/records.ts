@@ -1,0 +1,100 @@
+import {
+  dataMountsOf,
+  serviceOfUser,
+  userOf,
+  volumeKey,
+  type VolumeName,
+} from '../../../model/local-volumes.js'
+import type { LocalVolume, Task } from '../../../model/objects.js'
+import { copyOn, ensureCopy } from '../../../store/local-volumes.js'
+import type { View } from '../../../store/schema.js'
+import {
+  copyUsedBy,
+  hasStarted,
+  isNonLocal,
+  isUnrecorded,
+  nonLocalMounts,
+  stickinessOf,
+  succeeds,
+} from '../../../store/stickiness.js'
+import type { Tx } from '../../../store/transaction.js'
+import { isLostNode } from '../node.js'
+import { newestTask, placeKey } from '../slot.js'
+
+/** Records that are kept although no service or task mounts their volume. */
+export const maxUnusedRecords = 10_000
+/** Users that a record keeps although their service was removed. */
+export const maxRemovedUsers = 100
+
+/** Records where a task keeps its data, as soon as that is known. The task's object may be gone already. */
+export function recordTask(tx: Tx, task: Task): void {
+  const { nodeId = '' } = task
+  // The record was a guess, or the path has since moved to a network file system.
+  for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
+    const copy = copyOn(tx, mount, nodeId)
+    if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
+  }
+  if (!isUnrecorded(tx, task)) return
+  if (!hasStarted(task) && !isLostNode(tx.nodes.get(nodeId))) return
+  for (const volume of volumesToRecord(tx, task)) bind(tx, task, volume, nodeId)
+  if (tx.tasks.get(task.id) !== undefined) tx.update('tasks', task.id, { volumesRecorded: true })
+}
+
+function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
+  if (isSuperseded(view, task)) return []
+  const mounts = dataMountsOf(task)
+  const { localMounts } = task.status
+  if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
+  // A node that was lost before it reported the start may run the task all the same.
+  if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
+  return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
+}
+
+/** Whether a later task of the slot has started. */
+function isSuperseded(view: View, task: Task): boolean {
+  const started = view.tasks
+    .by('slot', placeKey(task.serviceId ?? '', { slot: task.slot }))
+    .filter(hasStarted)
+  return newestTask([task, ...started]) !== task
+}
+
+/** Makes the copy on a node the data of the task's slot. Its former copy counts as left behind. */
+function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
+  const user = userOf(task)
+  const former = copyUsedBy(tx, user, volumeKey(volume))
+  if (former?.nodeId === nodeId) return
+  const without = (users: readonly string[]) => users.filter((other) => other !== user)
+  const including = (users: readonly string[]) => trimmed(tx, [...without(users), user])
+  if (former !== undefined)
+    tx.update('localVolumes', former.id, { users: without(former.users), leftBy: including(former.leftBy) })
+  const copy = ensureCopy(tx, volume, nodeId)
+  const others = copy.users.filter((other) => former !== undefined || !succeeds(tx, task, other))
+  tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
+}
+
+/** Drops the oldest users of removed services beyond the limit. */
+function trimmed(view: View, users: readonly string[]): readonly string[] {
+  const removed = users.filter(
+    (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
+  )
+  const surplus = new Set(removed.slice(0, -maxRemovedUsers))
+  return users.filter((user) => !surplus.has(user))
+}
+
+/** The oldest unused records beyond the limit. */
+export function surplusRecords(view: View): readonly LocalVolume[] {
+  if (view.localVolumes.size <= maxUnusedRecords) return []
+  return view.localVolumes
+    .list()
+    .filter((copy) => isUnused(view, copy))
+    .sort((a, b) => a.version - b.version)
+    .slice(0, -maxUnusedRecords)
+}
+
+/** Whether no service, task or move needs the record now. */
+export function isUnused({ services, tasks }: View, copy: LocalVolume): boolean {
+  const key = volumeKey(copy)
+  return (
+    copy.hold === undefined && services.countBy('localVolume', key) + tasks.countBy('localVolume', key) === 0
+  )
+}

@@ -1,0 +1,178 @@
+import type { Node, Service, Task } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import type { Change } from '../../store/apply.js'
+import { slotKey, type View } from '../../store/schema.js'
+import { canConnect, isDraining, isInvalidNode, isLostNode, mayChangeEligibility } from './node.js'
+import { placeKey, placeOf } from './slot.js'
+import { isDead, isLive, isPaused, isServing, isUpdating, modeOf, statusTimeMs } from './spec.js'
+import type { Place } from './task.js'
+import type { Rollout } from './update/rollout.js'
+
+export interface SlotRef {
+  readonly serviceId: string
+  readonly place: Place
+}
+
+/** Services, slots and rollouts that the service loop must look at because of commits. Decides nothing. */
+export class Marks {
+  /** Services, by ID, to be planned as a whole. */
+  readonly services = new Set<string>()
+  /** Slots by key. */
+  readonly slots = new Map<string, SlotRef>()
+  /** Services, by ID, whose update may go on. */
+  readonly rollouts = new Set<string>()
+  readonly #view: View
+  readonly #underWay: ReadonlyMap<string, Rollout>
+  readonly #globalServices = new Set<string>()
+  /** How long tasks were RUNNING whose end nobody has dealt with yet, in ms. */
+  readonly #ranMs = new Map<string, number>()
+
+  /** @param view what is committed. @param underWay updates by service ID. */
+  constructor(view: View, underWay: ReadonlyMap<string, Rollout>) {
+    this.#view = view
+    this.#underWay = underWay
+  }
+
+  get isEmpty(): boolean {
+    return this.services.size + this.slots.size + this.rollouts.size === 0
+  }
+
+  markSlot(ref: SlotRef): void {
+    this.slots.set(placeKey(ref.serviceId, ref.place), ref)
+  }
+
+  takeSlot(key: string): SlotRef | undefined {
+    const ref = this.slots.get(key)
+    this.slots.delete(key)
+    return ref
+  }
+
+  /** How long a task was RUNNING before it ended; undefined: it was not, or nobody saw it. */
+  ranMs(task: Task): number | undefined {
+    const noted = this.#ranMs.get(task.id)
+    if (noted !== undefined) return noted
+    // Its end is still in flight.
+    const committed = this.#view.tasks.get(task.id)
+    return committed?.status.state === TaskState.Running ? ranFor(committed, task) : undefined
+  }
+
+  forgetRun(taskId: string): void {
+    this.#ranMs.delete(taskId)
+  }
+
+  note(change: Change): void {
+    switch (change.table) {
+      case 'services':
+        this.noteService(change.id, change.before, change.after)
+        return
+      case 'tasks':
+        this.#noteTask(change.before, change.after)
+        return
+      case 'nodes':
+        this.#noteNode(change.id, change.before, change.after)
+        return
+      default:
+    }
+  }
+
+  noteService(id: string, before: Service | undefined, after: Service | undefined): void {
+    if (after === undefined) {
+      this.#globalServices.delete(id)
+      this.services.add(id)
+      return
+    }
+    if (modeOf(after.spec) === 'global') this.#globalServices.add(id)
+    const specChanged = before?.spec !== after.spec || before.specVersion !== after.specVersion
+    const begun = isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
+    const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
+    // Moves off a node continue while an update is paused.
+    const paused = isPaused(after) && before !== undefined && !isPaused(before)
+    const mayGoOn = before?.waitsFor !== undefined && after.waitsFor === undefined
+    if (specChanged || begun || cleared || paused || mayGoOn) this.services.add(id)
+  }
+
+  #noteTask(before: Task | undefined, after: Task | undefined): void {
+    const serviceId = (after ?? before)?.serviceId
+    if (serviceId === undefined) return
+    if (after === undefined) {
+      if (before !== undefined) this.#noteRemoved(before, serviceId)
+    } else if (before === undefined) {
+      const waits = after.desiredState === TaskState.Ready || this.#isKeptOut(before, after, serviceId)
+      if (waits || this.#isOnInvalidNode(after)) this.#markSlotOf(after)
+    } else {
+      if (isDead(after) && before.status.state === TaskState.Running && isLive(after)) {
+        this.#ranMs.set(after.id, ranFor(before, after))
+      }
+      if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
+      if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
+      // Its slot is moved when its service has room for that, or stays after all.
+      if (before.moveTo !== after.moveTo) {
+        if (after.moveTo === undefined) this.#markSlotOf(after)
+        else this.services.add(serviceId)
+      }
+    }
+  }
+
+  #noteRemoved(task: Task, serviceId: string): void {
+    this.forgetRun(task.id)
+    if (isLive(task)) this.services.add(serviceId)
+    // Its successor in the slot no longer has to wait for it.
+    else if (!isDead(task)) this.#markSlotOf(task)
+  }
+
+  #concernsSlot(before: Task, after: Task, serviceId: string): boolean {
+    if (isDead(after) !== isDead(before)) return true
+    if (isLive(before) && !isLive(after)) return after.desiredState < TaskState.Remove
+    if (before.nodeId !== after.nodeId && this.#isOnInvalidNode(after)) return true
+    if (isServing(after) && !isServing(before)) {
+      return this.#underWay.has(serviceId) || this.#sharesSlot(after)
+    }
+    return this.#isKeptOut(before, after, serviceId)
+  }
+
+  /** No node takes it, as it now says. With start-first, its predecessor may be what keeps it from every node. */
+  #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
+    const isNews = before?.status.err !== status.err
+    return status.state === TaskState.Pending && isNews && this.#underWay.has(serviceId)
+  }
+
+  #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {
+    const becameInvalid = isInvalidNode(after) && (before === undefined || !isInvalidNode(before))
+    const drains = isDraining(after)
+    if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
+      for (const task of this.#view.tasks.by('node', id)) {
+        if (isLive(task) || !isDead(task)) this.#markSlotOf(task)
+        // Its slot is moved when its service has room for that.
+        if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
+      }
+    }
+    if (canConnect(after) && !canConnect(before)) {
+      for (const { serviceId, status } of this.#view.tasks.by('node', id))
+        if (status.isolated === true && serviceId !== undefined) this.services.add(serviceId)
+    }
+    if (!mayChangeEligibility(before, after)) return
+    const resumed = before?.spec.Availability === 'pause' && after?.spec.Availability !== 'pause'
+    for (const serviceId of this.#globalServices) {
+      this.markSlot({ serviceId, place: { nodeId: id } })
+      if (resumed) this.services.add(serviceId)
+    }
+  }
+
+  #isOnInvalidNode({ nodeId }: Task): boolean {
+    return nodeId !== undefined && isInvalidNode(this.#view.nodes.get(nodeId))
+  }
+
+  #sharesSlot(task: Task): boolean {
+    return this.#view.tasks.by('slot', slotKey(task) ?? '').length > 1
+  }
+
+  #markSlotOf(task: Task): void {
+    if (task.serviceId !== undefined) this.markSlot({ serviceId: task.serviceId, place: placeOf(task) })
+  }
+}
+
+/** By the node's own clock, unless that was set back meanwhile. */
+function ranFor(running: Task, ended: Task): number {
+  const ranMs = ended.status.timestampMs - running.status.timestampMs
+  return ranMs >= 0 ? ranMs : statusTimeMs(ended) - statusTimeMs(running)
+}

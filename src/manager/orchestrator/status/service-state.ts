@@ -1,0 +1,161 @@
+import type { Node, Service, Task } from '../../../model/objects.js'
+import { imageWaitText } from '../../../store/local-images.js'
+import { revisionsOf } from '../../../store/revisions.js'
+import type { View } from '../../../store/store.js'
+import { groupByNode, groupBySlot } from '../slot.js'
+import { isJob, isPaused, isRollingBack, isUpdating, modeOf, replicasOf } from '../spec.js'
+import { slotState, type SlotState } from './slot-state.js'
+
+/** From the best to the worst, for those who sort. */
+export const serviceStateNames = [
+  'converged',
+  'complete',
+  'stopped',
+  'updating',
+  'pending',
+  'rolled-back',
+  'paused',
+  'failing',
+] as const
+
+export type ServiceStateName = (typeof serviceStateNames)[number]
+
+/** How a service stands: the one answer for `skep status`, the metrics and `skep deploy`. */
+export interface ServiceState {
+  /**
+   * - `converged`: every replica runs with the present spec.
+   * - `complete`: a job, or a service that is not restarted, has done all its work.
+   * - `stopped`: the service wants no tasks.
+   * - `updating`: an update, a rollback or a job is under way.
+   * - `pending`: tasks are missing, and none of them has failed.
+   * - `failing`: tasks end soon after their start.
+   * - `paused`: an update failed, and waits for somebody.
+   * - `rolled-back`: an update failed, and the service is as it was before. Until its next update.
+   */
+  readonly state: ServiceStateName
+  /** Why it is not converged, in a sentence; else empty. */
+  readonly reason: string
+  /** Replicas that run. Of a job: those that are done. */
+  readonly running: number
+  readonly desired: number
+}
+
+/** Nothing is left to be done, and nobody has to look. */
+export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
+  return state === 'converged' || state === 'complete' || state === 'stopped'
+}
+
+interface Known {
+  readonly service: Service
+  readonly nodes: readonly Node[]
+  readonly state: ServiceState
+}
+
+/** By the list of a service's tasks, which is the same object for as long as none of them changes. */
+const known = new WeakMap<readonly Task[], Known>()
+
+/**
+ * Decides from the tasks that are meant to run now; earlier ones only tell why the present ones wait.
+ * @param view of any manager.
+ * @param nowMs cluster time.
+ */
+export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
+  const tasks = view.tasks.by('service', service.id)
+  const nodes = view.nodes.list()
+  const last = known.get(tasks)
+  // Only failures are forgotten as time passes.
+  const isCurrent = last?.service === service && last.nodes === nodes && last.state.state !== 'failing'
+  if (isCurrent) return last.state
+  const state = determine(view, service, nowMs)
+  known.set(tasks, { service, nodes, state })
+  return state
+}
+
+function determine(view: View, service: Service, nowMs: number): ServiceState {
+  const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
+  const slots = slotsOf(view, service).flatMap((tasks) => slotState(tasks, facts) ?? [])
+  const desired = desiredSlots(service, slots.length)
+  const running = Math.min(slots.filter(isJob(service.spec) ? isDone : isSatisfied).length, desired)
+  return { ...judge(view, service, slots, { running, desired }), running, desired }
+}
+
+/** The tasks of each slot. For a job, only those of its present run. */
+export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
+  const iteration = service.jobStatus?.iteration
+  const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)
+  return [...(isGlobal(service) ? groupByNode(tasks) : groupBySlot(tasks)).values()]
+}
+
+function isGlobal({ spec }: Service): boolean {
+  return ['global', 'global-job'].includes(modeOf(spec))
+}
+
+function desiredSlots({ spec }: Service, present: number): number {
+  switch (modeOf(spec)) {
+    case 'replicated':
+      return replicasOf(spec)
+    case 'replicated-job': {
+      const { MaxConcurrent = 1, TotalCompletions = MaxConcurrent } = spec.Mode?.ReplicatedJob ?? {}
+      return TotalCompletions
+    }
+    default:
+      return present
+  }
+}
+
+function isDone({ state }: SlotState): boolean {
+  return state === 'done'
+}
+
+function isSatisfied(slot: SlotState): boolean {
+  return slot.state === 'running' || isDone(slot)
+}
+
+type Judgement = Pick<ServiceState, 'state' | 'reason'>
+
+function judge(
+  view: View,
+  service: Service,
+  slots: readonly SlotState[],
+  { running, desired }: Pick<ServiceState, 'running' | 'desired'>,
+): Judgement {
+  const failing = slots.find(({ state }) => state === 'failing')
+  if (isPaused(service)) {
+    return { state: 'paused', reason: withTrouble(service.updateStatus?.message ?? '', failing?.reason) }
+  }
+  const trouble =
+    (failing ?? slots.find(({ state }) => state === 'waiting'))?.reason ??
+    service.waitsFor ??
+    imageWaitText(view, service)
+  const outdated = slots.filter(({ isOutdated }) => isOutdated).length
+  if (isUpdating(service) || outdated > 0) {
+    const done = isRollingBack(service) ? 'rolled back' : 'updated'
+    return underWay(`${desired - Math.min(outdated, desired)} of ${desired} replicas are ${done}`, trouble)
+  }
+  if (desired === 0 && isGlobal(service))
+    return { state: 'pending', reason: 'no active node meets its constraints' }
+  if (desired === 0) return { state: 'stopped', reason: '' }
+  if (running === desired) return settled(view, service, slots)
+  if (failing !== undefined) return { state: 'failing', reason: failing.reason }
+  if (isJob(service.spec)) return underWay(`${running} of ${desired} tasks are complete`, trouble)
+  return { state: 'pending', reason: trouble ?? 'tasks are about to be created' }
+}
+
+function underWay(progress: string, trouble: string | undefined): Judgement {
+  return { state: 'updating', reason: withTrouble(progress, trouble) }
+}
+
+function withTrouble(text: string, trouble: string | undefined): string {
+  return trouble === undefined ? text : `${text}; ${trouble}`
+}
+
+function settled(view: View, service: Service, slots: readonly SlotState[]): Judgement {
+  const last = revisionsOf(view, service.id).at(-1)
+  if (service.updateStatus?.state === 'rollback_completed' && last?.replacedBy === 'failure') {
+    return {
+      state: 'rolled-back',
+      reason: `the update to revision ${last.number} failed and was rolled back`,
+    }
+  }
+  return { state: slots.every(isDone) ? 'complete' : 'converged', reason: '' }
+}

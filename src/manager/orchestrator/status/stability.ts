@@ -1,0 +1,57 @@
+import { monitorPeriodMs } from '../../../model/monitor-period.js'
+import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { View } from '../../../store/store.js'
+import { isUnstable } from '../restart/policy.js'
+import { endedByItself, newestTask } from '../slot.js'
+import { statusTimeMs } from '../spec.js'
+import { slotsOf, type ServiceState } from './service-state.js'
+import { hasPlacementError, isSeenRunning, isWanted, slotState, type SlotFacts } from './slot-state.js'
+
+/** From the best to the worst. */
+export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
+
+/**
+ * Whether the replicas stay up with the present spec. The worst replica decides.
+ * - `stable`: it has completed, or has run for the monitor period. After a failure, it must also outlast the task that
+ *   failed.
+ * - `monitoring`: it runs, but not yet for that long, or its node has no session.
+ * - `starting`: it does not run with the present spec yet.
+ * - `restarting`: its task has ended, and the next one has not started.
+ * - `given-up`: its task has failed, and the restart policy does not start it again.
+ */
+export type Stability = (typeof stabilityNames)[number]
+
+/** @param nowMs cluster time. */
+export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
+  const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
+  const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])
+  const found = new Set(slots)
+  if (slots.length < state.desired || state.state === 'pending') found.add('starting')
+  return stabilityNames.findLast((name) => found.has(name)) ?? 'stable'
+}
+
+function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | undefined {
+  const slot = slotState(tasks, facts)
+  if (slot === undefined) return undefined
+  // During a start-first update, the newest task is the one that has to prove itself.
+  const task = newestTask(tasks.filter(isWanted))
+  if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
+  if (slot.state === 'done') return 'stable'
+  if (task === undefined) return 'given-up'
+  if (isSeenRunning(task, facts.nodeOf)) {
+    // A node without a session cannot report that the task has ended.
+    if (facts.nodeOf(task.nodeId ?? '')?.status.state !== 'ready') return 'monitoring'
+    const neededMs = monitorPeriodMs(facts.service.spec.UpdateConfig) + failedRunMs(tasks, task, facts.nowMs)
+    return facts.nowMs - statusTimeMs(task) >= neededMs ? 'stable' : 'monitoring'
+  }
+  const isRestart = (task.restart?.attempts ?? 0) > 0 && !hasPlacementError(task)
+  return isRestart && task.status.state < TaskState.Starting ? 'restarting' : 'starting'
+}
+
+/** How long the predecessor of a task lasted, if it failed soon after its start. Otherwise 0. */
+function failedRunMs(tasks: readonly Task[], task: Task, nowMs: number): number {
+  const last = newestTask(tasks.filter((other) => !isWanted(other)))
+  if (last === undefined || !endedByItself(last) || !isUnstable(task, nowMs)) return 0
+  return Math.max(0, statusTimeMs(last) - (last.notBeforeMs ?? madeAtMs(last)))
+}

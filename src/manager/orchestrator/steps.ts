@@ -1,0 +1,52 @@
+import type { Env } from '../../env/env.js'
+import type { Tx } from '../../store/transaction.js'
+import type { Work } from '../../store/work.js'
+import { TaskWriter } from './write.js'
+
+/** A transaction takes no more steps when their costs add up to this. */
+export const costPerTransaction = 1000
+
+/** A part of a plan. It must check that it is still needed, because it may run in a later turn. */
+export interface PlanStep {
+  /** About the number of tasks that the step reads. */
+  readonly cost: number
+  readonly run: (tx: Tx, write: TaskWriter) => void
+}
+
+export interface OwnedStep<Owner> {
+  /** The service or slot that the step belongs to. */
+  readonly owner: Owner
+  readonly step: PlanStep
+}
+
+/**
+ * Runs steps in as few transactions as possible. Takes each step only after the one before it has run.
+ * @param retry gets the owners of steps that were taken, but not committed.
+ */
+export async function writeSteps<Owner>(
+  env: Env,
+  work: Work,
+  steps: Iterator<OwnedStep<Owner>>,
+  retry: (owner: Owner) => void,
+): Promise<void> {
+  let next = steps.next()
+  const writeBatch = () => {
+    const owners = new Set<Owner>()
+    let cost = 0
+    const write = (tx: Tx) => {
+      const writer = new TaskWriter(env, tx)
+      for (; next.done !== true && !writer.isFull && cost < costPerTransaction; next = steps.next()) {
+        const { owner, step } = next.value
+        owners.add(owner)
+        cost += step.cost
+        step.run(tx, writer)
+      }
+    }
+    work.update(write, () => {
+      for (const owner of owners) retry(owner)
+    })
+    return cost
+  }
+  await work.inBatches(() => next.done !== true, writeBatch)
+  if (next.done !== true) retry(next.value.owner)
+}

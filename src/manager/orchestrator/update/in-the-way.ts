@@ -1,0 +1,19 @@
+import type { Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import { isDead } from '../spec.js'
+
+/** The scheduler's answer: whether `task` would fit on the node of `old` if `old` were gone. */
+export type FitsInsteadOf = (task: Task, old: Task) => boolean
+
+/**
+ * Whether only the old task keeps a new one from its node, for example because both need the same port. With
+ * start-first, such a slot would wait forever, as it does in Docker.
+ */
+export function isInTheWay(old: Task, wanted: Task, fitsInsteadOf: FitsInsteadOf): boolean {
+  return isRefused(wanted) && !isDead(old) && fitsInsteadOf(wanted, old)
+}
+
+/** The scheduler has looked for a node, and found none. */
+export function isRefused({ status }: Task): boolean {
+  return status.state === TaskState.Pending && status.err !== undefined && status.err !== ''
+}

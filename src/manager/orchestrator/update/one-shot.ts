@@ -1,0 +1,35 @@
+import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import type { View } from '../../../store/schema.js'
+import { shouldRestart, stableMs } from '../restart/policy.js'
+import { newestTask } from '../slot.js'
+
+/**
+ * Whether a task of an update has done its work by exiting with 0, as a migration does. Docker counts every early end
+ * as a failure. Skep does so only if the task replaces one that was serving, because the service is then down.
+ * @param slotTasks all tasks of its slot.
+ */
+export function hasDoneItsWork(
+  view: View,
+  service: Service,
+  task: Task,
+  slotTasks: readonly Task[],
+): boolean {
+  if (task.status.state !== TaskState.Complete || shouldRestart(task)) return false
+  const { slots = 1, idle = 0 } = service.updateStatus?.rollout ?? {}
+  return idle >= slots || (slots === 1 && replacesFailing(task, slotTasks)) || isAwaited(view, service)
+}
+
+/** A task in a restart loop runs at times, but it does not serve. */
+function replacesFailing(task: Task, slotTasks: readonly Task[]): boolean {
+  const former = newestTask(slotTasks.filter(({ specVersion }) => specVersion !== task.specVersion))
+  if (former === undefined) return false
+  return (former.restart?.quickFailures ?? 0) > 0 && madeAtMs(task) - madeAtMs(former) < stableMs
+}
+
+function isAwaited(view: View, { spec }: Service): boolean {
+  return view.services
+    .list()
+    .flatMap(({ dependsOn = [] }) => dependsOn)
+    .some(({ dependsOn, condition }) => dependsOn === spec.Name && condition === 'completed')
+}

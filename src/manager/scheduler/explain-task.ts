@@ -1,0 +1,147 @@
+import type { Env } from '../../env/env.js'
+import { inSlices } from '../../env/turns.js'
+import { userOf } from '../../model/local-volumes.js'
+import { madeAtMs, type Service, type Task } from '../../model/objects.js'
+import type { Strategy } from '../../model/placement.js'
+import { TaskState, taskStateName } from '../../model/task-state.js'
+import type { View } from '../../store/schema.js'
+import { dataLeftBy, stickinessOf, type LeftData } from '../../store/stickiness.js'
+import { ClusterFacts } from './cluster-facts.js'
+import { homesOf, locationText, missingOn, requiredCopies } from './local-data/homes.js'
+import { NodeSet } from './node-set.js'
+import { requirementsOf } from './requirements.js'
+import { taskNameIn, verdictOf, type NodeVerdict } from './verdict.js'
+
+export interface TaskExplanation {
+  /** In one sentence: where the task is, or what keeps it from running. */
+  readonly summary: string
+  /** How nodes that fit are ranked; `swarm`: as Docker does. */
+  readonly strategy: Strategy | 'swarm'
+  /** Where the data is that the task follows: `volume db_data is on node-2`. */
+  readonly localData: readonly string[]
+  readonly dataLeftBehind: readonly LeftData[]
+  /** Sorted by hostname and ID; of a global service only the task's own node. */
+  readonly nodes: readonly NodeVerdict[]
+}
+
+/**
+ * Every node's current verdict on a task. Needs only the store, so any manager can answer. The task's own reservations
+ * do not count against it.
+ */
+export async function explainTask(
+  env: Env,
+  view: View,
+  task: Task,
+  signal: AbortSignal,
+): Promise<TaskExplanation> {
+  const service = view.services.get(task.serviceId ?? '')
+  const nodes = new NodeSet()
+  await inSlices(env, view.nodes.list(), (node) => nodes.setNode(node), signal)
+  const facts = new ClusterFacts(view)
+  const count = (other: Task) => {
+    if (other.id === task.id) return
+    nodes.setTask(other)
+    facts.volumes.setTask(other)
+  }
+  await inSlices(
+    env,
+    view.nodes.list().flatMap(({ id }) => view.tasks.by('node', id)),
+    count,
+    signal,
+  )
+  const wanted = requirementsOf(task, facts)
+  const nameOf = (taskId: string) => taskNameIn(view, taskId)
+  const stickiness = stickinessOf(view, task)
+  const homes = stickiness === 'off' ? [] : homesOf(view, task)
+  const withData = (verdict: NodeVerdict): NodeVerdict => {
+    const missing = stickiness === 'require' ? missingOn(homes, verdict.nodeId) : []
+    const reasons = [
+      ...verdict.reasons,
+      ...missing.map((copy) => ({ filter: 'local data', text: locationText(view, copy) })),
+    ]
+    return { ...verdict, fits: reasons.length === 0, reasons }
+  }
+  const verdicts: NodeVerdict[] = []
+  await inSlices(
+    env,
+    isBound(task, service) ? [...nodes.nodes()].filter(({ node }) => node.id === task.nodeId) : nodes.nodes(),
+    (state) => verdicts.push(withData(verdictOf(state, wanted, nameOf))),
+    signal,
+  )
+  return {
+    summary: summaryOf(task, view, env.nowMs()),
+    strategy: wanted.strategy ?? 'swarm',
+    localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
+    dataLeftBehind: dataLeftBy(view, task.serviceAnnotations.name).filter(
+      ({ replica }) => replica === userOf(task),
+    ),
+    nodes: verdicts.sort(byName),
+  }
+}
+
+/** Why a node could not run the task, even if the task's data and its neighbours moved there. */
+export async function obstaclesOn(
+  env: Env,
+  view: View,
+  task: Task,
+  nodeId: string,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { nodes } = await explainTask(env, view, task, signal)
+  const reasons = nodes.find((verdict) => verdict.nodeId === nodeId)?.reasons ?? []
+  return reasons
+    .filter(({ filter }) => !['local data', 'affinity', 'ready'].includes(filter))
+    .map(({ text }) => text)
+}
+
+/** Tasks of global services are made for one node. */
+function isBound({ slot, nodeId }: Task, service: Service | undefined): boolean {
+  const { Global, GlobalJob } = service?.spec.Mode ?? {}
+  return nodeId !== undefined && slot === 0 && (Global !== undefined || GlobalJob !== undefined)
+}
+
+function byName(a: NodeVerdict, b: NodeVerdict): number {
+  if (a.hostname !== b.hostname) return a.hostname < b.hostname ? -1 : 1
+  return a.nodeId < b.nodeId ? -1 : 1
+}
+
+function summaryOf(task: Task, view: View, nowMs: number): string {
+  const { status, desiredState, nodeId } = task
+  const node = view.nodes.get(nodeId ?? '')
+  const where = nodeId === undefined ? '' : ` on ${node?.description?.Hostname || nodeId}`
+  const why = status.err ?? ''
+  const { waitsFor, specVersion } = view.services.get(task.serviceId ?? '') ?? {}
+  if (status.state === TaskState.New) return `waits for its addresses and ports${why && `: ${why}`}`
+  if (status.state === TaskState.Pending) {
+    if (desiredState > TaskState.Complete) return 'is not to run any more'
+    return waitsFor ?? `waits for a node${why && `: ${why}`}`
+  }
+  const what = status.state === TaskState.Running ? 'runs' : `is ${taskStateName(status.state)}`
+  if (desiredState === TaskState.Ready && why === '') return `${what}${where} ${startOf(task, view, nowMs)}`
+  const isOutdated = status.state === TaskState.Running && task.specVersion !== specVersion
+  if (waitsFor !== undefined && isOutdated) return `${what}${where}, and its update ${waitsFor}`
+  const more = [status.message, why].filter((text) => text !== '' && text !== 'started').join(': ')
+  return `${what}${where}${more === '' ? '' : ` (${more})`}`
+}
+
+/** Reason why a ready task has not started: its restart delay, or the task before it still runs. */
+function startOf(task: Task, view: View, nowMs: number): string {
+  // Both of these are cluster time.
+  const delayMs = (task.notBeforeMs ?? 0) - madeAtMs(task)
+  const waitMs = task.createdAtMs + delayMs - nowMs
+  if (waitMs <= 0) return 'and starts when the task before it has stopped'
+  const when = `and starts in ${Math.ceil(waitMs / 1000)} s`
+  const err = taskBefore(task, view)?.status.err ?? ''
+  return err === '' ? when : `${when}, since the task before it ended with: ${err}`
+}
+
+/** The one that had the slot of a replicated service, or the node of a global one, until this task was made. */
+function taskBefore({ id, serviceId, slot, nodeId }: Task, view: View): Task | undefined {
+  return view.tasks
+    .by('service', serviceId ?? '')
+    .filter((other) => other.id !== id && other.slot === slot && (slot !== 0 || other.nodeId === nodeId))
+    .reduce<Task | undefined>(
+      (newest, other) => (newest === undefined || madeAtMs(other) > madeAtMs(newest) ? other : newest),
+      undefined,
+    )
+}

@@ -1,0 +1,25 @@
+import { constrainedValue, constraintHolds, nodeMatches, type Constraint } from '../../../model/constraint.js'
+import type { Node } from '../../../model/objects.js'
+import type { Filter } from './filter.js'
+
+export const constraints: Filter = {
+  name: 'constraints',
+  dependsOn: 'node',
+  concerns: ({ constraints: wanted }) => wanted.length > 0,
+  passes: ({ node }, { constraints: wanted }) => nodeMatches(wanted, node),
+  key: ({ constraints: wanted }) => wanted,
+  summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
+  explain: ({ node }, { constraints: wanted }) =>
+    wanted
+      .filter((constraint) => !constraintHolds(constraint, node))
+      .map((constraint) => mismatch(constraint, node)),
+}
+
+/** `label zone is eu, wanted us`. */
+function mismatch({ key, operator, value }: Constraint, node: Node): string {
+  const actual = constrainedValue(key, node)
+  if (actual === undefined) return `nothing is called ${key}, which is wanted to be ${value}`
+  const name = key.replace(/^node\.labels\./i, 'label ').replace(/^engine\.labels\./i, 'engine label ')
+  const is = actual === '' ? 'is not set' : `is ${actual}`
+  return `${name.replace(/^node\./i, '')} ${is}, wanted ${operator === '==' ? value : `other than ${value}`}`
+}

@@ -1,0 +1,20 @@
+import { features, nodeHasFeature, nodeVersion } from '../../../model/cluster-version.js'
+import type { Filter } from './filter.js'
+
+/** An older skepd would ignore the parts of a task that it does not know. */
+export const version: Filter = {
+  name: 'version',
+  dependsOn: 'node',
+  concerns: (wanted) => wanted.features.length > 0,
+  passes: ({ node }, wanted) => wanted.features.every((feature) => nodeHasFeature(node, feature)),
+  key: (wanted) => wanted.features,
+  summary: (nodes) => `skepd needs an upgrade on ${nodes}`,
+  explain: ({ node }, wanted) =>
+    wanted.features
+      .filter((feature) => !nodeHasFeature(node, feature))
+      .map((feature) => features[feature])
+      .map(
+        ({ title, since }) =>
+          `${title} needs cluster version ${since}, but the node supports only ${nodeVersion(node)}: upgrade its skepd`,
+      ),
+}

@@ -1,0 +1,65 @@
+import { isOnDataPath } from '../../model/data-path.js'
+import { hasDataMounts } from '../../model/local-volumes.js'
+import type { Task } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import { stickinessOf } from '../../store/stickiness.js'
+import { ClusterFacts } from './cluster-facts.js'
+import { failingFilter } from './filters/index.js'
+import { homesOf, missingOn } from './local-data/homes.js'
+import { loadOf } from './node-info.js'
+import { NodeSet } from './node-set.js'
+import { requirementsOf } from './requirements.js'
+
+/** Whether stopping `old` would let the waiting `task` run on the node of `old`. */
+export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
+  const { nodeId = '' } = old
+  if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
+  // Such a task may also wait for its data, or for another task to stop. Then stopping `old` would not help.
+  const stopping = stoppingOn(view, nodeId)
+  if (belongsElsewhere(view, task, nodeId) || fitsWithout(view, task, nodeId, stopping)) return false
+  return fitsWithout(view, task, nodeId, [old, ...stopping])
+}
+
+/** The tasks of a node that were told to stop, but still hold their resources. */
+export function stoppingOn(view: View, nodeId: string): readonly Task[] {
+  return view.tasks.by('node', nodeId).filter((task) => loadOf(task)?.active === false)
+}
+
+/**
+ * Whether `task` would pass all filters on a node if `others` were gone. Reads only the nodes and tasks that can change
+ * the answer, so it is fast enough for a transaction.
+ */
+export function fitsWithout(view: View, task: Task, nodeId: string, others: readonly Task[]): boolean {
+  const facts = new ClusterFacts(view)
+  const wanted = requirementsOf(task, facts)
+  const gone = new Set(others.map(({ id }) => id))
+  const stays = ({ id }: Task) => !gone.has(id)
+  const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
+
+  // Affinity asks whether a service runs anywhere, so one task of each is enough.
+  const partners = wanted.affinity
+    .flatMap(({ services }) => [...services])
+    .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])
+  const volumeUsers = view.volumes.list().flatMap(({ id }) => view.tasks.by('volume', id))
+  const nodes = new NodeSet()
+  for (const node of [
+    view.nodes.get(nodeId),
+    view.nodes.list().find(isOnDataPath),
+    ...partners.map((partner) => view.nodes.get(partner.nodeId ?? '')),
+  ]) {
+    if (node !== undefined) nodes.setNode(node)
+  }
+  for (const other of [...view.tasks.by('node', nodeId).filter(stays), ...partners]) nodes.setTask(other)
+  for (const other of volumeUsers.filter(stays)) facts.volumes.setTask(other)
+
+  const state = nodes.get(nodeId)
+  return state !== undefined && failingFilter(state, wanted) === undefined
+}
+
+function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {
+  const stickiness = stickinessOf(view, task)
+  if (stickiness === 'off') return false
+  return missingOn(homesOf(view, task), nodeId).some(
+    (copy) => stickiness === 'require' || fitsWithout(view, task, copy.nodeId, stoppingOn(view, copy.nodeId)),
+  )
+}

@@ -1,0 +1,80 @@
+import { dataMountsOf, userOf, volumeKey } from '../../../model/local-volumes.js'
+import type { Task } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+
+/** The tasks with data mounts. Each one may need another node, so they wait one by one instead of in groups. */
+export class DataTasks {
+  readonly #waiting = new Map<string, Task>()
+  /** IDs of the waiting tasks that the current round has not tried yet. */
+  readonly #due = new Set<string>()
+  /** `NodeSet.improvements` at the start of the round. Undefined after another change that calls for a new round. */
+  #triedAt: number | undefined
+  readonly #placed = new Map<string, Map<string, Task>>()
+  /** The keys in `#placed`, by task ID. */
+  readonly #keys = new Map<string, readonly string[]>()
+
+  get waiting(): number {
+    return this.#waiting.size
+  }
+
+  /** Tasks that have a node, by `volumeKey` or by `userOf`. */
+  placed(key: string): readonly Task[] {
+    return [...(this.#placed.get(key)?.values() ?? [])]
+  }
+
+  set(task: Task): void {
+    this.delete(task.id)
+    if (task.status.state >= TaskState.Assigned) this.#place(task)
+    else if (task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete) {
+      this.#waiting.set(task.id, task)
+      this.#due.add(task.id)
+    }
+  }
+
+  /** Counts a task on the node that was just chosen for it, before the commit. */
+  assume(task: Task, nodeId: string): void {
+    this.set({ ...task, nodeId, status: { ...task.status, state: TaskState.Assigned } })
+  }
+
+  delete(taskId: string): void {
+    this.#waiting.delete(taskId)
+    this.#due.delete(taskId)
+    const keys = this.#keys.get(taskId)
+    if (keys === undefined) return
+    for (const key of keys) {
+      const tasks = this.#placed.get(key)
+      tasks?.delete(taskId)
+      if (tasks?.size === 0) this.#placed.delete(key)
+    }
+    this.#keys.delete(taskId)
+    this.retry()
+  }
+
+  /** Something has changed that waiting tasks may depend on. */
+  retry(): void {
+    this.#triedAt = undefined
+  }
+
+  /** Whether `next` would return a task. */
+  hasDue(improvements: number): boolean {
+    return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
+  }
+
+  /** The next task to try. @param improvements see `NodeSet`. */
+  next(improvements: number): Task | undefined {
+    if (this.#due.size === 0 && this.#triedAt !== improvements) {
+      this.#triedAt = improvements
+      for (const id of this.#waiting.keys()) this.#due.add(id)
+    }
+    const [id = ''] = this.#due
+    this.#due.delete(id)
+    return this.#waiting.get(id)
+  }
+
+  #place(task: Task): void {
+    const keys = [userOf(task), ...dataMountsOf(task).map(volumeKey)]
+    this.#keys.set(task.id, keys)
+    for (const key of keys)
+      this.#placed.set(key, (this.#placed.get(key) ?? new Map<string, Task>()).set(task.id, task))
+  }
+}

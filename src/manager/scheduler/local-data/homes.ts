@@ -1,0 +1,136 @@
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../../model/constraint.js'
+import {
+  commonVolumeKeys,
+  dataMountsOf,
+  isCurrent,
+  isTemplate,
+  isWithin,
+  serviceOfUser,
+  slotOfUser,
+  userOf,
+  volumeKey,
+  type DataMount,
+} from '../../../model/local-volumes.js'
+import type { LocalVolume, Service, Task } from '../../../model/objects.js'
+import { placementOf } from '../../../model/placement.js'
+import { copiesOf, tasksUsing } from '../../../store/local-volumes.js'
+import type { View } from '../../../store/schema.js'
+import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../../store/stickiness.js'
+
+/** The copies of one volume that a task could use. */
+export interface Home {
+  /** See `volumeKey`. */
+  readonly key: string
+  /** The copy that the task's slot has used before. */
+  readonly own: LocalVolume | undefined
+  /** Whether the task should use the same copy as other users of the volume. */
+  readonly shares: boolean
+  /** The copies of those other users. */
+  readonly shared: readonly LocalVolume[]
+}
+
+/** Where the data of a task is, with one entry for each data mount. */
+export function homesOf(view: View, task: Task): readonly Home[] {
+  const hasOneCopy = wantsOneCopy(
+    view.services.get(task.serviceId ?? '')?.spec.Labels ?? task.serviceAnnotations.labels,
+  )
+  return dataMountsOf(task).map((mount) => {
+    const key = volumeKey(mount)
+    const own = copyUsedBy(view, userOf(task), key) ?? formerPathOf(view, task, mount)
+    const shares =
+      !isTemplate(mount) && (hasOneCopy || sharesByDefault(task, mount)) && !isNonLocal(view, key)
+    const shared = (shares ? copiesOf(view, mount) : []).filter(
+      (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
+    )
+    // A job has no data of its own. It must not back up a copy that the services have left, or have never used.
+    const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
+    if (followsServices && shared.some(hasReplicas))
+      return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
+    return { key, own, shares, shared }
+  })
+}
+
+function hasReplicas({ users }: LocalVolume): boolean {
+  return users.some((user) => slotOfUser(user) !== undefined)
+}
+
+/** The slot's record of a folder above or below a bind mount: `/srv/db/16` has files of `/srv/db`. */
+function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
+  if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
+  return view.localVolumes
+    .by('user', userOf(task))
+    .find(
+      ({ type, source }) =>
+        type === 'bind' && (isWithin(source, mount.source) || isWithin(mount.source, source)),
+    )
+}
+
+/** The copies of which a task with `skep.sticky=require` must use one. Empty if the volume is new. */
+export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
+  return own === undefined ? shared : [own]
+}
+
+/** A copy of each volume whose data a task would not find on the node. */
+export function missingOn(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
+  return homes
+    .map(requiredCopies)
+    .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
+}
+
+/** `volume db_data is on node-2`. */
+export function locationText(view: View, copy: LocalVolume): string {
+  return `${volumeKey(copy)} is on ${hostnameOfCopy(view, copy)}`
+}
+
+/** Services that must run on one node, because each shares a volume with another one. */
+export interface VolumeGroup {
+  /** The keys of all their volumes. */
+  readonly keys: readonly string[]
+  readonly constraints: readonly Constraint[]
+}
+
+/** The group of a task's service. Empty unless the service has `skep.volume-copies=one` and shares a volume. */
+export function volumeGroupOf(view: View, task: Task): VolumeGroup {
+  const isMember = ({ spec }: Service) => wantsOneCopy(spec.Labels)
+  const first = view.services.get(task.serviceId ?? '')
+  const members = new Set(first !== undefined && isMember(first) ? [first] : [])
+  const keys = new Set<string>()
+  // The iteration also visits the members that it adds.
+  for (const { spec } of members) {
+    for (const key of commonVolumeKeys(spec)) {
+      if (keys.has(key) || isNonLocal(view, key)) continue
+      keys.add(key)
+      for (const other of view.services.by('localVolume', key).filter(isMember)) members.add(other)
+    }
+  }
+  if (members.size < 2) return { keys: [], constraints: [] }
+  const constraints = [...members].flatMap(
+    ({ spec }) => tryParseConstraints(spec.TaskTemplate?.Placement?.Constraints) ?? [],
+  )
+  return { keys: [...keys], constraints }
+}
+
+function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
+  return placementOf(labels).volumeCopies === 'one'
+}
+
+/**
+ * Replicas that mount one name spread, as in Docker, so only the first one joins other services. A host path connects
+ * no services, because unrelated ones often mount the same path.
+ */
+function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
+  const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
+  return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
+}
+
+/** False if another replica of the service uses the copy, or if the task's constraints ask for another node. */
+function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
+  const node = view.nodes.get(copy.nodeId)
+  const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []
+  if (node !== undefined && !nodeMatches(constraints, node)) return false
+  const users = [...copy.users, ...tasksUsing(view, copy, copy.nodeId).map(userOf)]
+  const hasData = copyUsedBy(view, userOf(task), volumeKey(copy)) !== undefined
+  return users
+    .filter((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
+    .every((user) => !hasData && succeeds(view, task, user))
+}

@@ -1,0 +1,202 @@
+import type { Node, Task } from '../../model/objects.js'
+import type { GenericResource } from '../../model/spec/index.js'
+import { TaskState } from '../../model/task-state.js'
+import { poolOf, remainingPool, type GenericPool } from './generic-resources.js'
+import { hostPortsOf, type HostModePort } from './requirements.js'
+
+/** The resources that one task uses on its node. */
+export interface Load {
+  readonly taskId: string
+  readonly nodeId: string
+  readonly serviceId: string | undefined
+  /** Whether it is meant to run, and so counts where tasks are spread. */
+  readonly active: boolean
+  readonly nanoCpus: number
+  readonly memoryBytes: number
+  readonly generics: readonly GenericResource[]
+  readonly hostPorts: readonly HostModePort[]
+  /** Where it is in `NodeInfo.loads`, which keeps it. */
+  position: number
+}
+
+const none: readonly never[] = []
+
+/**
+ * The load of a task that is on a node, or undefined for one that is not, or not any more. Reservations
+ * and ports are held until the task was seen to stop, whatever is wanted of it.
+ */
+export function loadOf(task: Task): Load | undefined {
+  if (task.nodeId === undefined) return undefined
+  if (task.status.state < TaskState.Assigned || task.status.state > TaskState.Running) return undefined
+  return loadOn(task, task.nodeId, task.assignedGenericResources ?? none)
+}
+
+/** The load of a task on a node. */
+export function loadOn(task: Task, nodeId: string, generics: readonly GenericResource[]): Load {
+  const reservations = task.spec.Resources?.Reservations
+  return {
+    taskId: task.id,
+    nodeId,
+    serviceId: task.serviceId,
+    active: task.desiredState <= TaskState.Complete,
+    nanoCpus: reservations?.NanoCPUs ?? 0,
+    memoryBytes: reservations?.MemoryBytes ?? 0,
+    generics,
+    hostPorts: hostPortsOf(task),
+    position: -1,
+  }
+}
+
+/** Whether two loads of one task count the same. A task's spec never changes. */
+export function sameLoad(a: Load, b: Load): boolean {
+  return (
+    a.nodeId === b.nodeId &&
+    a.active === b.active &&
+    a.generics.length === b.generics.length &&
+    a.hostPorts.length === b.hostPorts.length
+  )
+}
+
+/** Total and reserved amount of a resource. */
+export interface Reserved {
+  readonly total: number
+  readonly reserved: number
+}
+
+export interface ResourceUse extends Reserved {
+  /** Below 0 if the node has become smaller. */
+  readonly free: number
+}
+
+/** Facts about other nodes that a node's filters need. */
+export interface Neighbours {
+  /** The nodes with tasks of a service that are meant to run, and how many. */
+  activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>
+  /** Whether any node can carry overlay networks. */
+  readonly isDataPathInUse: boolean
+}
+
+/** A node with what its tasks leave of it. Changed by `NodeSet` alone. */
+export class NodeInfo {
+  node: Node
+  /** Order among equals. */
+  readonly order: number
+  /** Changes whenever something of the node itself does that a filter looks at. */
+  eligibility = 0
+  removed = false
+  freeNanoCpus = 0
+  freeMemoryBytes = 0
+  freeGenerics: GenericPool = new Map()
+  /** Tasks that are meant to run here. */
+  active = 0
+  readonly #loads: Load[] = []
+  readonly #neighbours: Neighbours
+  readonly #portUsers = new Map<string, number>()
+
+  constructor(node: Node, order: number, neighbours: Neighbours) {
+    this.node = node
+    this.order = order
+    this.#neighbours = neighbours
+    this.recount()
+  }
+
+  get nanoCpus(): Reserved {
+    const total = this.node.description?.Resources?.NanoCPUs ?? 0
+    return { total, reserved: total - this.freeNanoCpus }
+  }
+
+  get memoryBytes(): Reserved {
+    const total = this.node.description?.Resources?.MemoryBytes ?? 0
+    return { total, reserved: total - this.freeMemoryBytes }
+  }
+
+  /** Which part of the node is reserved, 0 to 1: of CPUs or of memory, whichever is the larger part. */
+  get reservedShare(): number {
+    return Math.min(1, Math.max(shareOf(this.nanoCpus), shareOf(this.memoryBytes)))
+  }
+
+  get isDataPathInUse(): boolean {
+    return this.#neighbours.isDataPathInUse
+  }
+
+  activeOf(serviceId: string): number {
+    return this.#neighbours.activeByNode(serviceId).get(this) ?? 0
+  }
+
+  /** Whether tasks of a service are meant to run on any node. */
+  isAnywhere(serviceId: string): boolean {
+    return this.#neighbours.activeByNode(serviceId).size > 0
+  }
+
+  /** Whether tasks of one of the services are meant to run here. */
+  hasAnyOf(services: ReadonlySet<string>): boolean {
+    if (services.size > this.#loads.length)
+      return this.#loads.some(({ active, serviceId = '' }) => active && services.has(serviceId))
+    for (const id of services) if (this.activeOf(id) > 0) return true
+    return false
+  }
+
+  usesHostPort(protocol: string, port: number): boolean {
+    return this.#portUsers.has(`${protocol}/${port}`)
+  }
+
+  /** Of all tasks here, in no order. */
+  get loads(): readonly Load[] {
+    return this.#loads
+  }
+
+  add(load: Load): void {
+    load.position = this.#loads.length
+    this.#loads.push(load)
+    this.#count(load, 1)
+  }
+
+  /** @param load the very one that was added. */
+  delete(load: Load): void {
+    const last = this.#loads.pop()
+    if (last !== undefined && last !== load) {
+      last.position = load.position
+      this.#loads[load.position] = last
+    }
+    this.#count(load, -1)
+  }
+
+  /** Anew from what the node describes, which may have changed. */
+  recount(): void {
+    const offered = this.node.description?.Resources
+    this.freeNanoCpus = offered?.NanoCPUs ?? 0
+    this.freeMemoryBytes = offered?.MemoryBytes ?? 0
+    for (const load of this.#loads) {
+      this.freeNanoCpus -= load.nanoCpus
+      this.freeMemoryBytes -= load.memoryBytes
+    }
+    this.#countGenerics()
+  }
+
+  #count(load: Load, sign: 1 | -1): void {
+    this.freeNanoCpus -= sign * load.nanoCpus
+    this.freeMemoryBytes -= sign * load.memoryBytes
+    if (load.generics.length > 0) this.#countGenerics()
+    for (const { protocol, port } of load.hostPorts) addTo(this.#portUsers, `${protocol}/${port}`, sign)
+    if (load.active) this.active += sign
+  }
+
+  #countGenerics(): void {
+    const offered = poolOf(this.node.description?.Resources?.GenericResources ?? [])
+    this.freeGenerics = remainingPool(
+      offered,
+      this.#loads.map(({ generics }) => generics),
+    )
+  }
+}
+
+function shareOf({ total, reserved }: Reserved): number {
+  if (total > 0) return Math.max(0, reserved / total)
+  return reserved > 0 ? 1 : 0
+}
+
+export function addTo<K>(counts: Map<K, number>, key: K, amount: number): void {
+  const count = (counts.get(key) ?? 0) + amount
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
+}

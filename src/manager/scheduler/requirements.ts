@@ -1,0 +1,196 @@
+import { isDockerSocket } from '../../model/docker-socket.js'
+import type { Feature } from '../../model/cluster-version.js'
+import { tryParseConstraints, type Constraint } from '../../model/constraint.js'
+import { usesLocalImage } from '../../model/local-images.js'
+import type { Task } from '../../model/objects.js'
+import { placementOf, spreadDescriptors, type AffinityTerm, type Strategy } from '../../model/placement.js'
+import { shippedFilesLabel } from '../../model/shipped-files.js'
+import type { Platform } from '../../model/spec/index.js'
+import type { ClusterFacts } from './cluster-facts.js'
+import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
+
+/** A driver that a node must have: kind as in `PluginDescription.Type`. */
+export interface RequiredPlugin {
+  readonly type: 'Network' | 'Volume' | 'Log'
+  readonly name: string
+}
+
+export interface HostModePort {
+  readonly protocol: string
+  readonly port: number
+}
+
+/** Services beside whose tasks a task must run, or must not. */
+export interface AffinityTarget {
+  /** By ID. */
+  readonly services: ReadonlySet<string>
+  /** For people. */
+  readonly text: string
+}
+
+/** All that one task asks of its node. Tasks of one service and spec version ask the same. */
+export interface Requirements {
+  readonly nanoCpus: number
+  readonly memoryBytes: number
+  /** How many of each kind, sorted by kind. */
+  readonly generics: ReadonlyMap<string, number>
+  readonly plugins: readonly RequiredPlugin[]
+  readonly constraints: readonly Constraint[]
+  /** Any of them will do; none given: all will. */
+  readonly platforms: readonly Platform[]
+  /** Features that the node's skepd must have. */
+  readonly features: readonly Feature[]
+  /** Which networks between the nodes it joins, the routing mesh included. */
+  readonly overlay: 'none' | 'plain' | 'encrypted'
+  readonly hostPorts: readonly HostModePort[]
+  /** 0 = no limit. */
+  readonly maxReplicas: number
+  readonly serviceId: string | undefined
+  /** Labels to spread over, such as `node.labels.dc`, outermost first. */
+  readonly spreadOver: readonly string[]
+  /** How nodes that fit are ranked; undefined: as Swarm does. */
+  readonly strategy: Strategy | undefined
+  /** Each target must have a task on the node. A service that names itself can place its first task anywhere. */
+  readonly affinity: readonly AffinityTarget[]
+  /** No target may have a task on the node. */
+  readonly antiAffinity: readonly AffinityTarget[]
+  /** The same as preferences: they rank the nodes that pass. */
+  readonly preferredAffinity: readonly AffinityTarget[]
+  readonly preferredAntiAffinity: readonly AffinityTarget[]
+  /** Mounts of volumes of the cluster, and where to look for those. */
+  readonly mounts: readonly ClusterMount[]
+  readonly volumes: VolumeSet
+}
+
+/** Skep's own data plane carries these; an engine need not know them. */
+const ownNetworkDrivers = new Set(['overlay', 'bridge', 'host'])
+
+/** Which nodes of one class are looked for in which order: emptiest first by tasks, or by what is reserved. */
+export function ordersByShare(strategy: Strategy | undefined): boolean {
+  return strategy === 'spread' || strategy === 'binpack'
+}
+
+/** A task's requirements for its node. */
+export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
+  const { Resources, Placement } = task.spec
+  const reservations = Resources?.Reservations
+  // Should constraints not parse, Docker's scheduler ignores them as a whole.
+  const constraints = tryParseConstraints(Placement?.Constraints) ?? []
+  return {
+    nanoCpus: reservations?.NanoCPUs ?? 0,
+    memoryBytes: reservations?.MemoryBytes ?? 0,
+    generics: genericsOf(task),
+    plugins: requiredPlugins(task, facts),
+    constraints,
+    platforms: Placement?.Platforms ?? [],
+    features: featuresOf(task).filter((feature) => facts.hasFeature(feature)),
+    overlay: overlayOf(task, facts),
+    hostPorts: hostPortsOf(task),
+    maxReplicas: Placement?.MaxReplicas ?? 0,
+    serviceId: task.serviceId,
+    spreadOver: spreadDescriptors(Placement?.Preferences),
+    ...affinityOf(task, facts),
+    mounts: clusterMountsOf(task),
+    volumes: facts.volumes,
+  }
+}
+
+/** Features without which a node would not run the task as specified. */
+function featuresOf({ spec, serviceAnnotations }: Task): readonly Feature[] {
+  const mounts = spec.ContainerSpec?.Mounts ?? []
+  const needed: Feature[] = []
+  if (mounts.some(({ Source = '' }) => isDockerSocket(Source))) needed.push('socketMounts')
+  if (usesLocalImage(serviceAnnotations.labels)) needed.push('localImages')
+  if (spec.ContainerSpec?.Labels?.[shippedFilesLabel] !== undefined) needed.push('shippedFiles')
+  return needed
+}
+
+type AffinityRequirements = Pick<
+  Requirements,
+  'strategy' | 'affinity' | 'antiAffinity' | 'preferredAffinity' | 'preferredAntiAffinity'
+>
+
+const noAffinity: readonly AffinityTarget[] = []
+
+/** By the labels that the service has now: its tasks may be older. */
+function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
+  const service = facts.service(task.serviceId)
+  const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
+  const keptAwayBy = service === undefined ? noServices : facts.keptAwayBy(service)
+  if (affinity.length + antiAffinity.length + keptAwayBy.size === 0) {
+    return {
+      strategy,
+      affinity: noAffinity,
+      antiAffinity: noAffinity,
+      preferredAffinity: noAffinity,
+      preferredAntiAffinity: noAffinity,
+    }
+  }
+  const targets = (terms: readonly AffinityTerm[], preferred: boolean) =>
+    terms
+      .filter((term) => term.preferred === preferred)
+      .map(({ selector, text }) => ({ services: facts.selected(selector), text }))
+  const others = Array.from(keptAwayBy, (id) => ({
+    services: new Set([id]),
+    text: `${facts.service(id)?.spec.Name ?? id}, which keeps others away`,
+  }))
+  const named = targets(antiAffinity, false)
+  return {
+    strategy,
+    affinity: targets(affinity, false),
+    // A service that keeps itself apart is named on both sides.
+    antiAffinity: [...named, ...others.filter(({ services }) => !isNamed(named, services))],
+    preferredAffinity: targets(affinity, true),
+    preferredAntiAffinity: targets(antiAffinity, true),
+  }
+}
+
+const noServices: ReadonlySet<string> = new Set()
+
+function isNamed(targets: readonly AffinityTarget[], services: ReadonlySet<string>): boolean {
+  return [...services].every((id) => targets.some((target) => target.services.has(id)))
+}
+
+const noPorts: readonly HostModePort[] = []
+
+/** The host-mode ports with a number: port 0 is the engine's choice and never in the way. */
+export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly HostModePort[] {
+  const ports = task.endpoint?.ports
+  if (ports === undefined || ports.length === 0) return noPorts
+  return ports
+    .filter(({ PublishMode, PublishedPort }) => PublishMode === 'host' && (PublishedPort ?? 0) !== 0)
+    .map(({ Protocol, PublishedPort }) => ({ protocol: Protocol || 'tcp', port: PublishedPort ?? 0 }))
+}
+
+function genericsOf(task: Task): ReadonlyMap<string, number> {
+  const wanted = new Map<string, number>()
+  for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of task.spec.Resources?.Reservations
+    ?.GenericResources ?? []) {
+    const kind = discrete?.Kind ?? named?.Kind
+    if (kind !== undefined) wanted.set(kind, (wanted.get(kind) ?? 0) + (discrete?.Value ?? 1))
+  }
+  return new Map([...wanted].sort(([a], [b]) => (a < b ? -1 : 1)))
+}
+
+function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {
+  const overlays = task.networks
+    .map(({ networkId }) => facts.networkDriver(networkId))
+    .filter((driver) => driver?.name === 'overlay')
+  if (overlays.length === 0) return 'none'
+  return overlays.some((driver) => driver?.options['encrypted'] !== undefined) ? 'encrypted' : 'plain'
+}
+
+function requiredPlugins(task: Task, facts: ClusterFacts): readonly RequiredPlugin[] {
+  const networks = task.networks
+    .map(({ networkId }) => facts.networkDriver(networkId)?.name ?? '')
+    .filter((name) => name !== '' && !ownNetworkDrivers.has(name))
+    .map((name) => ({ type: 'Network', name }) as const)
+  const volumes = (task.spec.ContainerSpec?.Mounts ?? [])
+    .filter(({ Type }) => Type === 'volume')
+    .map(({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Name ?? '')
+    .filter((name) => name !== '' && name !== 'local')
+    .map((name) => ({ type: 'Volume', name }) as const)
+  const log = task.logDriver?.Name ?? ''
+  const logs = log === '' || log === 'none' ? [] : [{ type: 'Log', name: log } as const]
+  return [...networks, ...volumes, ...logs]
+}

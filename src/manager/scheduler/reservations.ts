@@ -1,0 +1,30 @@
+import type { Task } from '../../model/objects.js'
+import type { View } from '../../store/schema.js'
+import { loadOf } from './node-info.js'
+
+interface Reservations {
+  readonly nanoCpus: number
+  readonly memoryBytes: number
+}
+
+/** By the list of a node's tasks, which is the same object for as long as none of them changes. */
+const known = new WeakMap<readonly Task[], Reservations>()
+
+/** Resources that the tasks on a node have reserved. */
+export function reservedOn(view: Pick<View, 'tasks'>, nodeId: string): Reservations {
+  const tasks = view.tasks.by('node', nodeId)
+  const reservations = known.get(tasks) ?? sum(tasks)
+  known.set(tasks, reservations)
+  return reservations
+}
+
+function sum(tasks: readonly Task[]): Reservations {
+  let nanoCpus = 0
+  let memoryBytes = 0
+  for (const task of tasks) {
+    const load = loadOf(task)
+    nanoCpus += load?.nanoCpus ?? 0
+    memoryBytes += load?.memoryBytes ?? 0
+  }
+  return { nanoCpus, memoryBytes }
+}

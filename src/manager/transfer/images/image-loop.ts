@@ -1,0 +1,196 @@
+import { errorText } from '../../../model/errors.js'
+import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
+import type { Node } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import { setHolder, takesImageCalls } from '../../../store/local-images.js'
+import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Commit, Tx } from '../../../store/store.js'
+import { ImageCopy, type ImageContext } from './copy.js'
+import { awaitedDigest, imageUse, wantedCopies, type ImageUse } from './plan.js'
+import { SharedExports } from './shared-exports.js'
+import { Sweeper } from './sweeper.js'
+
+/** All copies cross the leader. Spare copies leave room for those that somebody waits for. */
+const maxCopies = { task: 4, update: 4, spare: 2 } as const
+const firstRetryMs = 2000
+const maxRetryMs = 60_000
+/** Holders need a few seconds to reconnect after an election. Then waiting tasks are rejected. */
+const failuresUntilRejection = 3
+/** A task that still prepares after so long makes the leader ask its node again. */
+const confirmedForMs = 5000
+const tickEveryMs = 1000
+
+/** The last attempt for one image and node. */
+interface Outcome {
+  /** In a row. 0 after a success. */
+  readonly failures: number
+  /** Monotonic ms. */
+  readonly nextAtMs: number
+}
+
+/** Brings local images to the nodes that need them. A copy can take long, so ticks only start and abort copies. */
+class ImageLoop implements Loop {
+  readonly name = 'local images'
+  hasWork = false
+  readonly #context: ImageContext
+  readonly #wake: () => void
+  readonly #sweeper: Sweeper
+  /** Both by `keyOf`. */
+  readonly #copies = new Map<string, ImageCopy>()
+  readonly #outcomes = new Map<string, Outcome>()
+  #use: ImageUse | undefined
+  #cancelTimer: () => void = () => undefined
+
+  constructor(context: ImageContext, wake: () => void) {
+    this.#context = context
+    this.#wake = wake
+    this.#sweeper = new Sweeper(context, wake)
+  }
+
+  start(): void {
+    this.hasWork = true
+  }
+
+  onCommit({ changes }: Commit): void {
+    const hasImages = this.#context.store.view.localImages.size > 0
+    for (const change of changes) {
+      if (mayChangeUse(change)) this.#use = undefined
+      if (!hasImages) continue
+      const task = change.table === 'tasks' ? change.after : undefined
+      this.hasWork ||=
+        change.table !== 'tasks' || (task !== undefined && localDigestOfTask(task) !== undefined)
+    }
+  }
+
+  async tick(): Promise<void> {
+    this.hasWork = false
+    this.#cancelTimer()
+    const { env, store } = this.#context
+    const { view } = store
+    for (const copy of this.#copies.values()) {
+      // A tunnel to a frozen or unplugged node would not fail by itself.
+      const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
+      if (nodes.some((node) => node === undefined || !takesImageCalls(node))) copy.abort()
+    }
+    if (view.localImages.size === 0) return
+    this.#cancelTimer = env.after(tickEveryMs, this.#wake)
+    const use = (this.#use ??= imageUse(view))
+    this.#startCopies(use)
+    this.#sweeper.startDue(use.digests)
+    await this.#dropRecords(use)
+  }
+
+  stop(): void {
+    this.#cancelTimer()
+    this.#sweeper.stop()
+    for (const copy of this.#copies.values()) copy.abort()
+  }
+
+  #startCopies(use: ImageUse): void {
+    const { env, store } = this.#context
+    const nowMs = env.monotonicMs()
+    // Old failures must outlive their pause, or the count would start again.
+    for (const [key, { nextAtMs }] of this.#outcomes)
+      if (nowMs > nextAtMs + 10 * maxRetryMs) this.#outcomes.delete(key)
+    const failuresOf = (digest: string, nodeId: string) =>
+      this.#outcomes.get(keyOf(digest, nodeId))?.failures ?? 0
+    for (const { digest, nodeId, reason } of wantedCopies(store.view, use, failuresOf)) {
+      const key = keyOf(digest, nodeId)
+      const node = store.view.nodes.get(nodeId)
+      const isDue = nowMs >= (this.#outcomes.get(key)?.nextAtMs ?? 0)
+      if (node === undefined || !isDue || this.#copies.has(key) || this.#copies.size >= maxCopies[reason])
+        continue
+      void this.#copy(digest, node)
+    }
+  }
+
+  async #copy(digest: string, node: Node): Promise<void> {
+    const { env, store } = this.#context
+    const key = keyOf(digest, node.id)
+    const copy = new ImageCopy(this.#context, digest, node)
+    this.#copies.set(key, copy)
+    try {
+      await copy.run()
+      this.#outcomes.set(key, { failures: 0, nextAtMs: env.monotonicMs() + confirmedForMs })
+    } catch (error) {
+      if (copy.isAborted) return
+      const failures = (this.#outcomes.get(key)?.failures ?? 0) + 1
+      const delayMs = Math.min(firstRetryMs * 2 ** (failures - 1), maxRetryMs)
+      this.#outcomes.set(key, { failures, nextAtMs: env.monotonicMs() + delayMs })
+      const reason = errorText(error)
+      env.log.warn({ image: digest, node: node.id, err: reason }, 'cannot copy an image; retrying later')
+      // If leadership is lost, the next leader tries the copy again.
+      await Promise.allSettled([
+        store.update((tx) => {
+          noteFailure(tx, digest, node.id, reason)
+          if (failures >= failuresUntilRejection) rejectTasks(tx, digest, node.id, reason)
+        }),
+      ])
+    } finally {
+      this.#copies.delete(key)
+      this.#wake()
+    }
+  }
+
+  /** Forgets removed nodes, and images that nobody uses or has. */
+  async #dropRecords({ digests }: ImageUse): Promise<void> {
+    const { store } = this.#context
+    const { view } = store
+    for (const { id, version, holders, failures } of view.localImages.unsorted()) {
+      const gone = [...holders, ...Object.keys(failures)].find(
+        (nodeId) => view.nodes.get(nodeId) === undefined,
+      )
+      if (gone === undefined && (holders.length > 0 || digests.has(id))) continue
+      await store.update((tx) => {
+        if (gone !== undefined) setHolder(tx, id, gone, false)
+        else if (tx.localImages.get(id)?.version === version && !imageUse(tx).digests.has(id))
+          tx.remove('localImages', id)
+      })
+    }
+  }
+}
+
+/** Finding the images in use reads all services and revisions, so other changes must not cause it. */
+function mayChangeUse(change: Commit['changes'][number]): boolean {
+  if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
+  return [change.before, change.after].some(
+    (object) =>
+      object !== undefined &&
+      (usesLocalImage(object.spec.Labels) ||
+        ('previousSpec' in object && usesLocalImage(object.previousSpec?.Labels))),
+  )
+}
+
+function keyOf(digest: string, nodeId: string): string {
+  return `${digest} ${nodeId}`
+}
+
+function noteFailure(tx: Tx, digest: string, nodeId: string, reason: string): void {
+  const failures = tx.localImages.get(digest)?.failures
+  if (failures === undefined || failures[nodeId] === reason) return
+  tx.update('localImages', digest, { failures: { ...failures, [nodeId]: reason } })
+}
+
+/** Ends the tasks as a failed pull would, so that their restart policy and the update's failure action apply. */
+function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): void {
+  for (const task of tx.tasks.by('node', nodeId)) {
+    if (awaitedDigest(task) !== digest) continue
+    const err = `No such image: ${task.spec.ContainerSpec?.Image ?? digest} (${reason})`
+    tx.update('tasks', task.id, {
+      status: {
+        state: TaskState.Rejected,
+        message: 'preparing',
+        err,
+        timestampMs: tx.nowMs,
+        appliedAtMs: tx.clusterMs,
+      },
+    })
+  }
+}
+
+export function imageLoop(openTunnel: ImageContext['openTunnel'], own: ImageContext['own']): LoopFactory {
+  return (env, store, wake) => {
+    const exports = new SharedExports(env, (digest, signal) => own.images.save(digest, signal))
+    return new ImageLoop({ env, store, openTunnel, own, exports }, wake)
+  }
+}

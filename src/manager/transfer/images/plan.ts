@@ -1,0 +1,100 @@
+import { localDigestOf, localDigestOfTask } from '../../../model/local-images.js'
+import type { LocalImage, Node, Task } from '../../../model/objects.js'
+import { hasPlatform } from '../../../model/platform.js'
+import { TaskState } from '../../../model/task-state.js'
+import { awaitedImage, takesImageCalls } from '../../../store/local-images.js'
+import type { View } from '../../../store/store.js'
+
+/** An image survives the loss of any one node. */
+const minCopies = 2
+
+/** The local images of all specs that a service has or can go back to. */
+export interface ImageUse {
+  readonly digests: ReadonlySet<string>
+  readonly serviceIds: ReadonlySet<string>
+}
+
+export interface WantedCopy {
+  readonly digest: string
+  readonly nodeId: string
+  /** `spare`: nothing waits for this copy. */
+  readonly reason: 'task' | 'update' | 'spare'
+}
+
+export function imageUse(view: View): ImageUse {
+  const specs = [
+    ...view.services.unsorted().flatMap(({ id, spec, previousSpec }) => [
+      { serviceId: id, spec },
+      { serviceId: id, spec: previousSpec },
+    ]),
+    ...view.revisions.unsorted(),
+  ].filter(({ spec }) => localDigestOf(spec) !== undefined)
+  const deployed = view.deployments.unsorted().flatMap(({ services }) => services)
+  const all = [...specs.map(({ spec }) => spec), ...deployed]
+  return {
+    digests: new Set(all.flatMap((spec) => localDigestOf(spec) ?? [])),
+    serviceIds: new Set(specs.map(({ serviceId }) => serviceId)),
+  }
+}
+
+/** The digest of the local image that a task waits for on its node, if any. */
+export function awaitedDigest(task: Task): string | undefined {
+  const { state } = task.status
+  const isPreparing = state >= TaskState.Assigned && state <= TaskState.Preparing
+  return isPreparing && task.desiredState <= TaskState.Complete ? localDigestOfTask(task) : undefined
+}
+
+/**
+ * The copies to make, the urgent ones first. A node with a waiting task is listed even if it counts as a holder, because
+ * a user may have removed the image.
+ * @param failuresOf how often in a row a copy has failed. Spare copies then try other nodes.
+ */
+export function wantedCopies(
+  view: View,
+  use: ImageUse,
+  failuresOf: (digest: string, nodeId: string) => number,
+): readonly WantedCopy[] {
+  const nodes = view.nodes.unsorted().filter(takesImageCalls)
+  const reachable = new Set(nodes.map(({ id }) => id))
+  const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
+  const forTasks = services
+    .flatMap(({ id }) => view.tasks.by('service', id))
+    .flatMap((task): WantedCopy[] => {
+      const [digest, nodeId = ''] = [awaitedDigest(task), task.nodeId]
+      return digest === undefined ? [] : [{ digest, nodeId, reason: 'task' }]
+    })
+  const forUpdates = services
+    .flatMap((service) => awaitedImage(view, service) ?? [])
+    .flatMap(({ image, nodes: lacking }) =>
+      lacking.map(({ id }): WantedCopy => ({ digest: image.id, nodeId: id, reason: 'update' })),
+    )
+  const urgent = [...forTasks, ...forUpdates].filter(({ nodeId }) => reachable.has(nodeId))
+  const spare = [...use.digests].flatMap((digest) => {
+    const image = view.localImages.get(digest)
+    if (image?.holders.some((id) => reachable.has(id)) !== true) return []
+    // A node that only reconnects still counts.
+    const holders = image.holders.filter((id) => (view.nodes.get(id)?.status.state ?? 'down') !== 'down')
+    if (holders.length >= minCopies) return []
+    const coming = urgent.filter((copy) => copy.digest === digest && failuresOf(digest, copy.nodeId) === 0)
+    if (new Set([...holders, ...coming.map(({ nodeId }) => nodeId)]).size >= minCopies) return []
+    const keeper = chooseKeeper(image, nodes, (nodeId) => failuresOf(digest, nodeId))
+    return keeper === undefined ? [] : [{ digest, nodeId: keeper.id, reason: 'spare' } as const]
+  })
+  return [...urgent, ...spare]
+}
+
+/** Prefers a node that could run the image and is not about to leave. Managers come first: they are trusted. */
+function chooseKeeper(
+  image: LocalImage,
+  nodes: readonly Node[],
+  failuresOf: (nodeId: string) => number,
+): Node | undefined {
+  const cost = (node: Node) =>
+    8 * failuresOf(node.id) +
+    (hasPlatform(node, [image.platform]) ? 0 : 4) +
+    (node.spec.Availability === 'drain' ? 2 : 0) +
+    (node.role === 'manager' ? 0 : 1)
+  return nodes
+    .filter(({ id }) => !image.holders.includes(id))
+    .sort((a, b) => cost(a) - cost(b) || (a.id < b.id ? -1 : 1))[0]
+}

@@ -1,0 +1,79 @@
+import { withAnySignal } from '../../../env/any-signal.js'
+import { withDeadline } from '../../../env/deadline.js'
+import { errorText } from '../../../model/errors.js'
+import type { Node } from '../../../model/objects.js'
+import { setHolder, takesImageCalls } from '../../../store/local-images.js'
+import { invoke } from '../../../wire/transfer/calls.js'
+import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
+import { imageCalls } from '../../../wire/transfer/image-calls.js'
+
+export const sweepEveryMs = 60_000
+/** For a node that holds an unused image. */
+const cleanUpEveryMs = 10_000
+const maxSweeps = 4
+
+/** Tells nodes which images are in use, and learns which ones they still have. */
+export class Sweeper {
+  readonly #context: ImageContext
+  readonly #wake: () => void
+  readonly #stopped = new AbortController()
+  readonly #running = new Set<string>()
+  /** By node ID, in monotonic ms. */
+  readonly #sweptAtMs = new Map<string, number>()
+
+  /** @param wake is called when a sweep has ended. */
+  constructor(context: ImageContext, wake: () => void) {
+    this.#context = context
+    this.#wake = wake
+  }
+
+  /** Starts the sweeps that are due: on holders, and on managers, where builds happen. */
+  startDue(used: ReadonlySet<string>): void {
+    const { env, store } = this.#context
+    const images = store.view.localImages.unsorted()
+    const holders = new Set(images.flatMap((image) => image.holders))
+    const untidy = new Set(images.flatMap((image) => (used.has(image.id) ? [] : image.holders)))
+    const nowMs = env.monotonicMs()
+    for (const node of store.view.nodes.unsorted()) {
+      const { id, role } = node
+      if (!takesImageCalls(node) || (!holders.has(id) && role !== 'manager')) {
+        this.#sweptAtMs.delete(id)
+        continue
+      }
+      const dueMs = (this.#sweptAtMs.get(id) ?? -Infinity) + (untidy.has(id) ? cleanUpEveryMs : sweepEveryMs)
+      if (nowMs < dueMs || this.#running.has(id) || this.#running.size >= maxSweeps) continue
+      this.#running.add(id)
+      void this.#sweep(node, [...used])
+        .catch((error: unknown) => env.log.debug({ node: id, err: errorText(error) }, 'image sweep failed'))
+        .finally(() => {
+          this.#running.delete(id)
+          this.#sweptAtMs.set(id, env.monotonicMs())
+          this.#wake()
+        })
+    }
+  }
+
+  stop(): void {
+    this.#stopped.abort()
+  }
+
+  async #sweep(node: Node, used: string[]): Promise<void> {
+    const { env, store } = this.#context
+    const before = store.view.localImages.unsorted()
+    const call = { peer: calleeOf(this.#context, node), call: imageCalls.sweep, args: { used } }
+    const held = new Set(
+      await withDeadline(env, callTimeoutMs, (late) =>
+        withAnySignal([late, this.#stopped.signal], (signal) => invoke(call, signal)),
+      ),
+    )
+    const wrong = before.filter(({ id, holders }) => held.has(id) !== holders.includes(node.id))
+    if (wrong.length === 0 || this.#stopped.signal.aborted) return
+    await store.update((tx) => {
+      for (const { id, holders } of wrong) {
+        // A record that has changed for this node meanwhile is newer than the response.
+        const isSame = tx.localImages.get(id)?.holders.includes(node.id) === holders.includes(node.id)
+        if (isSame) setHolder(tx, id, node.id, held.has(id))
+      }
+    })
+  }
+}

@@ -1,0 +1,174 @@
+import type { Duplex } from 'node:stream'
+import { inTime } from '../../../env/deadline.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { SwarmError, errorText, hasCode } from '../../../model/errors.js'
+import { userOf, volumeKey } from '../../../model/local-volumes.js'
+import type { MoveEnd, Task, VolumeMove } from '../../../model/objects.js'
+import { TaskState } from '../../../model/task-state.js'
+import { hasEnded } from '../../../model/volume-move.js'
+import { copyOn, tasksUsing } from '../../../store/local-volumes.js'
+import type { Store, View } from '../../../store/store.js'
+import type { Tx } from '../../../store/transaction.js'
+import { abandonMove, completeMove, holdVolumes, namedVolume } from '../../../store/volume-moves.js'
+import { invoke, relay, type Callee } from '../../../wire/transfer/calls.js'
+import { volumeCalls } from '../../../wire/transfer/volume-calls.js'
+
+const progressEveryMs = 1000
+const stopPollMs = 100
+
+export interface MoverContext {
+  readonly env: Env
+  readonly store: Store
+  /** The scheduler's reasons against running a task on a node. */
+  readonly obstaclesOn: (
+    env: Env,
+    view: View,
+    task: Task,
+    nodeId: string,
+    signal: AbortSignal,
+  ) => Promise<readonly string[]>
+  /** @param purpose for the node's log. */
+  readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
+}
+
+/** One attempt at the current step of a move. Any step can be repeated, also by another leader. */
+export class MoveStep {
+  readonly #context: MoverContext
+  readonly #move: VolumeMove
+  readonly #signal: AbortSignal
+
+  constructor(context: MoverContext, move: VolumeMove, signal: AbortSignal) {
+    this.#context = context
+    this.#move = move
+    this.#signal = signal
+  }
+
+  /**
+   * Does the step and stores the next state. A refusal by a node makes the move fail.
+   * @throws {Error} if the step must be retried. The move shows the reason meanwhile.
+   */
+  async run(): Promise<void> {
+    const move = this.#move
+    if (hasEnded(move)) return this.#cleanUp()
+    try {
+      if (move.state === 'checking') await this.#check()
+      else if (move.state === 'stopping') await this.#awaitStop()
+      else if (move.state === 'copying') await this.#copy()
+      else await this.#install()
+    } catch (cause) {
+      const error = errorText(cause)
+      if (hasCode(cause, 'FailedPrecondition')) return this.#write((tx) => abandonMove(tx, move, error))
+      if (error !== move.error) await this.#write((tx) => tx.update('volumeMoves', move.id, { error }))
+      throw cause
+    }
+  }
+
+  /** Finds what would make the move fail, before any task stops. */
+  async #check(): Promise<void> {
+    const { id: moveId, volumes, from, to, replace } = this.#move
+    const { checkSource, checkTarget } = volumeCalls
+    let totalBytes = 0
+    for (const name of volumes) {
+      await this.#checkUsersFit(name)
+      const facts = await invoke({ peer: this.#peer(from), call: checkSource, args: { name } }, this.#signal)
+      totalBytes += facts.sizeBytes
+      const args = { ...facts, moveId, name, replace, sizeBytes: totalBytes }
+      await invoke({ peer: this.#peer(to), call: checkTarget, args }, this.#signal)
+    }
+    await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes })))
+  }
+
+  /** A task that does not fit on the target would wait, or start on another node without its data. */
+  async #checkUsersFit(name: string): Promise<void> {
+    const { env, store, obstaclesOn } = this.#context
+    const { from, to } = this.#move
+    const users = copyOn(store.view, namedVolume(name), from.nodeId)?.users ?? []
+    for (const task of store.view.tasks.by('localVolume', volumeKey(namedVolume(name)))) {
+      if (task.desiredState > TaskState.Running || !users.includes(userOf(task))) continue
+      const obstacles = await obstaclesOn(env, store.view, task, to.nodeId, this.#signal)
+      if (obstacles.length === 0) continue
+      throw new SwarmError(
+        'FailedPrecondition',
+        `${userOf(task)} cannot run on ${to.hostname}: ${obstacles.join('; ')}`,
+      )
+    }
+  }
+
+  async #awaitStop(): Promise<void> {
+    const { env, store } = this.#context
+    const { id, volumes, from, to } = this.#move
+    for (const end of [from, to]) {
+      while (volumes.some((name) => tasksUsing(store.view, namedVolume(name), end.nodeId).length > 0)) {
+        this.#mustBeReady(end)
+        await sleep(env, stopPollMs, this.#signal)
+      }
+    }
+    await this.#write((tx) => tx.update('volumeMoves', id, { state: 'copying', error: undefined }))
+  }
+
+  async #copy(): Promise<void> {
+    const { id, volumes, from, to } = this.#move
+    let copiedBytes = 0
+    const count = (bytes: number) => (copiedBytes += bytes)
+    const saveProgress = (tx: Tx) => {
+      if (copiedBytes === tx.volumeMoves.get(id)?.copiedBytes) return
+      tx.update('volumeMoves', id, { copiedBytes, error: undefined })
+    }
+    for (const name of volumes) {
+      const args = { moveId: id, name }
+      const source = { peer: this.#peer(from), call: volumeCalls.send, args }
+      const target = { peer: this.#peer(to), call: volumeCalls.receive, args }
+      const copied = relay(source, target, count, this.#signal)
+      while ((await inTime(this.#context.env, progressEveryMs, copied)) === undefined) {
+        await this.#write(saveProgress)
+      }
+    }
+    await this.#write((tx) =>
+      tx.update('volumeMoves', id, { state: 'installing', copiedBytes, error: undefined }),
+    )
+  }
+
+  async #install(): Promise<void> {
+    const { id: moveId, volumes, to, replace } = this.#move
+    const backups: string[] = []
+    for (const name of volumes) {
+      const args = { moveId, name, replace }
+      const { backup } = await invoke({ peer: this.#peer(to), call: volumeCalls.install, args }, this.#signal)
+      if (backup !== undefined) backups.push(backup)
+    }
+    await this.#write((tx) => completeMove(tx, this.#move, backups))
+  }
+
+  async #cleanUp(): Promise<void> {
+    const { id: moveId, volumes, to } = this.#move
+    if (this.#context.store.view.nodes.get(to.nodeId) !== undefined) {
+      for (const name of volumes) {
+        await invoke(
+          { peer: this.#peer(to), call: volumeCalls.cleanUp, args: { moveId, name } },
+          this.#signal,
+        )
+      }
+    }
+    await this.#write((tx) => tx.update('volumeMoves', moveId, { isCleanedUp: true }))
+  }
+
+  #peer(end: MoveEnd): Callee {
+    this.#mustBeReady(end)
+    const purpose = `move of volume ${this.#move.volumes.join(', ')}: ${this.#move.state}`
+    return { name: end.hostname, openTunnel: () => this.#context.openTunnel(end.nodeId, purpose) }
+  }
+
+  #mustBeReady({ nodeId, hostname }: MoveEnd): void {
+    const state = this.#context.store.view.nodes.get(nodeId)?.status.state
+    if (state === undefined) throw new SwarmError('FailedPrecondition', `${hostname} has left the swarm`)
+    if (state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${state}`)
+  }
+
+  /** Writes nothing if a user has cancelled the move meanwhile. */
+  async #write(change: (tx: Tx) => unknown): Promise<void> {
+    this.#signal.throwIfAborted()
+    await this.#context.store.update((tx) => {
+      if (tx.volumeMoves.get(this.#move.id)?.state === this.#move.state) change(tx)
+    })
+  }
+}

@@ -1,0 +1,84 @@
+import { sleep } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import type { VolumeMove } from '../../../model/objects.js'
+import type { Loop, LoopFactory } from '../../../store/loop.js'
+import type { Commit } from '../../../store/store.js'
+import { MoveStep, type MoverContext } from './move-step.js'
+
+const retryDelayMs = 2000
+
+/** Runs the current step of each move. A step can take hours, so ticks only start and abort steps. */
+class VolumeMover implements Loop {
+  readonly name = 'volume mover'
+  hasWork = false
+  readonly #context: MoverContext
+  /** By the ID of the move. */
+  readonly #runs = new Map<string, { readonly basis: string; readonly abort: AbortController }>()
+
+  constructor(context: MoverContext) {
+    this.#context = context
+  }
+
+  start(): void {
+    this.hasWork = true
+  }
+
+  onCommit({ changes }: Commit): void {
+    this.hasWork ||= changes.some(
+      ({ table }) => table === 'volumeMoves' || (table === 'nodes' && this.#runs.size > 0),
+    )
+  }
+
+  tick(): Promise<void> {
+    this.hasWork = false
+    const { env, store } = this.#context
+    for (const [id, { basis, abort }] of this.#runs) {
+      const move = store.view.volumeMoves.get(id)
+      if (move?.isCleanedUp === false && this.#basisOf(move) === basis) continue
+      abort.abort()
+      this.#runs.delete(id)
+    }
+    for (const move of store.view.volumeMoves.list()) {
+      if (move.isCleanedUp || this.#runs.has(move.id)) continue
+      const { id, volumes, state, error } = move
+      env.log.info({ move: id, volumes, state, err: error }, 'volume move: next step')
+      const abort = new AbortController()
+      this.#runs.set(id, { basis: this.#basisOf(move), abort })
+      void this.#runStep(move, abort.signal)
+    }
+    return Promise.resolve()
+  }
+
+  stop(): void {
+    for (const { abort } of this.#runs.values()) abort.abort()
+  }
+
+  /** A step starts again when this changes. A tunnel to a frozen or unplugged node would not fail by itself. */
+  #basisOf({ state, from, to }: VolumeMove): string {
+    const { nodes } = this.#context.store.view
+    return [state, ...[from, to].map(({ nodeId }) => nodes.get(nodeId)?.status.state)].join()
+  }
+
+  /** Retries until the step succeeds or `signal` aborts. */
+  async #runStep({ id, state }: VolumeMove, signal: AbortSignal): Promise<void> {
+    const { env, store } = this.#context
+    while (!signal.aborted) {
+      const move = store.view.volumeMoves.get(id)
+      if (move?.state !== state) return
+      try {
+        await new MoveStep(this.#context, move, signal).run()
+        return
+      } catch (error) {
+        env.log.debug({ move: id, err: errorText(error) }, 'volume move: step was interrupted')
+        await Promise.allSettled([sleep(env, retryDelayMs, signal)])
+      }
+    }
+  }
+}
+
+export function volumeMoverLoop(
+  obstaclesOn: MoverContext['obstaclesOn'],
+  openTunnel: MoverContext['openTunnel'],
+): LoopFactory {
+  return (env, store) => new VolumeMover({ env, store, obstaclesOn, openTunnel })
+}

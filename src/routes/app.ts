@@ -1,0 +1,119 @@
+import { posix } from 'node:path'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
+import type { Env } from '../env/env.js'
+import { limitRequests } from '../env/http-limits.js'
+import type { Backend } from './backend.js'
+import type { RouteContext } from './context.js'
+import { docsRoutes } from './docs/index.js'
+import { schemaController, useOwnCompilers } from './decode/compiler.js'
+import { acceptUpgrades } from './engine.js'
+import { EventHub } from './events/hub.js'
+import type { BrowserGuard } from './http/browsers.js'
+import { sendError } from './http/errors.js'
+import { parseQuery } from './http/query.js'
+import { maxApiVersion, splitVersion } from './http/versions.js'
+import { dockerRoutes } from './index.js'
+import { uiRoutes, type UiOptions } from './ui/index.js'
+import { RemoteContainers } from './remote/remote-containers.js'
+import { WebSockets } from './web-sockets.js'
+
+export interface AppOptions {
+  /** Largest body of a request that Skep reads itself; what goes to the engine has no limit. */
+  readonly bodyLimitBytes?: number
+  /** Absent: every client may use the API. */
+  readonly guard?: BrowserGuard
+  /** Absent: no dashboard. */
+  readonly ui?: UiOptions
+}
+
+/** A config of 1 MB is 1.4 MB of base64. */
+const defaultBodyLimitBytes = 8 * 1024 * 1024
+/** IDs and names in paths; Docker has no limit. */
+const maxPathPartLength = 8192
+
+/**
+ * The HTTP server without a port: every route of Docker's API, with and without a version in front, the
+ * OpenAPI document and its page. It listens to `connection` and `upgrade` of its `server`.
+ */
+export function createApp(env: Env, backend: Backend, options: AppOptions = {}): FastifyInstance {
+  const versions = new WeakMap<IncomingMessage, string>()
+  const closing = new AbortController()
+  const events = new EventHub(env, backend.swarm)
+  const app = Fastify({
+    bodyLimit: options.bodyLimitBytes ?? defaultBodyLimitBytes,
+    exposeHeadRoutes: false,
+    forceCloseConnections: true,
+    schemaController,
+    rewriteUrl: (request) => {
+      const { version, path } = splitVersion(request.url ?? '/')
+      versions.set(request, version)
+      return path
+    },
+    routerOptions: {
+      maxParamLength: maxPathPartLength,
+      querystringParser: (text) => ({ ...parseQuery(text) }),
+    },
+    frameworkErrors: (error, request, reply) => {
+      request.apiVersion = maxApiVersion
+      sendError(env, error, request, reply)
+    },
+    clientErrorHandler: (_error, socket) => {
+      if (socket.writable) {
+        socket.end(
+          'HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request',
+        )
+      } else {
+        socket.destroy()
+      }
+    },
+  })
+  // A client that closes its side after the request still gets its answer.
+  Object.assign(app.server, { httpAllowHalfOpen: true })
+  // dockerd keeps idle connections forever, and sends no `Keep-Alive` header. HTTP/2 forbids that header, so it breaks
+  // proxies that copy it, such as Portainer's agent.
+  app.server.keepAliveTimeout = 0
+  app.server.prependListener('request', (request: IncomingMessage, response: ServerResponse) => {
+    // HTTP/2 forbids `Connection`, too. In HTTP/1.1, `keep-alive` is the default.
+    if (request.httpVersion === '1.1' && response.shouldKeepAlive) response.removeHeader('Connection')
+  })
+  const remote = new RemoteContainers(env, backend.swarm)
+  const webSockets = new WebSockets(env, app.server, backend.swarm, options.guard)
+  acceptUpgrades(env, app.server, backend.engine, remote, webSockets, options.guard)
+  limitRequests(app.server)
+
+  useOwnCompilers(app)
+  app.decorateRequest('apiVersion', maxApiVersion)
+  app.decorateRequest('rawBody', undefined)
+  app.addHook('onRequest', (request, _reply, done) => {
+    request.apiVersion = versions.get(request.raw) ?? maxApiVersion
+    options.guard?.check(request.raw, false)
+    done()
+  })
+  app.setErrorHandler((error, request, reply) => sendError(env, error, request, reply))
+  app.setNotFoundHandler(pageNotFound)
+  app.addHook('preClose', async () => {
+    closing.abort()
+    events.close()
+    webSockets.close()
+  })
+
+  const context: RouteContext = { env, backend, events, remote, closing: closing.signal }
+  app.register(async (scope) => dockerRoutes(scope, context))
+  app.register(async (scope) => docsRoutes(scope, context))
+  const { ui } = options
+  if (ui !== undefined) app.register(async (scope) => uiRoutes(scope, ui))
+  return app
+}
+
+/** Behaviour: moby's router answers every unknown path and verb so, without the standard headers. */
+function pageNotFound({ originalUrl }: FastifyRequest, reply: FastifyReply): FastifyReply {
+  const [path = '', query] = originalUrl.split(/\?(.*)/s)
+  const clean = posix.normalize(path)
+  if (clean !== path) {
+    reply.raw.setHeader('Location', query === undefined ? clean : `${clean}?${query}`)
+    return reply.code(301).send()
+  }
+  reply.raw.setHeader('Content-Type', 'application/json')
+  return reply.code(404).send(Buffer.from('{"message":"page not found"}\n'))
+}

@@ -1,5 +1,0 @@
-export { invoke, relay, serveCall, transferPrefix, type Callee } from './calls.js'
-export { isPlain } from './volumes/engine-volumes.js'
-export { NodeVolumes } from './volumes/node-volumes.js'
-export { volumeCalls, type NodeVolume } from './volumes/protocol.js'
-export { NodeImages } from './images/node-images.js'

@@ -1,0 +1,27 @@
+import type { Readable, Writable } from 'node:stream'
+import { collectBuffers } from '../../env/buffer-garbage.js'
+
+/** Limits the memory of a transfer, and its work in one turn of the event loop. */
+const batchBytes = 512 * 1024
+
+/**
+ * Like `pipe`, but with one write for each turn of the event loop. TLS delivers pieces of 16 KB, and a system call for
+ * each costs more than the encryption. After `to` has closed, it discards the rest.
+ */
+export function pump(from: Readable, to: Writable): void {
+  from.on('data', (chunk: Buffer) => {
+    collectBuffers(chunk.length)
+    if (!to.writable) return
+    if (to.writableCorked === 0) {
+      to.cork()
+      setImmediate(() => to.uncork())
+    }
+    to.write(chunk)
+    if (to.writableLength >= batchBytes) from.pause()
+  })
+  if (from.readableEnded) to.end()
+  else from.once('end', () => to.end())
+  const resume = () => from.resume()
+  to.on('drain', resume).once('close', resume)
+  resume()
+}

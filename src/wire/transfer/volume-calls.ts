@@ -1,0 +1,52 @@
+import { Type, type Static } from 'typebox'
+import { volumeNamePattern } from '../../model/volume-move.js'
+import { defineCall } from './calls.js'
+
+const Name = Type.String({ pattern: volumeNamePattern.source })
+const Bytes = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
+const Labels = Type.Record(Type.String(), Type.String())
+const Nothing = Type.Null()
+const copy = { moveId: Name, name: Name }
+
+const NodeVolumeSchema = Type.Object({
+  name: Type.String(),
+  driver: Type.String(),
+  sizeBytes: Type.Optional(Bytes),
+  /** Names of the standalone containers that mount it, running or not. */
+  containers: Type.Array(Type.String()),
+})
+export type NodeVolume = Static<typeof NodeVolumeSchema>
+
+/** Calls from managers to nodes about volumes. `NodeVolumes` describes each call. Any of them can be repeated. */
+export const volumeCalls = {
+  list: defineCall('list-volumes', Nothing, Type.Array(NodeVolumeSchema)),
+  find: defineCall('find-volumes', Type.Array(Type.String()), Type.Array(Type.String())),
+  checkSource: defineCall(
+    'check-volume-source',
+    Type.Object({ name: Name }),
+    Type.Object({ sizeBytes: Bytes, labels: Labels, userMapping: Type.String() }),
+  ),
+  checkTarget: defineCall(
+    'check-volume-target',
+    Type.Object({
+      ...copy,
+      labels: Labels,
+      replace: Type.Boolean(),
+      sizeBytes: Bytes,
+      userMapping: Type.String(),
+    }),
+    Nothing,
+  ),
+  send: defineCall('send-volume', Type.Object(copy), Nothing),
+  receive: defineCall('receive-volume', Type.Object(copy), Nothing),
+  install: defineCall(
+    'install-volume',
+    Type.Object({ ...copy, replace: Type.Boolean() }),
+    Type.Object({ backup: Type.Optional(Name) }),
+  ),
+  cleanUp: defineCall('clean-up-volume', Type.Object(copy), Nothing),
+}
+
+export type ArgsOf<Name extends keyof typeof volumeCalls> = Static<
+  (typeof volumeCalls)[Name]['args']['schema']
+>

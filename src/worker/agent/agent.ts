@@ -1,0 +1,428 @@
+import { isDeepStrictEqual } from 'node:util'
+import { countsOf } from '../../env/counts.js'
+import { inTime, withDeadline } from '../../env/deadline.js'
+import type { Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import type { Executor } from '../executor/interface.js'
+import type { DataPathDescription } from '../../model/data-path.js'
+import { errorText, isPassing, SwarmError } from '../../model/errors.js'
+import type { StopScope } from '../../model/node-absence.js'
+import type { NodeFacts } from '../../model/node-facts.js'
+import type { NodeDescription } from '../../model/spec/index.js'
+import { taskStateName } from '../../model/task-state.js'
+import type {
+  AssignmentsMessage,
+  Connection,
+  ManagerMessage,
+  SessionMessage,
+  TunnelMessage,
+} from '../../wire/index.js'
+import { EngineWatch } from './engine-watch.js'
+import { LogPublisher } from './log-publisher.js'
+import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from './network-tables.js'
+import { Reporter } from './reporter.js'
+import { SessionClient } from './session-client.js'
+import { StopNotice } from './stop-notice.js'
+import { TaskDatabase, type TaskStorage } from './task-database.js'
+import { Worker } from './worker.js'
+
+export interface AgentOptions {
+  readonly nodeId: string
+  readonly hostname: string
+  readonly executor: Executor
+  /** Where the agent remembers its tasks: a SQLite file in a directory that exists. */
+  readonly dbPath: string
+  /** Something else than that file. */
+  readonly storage?: TaskStorage
+  /** The data path of its containers. Absent if the node has none. */
+  readonly network?: NetworkConsumer
+  /** A new connection to any manager, within so long. */
+  readonly dial: (timeoutMs: number) => Promise<Connection>
+  /** Completes what the executor says of this node: labels, generic resources, `TLSInfo`. */
+  readonly describe?: (description: NodeDescription) => NodeDescription
+  /** All that the managers say of this node, of themselves and of the root CA; again on each change. */
+  readonly onSession?: (session: SessionMessage) => void
+  /** Somebody wants to speak with this node's engine. */
+  readonly onTunnel?: (message: TunnelMessage) => void
+  /** The managers removed this node from the swarm. */
+  readonly onRemoved?: (reason: string) => void
+}
+
+interface Parts {
+  readonly db: TaskStorage
+  readonly worker: Worker
+  readonly session: SessionClient
+  readonly tables: NetworkTablesKeeper | undefined
+}
+
+/** How often the agent looks whether the node offers something else. Behaviour: moby/swarmkit agent/agent.go. */
+const describeEveryMs = 20_000
+const applyRetryMs = 1000
+/** Limits how long a start, or a description of the node, waits for the engine. */
+const engineAnswerMs = 3000
+const untriedDriver = "the container engine has not tried skepd's network driver yet"
+/** Limits how long `stop` and `leave` wait for a start that is still running. */
+const startingMs = 6000
+/** How often an engine that was not there at the start is asked for. */
+const engineRetryMs = 1000
+/** How long an orderly end waits for the managers to take the last statuses. */
+const lastReportMs = 1000
+/** How long a node that leaves looks for a manager to tell. */
+const lastSessionMs = 3000
+/** How long tasks have to stop when the node leaves; then their containers are removed by force. */
+const leaveStopMs = 10_000
+const leaveRemoveMs = 5000
+
+/**
+ * The worker half of a node: runs what the managers assign to it, and tells them what becomes of it.
+ * Behaviour: moby/swarmkit agent/agent.go. See DESIGN.md for what differs.
+ */
+export class Agent {
+  readonly #env: Env
+  readonly #options: AgentOptions
+  readonly #reporter: Reporter
+  #parts: Parts | undefined
+  #logs: LogPublisher | undefined
+  #engineWatch: EngineWatch | undefined
+  /** Why this node can run nothing: its engine has been away for too long. */
+  #engineGone: string | undefined
+  #awaits = ''
+  #cancelRetry: () => void = () => undefined
+  #cancelDescribe: () => void = () => undefined
+  #facts: NodeFacts = { description: {} }
+  /** As the data path described itself last. */
+  #networkFacts: DataPathDescription | undefined
+  /** The last result of `Executor.dataPathProblem`. */
+  #driverProblem: string | undefined = untriedDriver
+  readonly #descriptions = new SerialQueue()
+  #starting: Promise<void> | undefined
+  /** The agent was stopped before the engine answered. */
+  #isAbandoned = false
+  #stopNotice: StopNotice | undefined
+  #stopped: Promise<void> | undefined
+
+  constructor(env: Env, options: AgentOptions) {
+    this.#env = env
+    this.#options = options
+    this.#reporter = new Reporter(env)
+  }
+
+  /**
+   * Takes up the tasks of the last run, then looks for a manager. Does not wait for one.
+   * @throws {DatabaseError} when the database cannot be opened; whatever `Executor.describe` throws. May be called
+   *   again then.
+   */
+  start(): Promise<void> {
+    this.#starting ??= this.#start().catch((error: unknown) => {
+      this.#starting = undefined
+      throw error
+    })
+    return this.#starting
+  }
+
+  /**
+   * Starts the agent, but does not wait for a slow engine: the start then continues in the background, and `awaits` gives
+   * the reason. The same goes for an engine that is away, unless it `mustBeThere`.
+   * @throws {DatabaseError} when the database cannot be opened.
+   * @throws {SwarmError} Unavailable when the engine must be there and is not.
+   */
+  async startInTime(mustBeThere: boolean): Promise<void> {
+    try {
+      const started = this.start().then(() => true)
+      if ((await inTime(this.#env, engineAnswerMs, started)) === true) return
+      this.#awaits = 'the container engine is slow to answer'
+    } catch (error) {
+      if (!isPassing(error)) throw error
+      // An engine that is only slow is there: Podman needs seconds for its first `/info`.
+      if (mustBeThere && error.code !== 'DeadlineExceeded')
+        throw new SwarmError('Unavailable', error.message, { cause: error })
+      this.#awaits = errorText(error)
+    }
+    // Not an error: at boot, systemd starts the engine only after skepd.
+    this.#env.log.warn({ err: this.#awaits }, 'this node is waiting for its container engine')
+    this.#startLater()
+  }
+
+  /** Whether this node can run tasks, or is about to: its engine is not known to be away. */
+  get isAtWork(): boolean {
+    return this.#awaits === '' && this.#engineGone === undefined
+  }
+
+  /** Why no task runs here yet; else empty. */
+  get awaits(): string {
+    return this.#awaits
+  }
+
+  #startLater(): void {
+    this.#cancelRetry = this.#env.after(engineRetryMs, () => {
+      this.start().then(
+        () => {
+          if (this.#isAbandoned) return
+          this.#awaits = ''
+          this.#env.log.info({}, "the container engine answers; starting this node's tasks")
+        },
+        (error: unknown) => {
+          this.#awaits = errorText(error)
+          if (this.#stopped === undefined) this.#startLater()
+        },
+      )
+    })
+  }
+
+  /**
+   * Ends the agent in order. Containers go on, and are taken up again by the next `start`.
+   * @param scope what the managers are told. Absent if the daemon itself keeps running.
+   */
+  stop(scope?: StopScope): Promise<void> {
+    this.#stopped ??= this.#end(
+      async ({ worker, session }) => {
+        if (scope === undefined || (!session.isOpen && worker.managers.size === 0)) return
+        this.#stopNotice = new StopNotice(session, scope)
+        await this.#stopNotice.deliver(this.#env)
+      },
+      ({ worker }) => worker.close(),
+    )
+    return this.#stopped
+  }
+
+  /** The node leaves the swarm: its tasks stop, which the managers are told, and their containers go. */
+  leave(): Promise<void> {
+    this.#stopped ??= this.#end(
+      async ({ worker, session }) => {
+        // A leader that leaves has just handed over, and looks for the next one.
+        await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
+        session.send({ type: 'leave' })
+        // `leave` has no acknowledgement. If it got lost, the leader would wait for a restart.
+        if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
+        await Promise.all([
+          this.#stopNotice?.deliver(this.#env),
+          withDeadline(this.#env, leaveStopMs, (signal) => worker.shutdown(signal)),
+        ])
+      },
+      async ({ worker }) => {
+        await Promise.all([
+          withDeadline(this.#env, leaveRemoveMs, (signal) => worker.removeAll(signal)),
+          // A description creates the gateway network, so it must end before the node removes its networks.
+          inTime(this.#env, leaveRemoveMs, this.#descriptions.idle()),
+        ])
+      },
+    )
+    return this.#stopped
+  }
+
+  async #start(): Promise<void> {
+    const { nodeId, hostname, executor, dbPath, storage, network, dial } = this.#options
+    this.#facts = await this.#describe()
+    if (this.#isAbandoned) return
+    const db = storage ?? (await TaskDatabase.open(this.#env, dbPath))
+    if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
+      // The driver worked before the restart. Reporting a problem now would cut off the running containers.
+      this.#driverProblem = undefined
+      this.#facts = { ...this.#facts, dataPath: boundedDescription(network.description) }
+    }
+    const { Architecture = '', OS = '' } = this.#facts.description.Platform ?? {}
+    const worker = new Worker(this.#env, {
+      node: { id: nodeId, hostname, platform: { Architecture, OS } },
+      executor,
+      db,
+      listener: {
+        onStatus: (taskId, status, isOnTheWay) => this.#reporter.update(taskId, status, isOnTheWay),
+        onTaskStarted: (manager) => this.#logs?.taskStarted(manager),
+        onTaskGone: (taskId) => this.#reporter.forget(taskId),
+      },
+    })
+    const tables =
+      network &&
+      new NetworkTablesKeeper(this.#env, {
+        nodeId,
+        consumer: network,
+        storage: db,
+        onApplied: (revision) => {
+          session.send({ type: 'network-ack', revision })
+          // Programs of the host may hold ports that the tables publish: users should not wait to hear of it.
+          if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
+        },
+      })
+    const session = new SessionClient(this.#env, dial, this.#facts, {
+      onSession: (message) => this.#options.onSession?.(message),
+      onOpen: () => {
+        if (this.#engineGone !== undefined) session.send({ type: 'leave', reason: this.#engineGone })
+        this.#stopNotice?.send()
+        this.#reporter.connected((message) => session.send(message))
+      },
+      onAssignments: (message) => this.#apply(worker, session, message),
+      onMessage: (message) => this.#onMessage(message),
+      onLost: () => {
+        this.#reporter.disconnected()
+        this.#logs?.reset()
+        tables?.disconnected()
+      },
+      onRemoved: (reason) => this.#options.onRemoved?.(reason),
+    })
+    this.#logs = new LogPublisher(this.#env, session, () => worker.managers.values())
+    this.#parts = { db, worker, session, tables }
+    try {
+      await tables?.start()
+      await worker.start()
+    } catch (error) {
+      this.#parts = undefined
+      await db.close()
+      throw error
+    }
+    if (this.#isAbandoned) return
+    session.start()
+    this.#describeLater(session)
+    this.#watchEngine(session)
+  }
+
+  /** A node whose engine is gone is down: its tasks are to run elsewhere, and no new ones come. */
+  #watchEngine(session: SessionClient): void {
+    const { executor } = this.#options
+    const ping = executor.ping?.bind(executor)
+    if (ping === undefined) return
+    this.#engineWatch = new EngineWatch(this.#env, ping, {
+      onAway: (reason) => {
+        this.#env.log.error({ reason }, 'the container engine is gone; this node reports itself as down')
+        this.#engineGone = reason
+        session.send({ type: 'leave', reason: this.#engineGone })
+      },
+      onBack: () => {
+        this.#env.log.info({}, 'the container engine is back')
+        this.#engineGone = undefined
+        session.renew('the container engine is back')
+      },
+    })
+    this.#engineWatch.start()
+  }
+
+  /** For the state dump. */
+  get diagnosis(): object {
+    const { worker, session } = this.#parts ?? {}
+    const states = [...(worker?.managers.values() ?? [])].map(({ status }) => taskStateName(status.state))
+    return {
+      awaits: this.#awaits,
+      engineGone: this.#engineGone ?? '',
+      hasSession: session?.isOpen ?? false,
+      tasks: countsOf(states),
+    }
+  }
+
+  /** How this node takes part in the data path, as the managers were told last. */
+  get dataPath(): DataPathDescription | undefined {
+    return this.#facts.dataPath
+  }
+
+  /** The task of this node whose container has this ID. */
+  taskOfContainer(containerId: string): string | undefined {
+    for (const { task, status } of this.#parts?.worker.managers.values() ?? []) {
+      if (status.container?.containerId === containerId) return task.id
+    }
+    return undefined
+  }
+
+  /** Tells the managers that the node's description or its data path has changed. */
+  redescribe(): void {
+    const session = this.#parts?.session
+    if (session !== undefined && this.#stopped === undefined) void this.#describeTo(session)
+  }
+
+  async #end(before: (parts: Parts) => Promise<void>, after: (parts: Parts) => Promise<void>): Promise<void> {
+    this.#cancelRetry()
+    // The caller of `start` gets the reason.
+    const started = this.#starting?.catch(() => undefined).then(() => true)
+    this.#isAbandoned = started !== undefined && (await inTime(this.#env, startingMs, started)) !== true
+    if (this.#parts === undefined) return
+    const { session, tables, db } = this.#parts
+    this.#cancelDescribe()
+    this.#engineWatch?.stop()
+    await before(this.#parts)
+    if (session.isOpen) await withDeadline(this.#env, lastReportMs, (signal) => this.#reporter.idle(signal))
+    await session.stop()
+    await tables?.close()
+    await after(this.#parts)
+    await db.close()
+  }
+
+  #onMessage(
+    message: Exclude<ManagerMessage, { readonly type: 'session' | 'heartbeat' | 'assignments' }>,
+  ): void {
+    switch (message.type) {
+      case 'status-ack':
+        this.#reporter.acknowledged(message.report, message.refused)
+        break
+      case 'log-subscribe':
+        this.#logs?.subscribe(message)
+        break
+      case 'log-unsubscribe':
+        this.#logs?.unsubscribe(message.subscriptionId)
+        break
+      case 'log-credit':
+        this.#logs?.credit(message.subscriptionId, message.bytes)
+        break
+      case 'network-tables':
+        if (this.#parts?.tables?.take(message) === false) this.#parts.session.resync()
+        break
+      case 'stopping-ack':
+        this.#stopNotice?.acknowledged()
+        break
+      case 'tunnel':
+        this.#options.onTunnel?.(message)
+        break
+      default:
+        message satisfies never
+    }
+  }
+
+  /** Requests the complete set after a failed write, because the chain of sets now has a gap. */
+  #apply(worker: Worker, session: SessionClient, message: AssignmentsMessage): void {
+    worker.apply(message).catch((error: unknown) => {
+      this.#env.log.error({ err: errorText(error) }, 'could not store the assignments; asking for them again')
+      this.#env.after(applyRetryMs, () => session.resync())
+    })
+  }
+
+  async #describe(): Promise<NodeFacts> {
+    const { executor, hostname, describe, network } = this.#options
+    const own = { ...(await executor.describe()), Hostname: hostname }
+    const description = describe?.(own) ?? own
+    if (network === undefined) return { description }
+    this.#driverProblem = await withDeadline(this.#env, engineAnswerMs, async (signal) => {
+      try {
+        return await executor.dataPathProblem?.(signal)
+      } catch (error) {
+        // A problem takes the node off the data path, so a slow engine must not cause one.
+        if (signal.aborted) return this.#driverProblem
+        throw error
+      }
+    })
+    const problem = this.#driverProblem
+    this.#networkFacts = network.description
+    const dataPath = { ...this.#networkFacts, ...(problem !== undefined && { problem }) }
+    return { description, dataPath: boundedDescription(dataPath) }
+  }
+
+  #describeLater(session: SessionClient): void {
+    this.#cancelDescribe = this.#env.after(describeEveryMs, () => {
+      void this.#describeTo(session).finally(() => {
+        if (this.#stopped === undefined) this.#describeLater(session)
+      })
+    })
+  }
+
+  /** One after the other, so that the newest is the last. Never rejects. */
+  #describeTo(session: SessionClient): Promise<void> {
+    return this.#descriptions.run(async () => {
+      try {
+        const facts = await this.#describe()
+        if (isDeepStrictEqual(facts, this.#facts)) return
+        this.#facts = facts
+        session.describe(facts)
+      } catch (error) {
+        this.#env.log.warn(
+          { err: errorText(error) },
+          'could not get the description of this node from the engine',
+        )
+      }
+    })
+  }
+}

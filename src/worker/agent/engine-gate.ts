@@ -1,0 +1,131 @@
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { Duplex } from 'node:stream'
+import { refusedUpgrade } from '../engine/docker/upgrade-request.js'
+import type { Finding } from '../doctor/index.js'
+import type { HostEngine } from '../engine/interface.js'
+import type { Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
+import { serveCall, transferPrefix } from '../../wire/transfer/calls.js'
+import { NodeVolumes, type NodeImages } from '../transfer/index.js'
+
+/** Requests about containers that managers may send, and those that take over the connection. */
+const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
+  ['GET', /^(json|logs|top|stats|changes)$/],
+  ['POST', /^(exec|attach|resize)$/],
+]
+const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
+  ['GET', /^json$/],
+  ['POST', /^(start|resize)$/],
+]
+
+interface Wanted {
+  readonly kind: 'containers' | 'exec'
+  readonly id: string
+  /** Without version, with the query. */
+  readonly path: string
+  readonly apiVersion: string
+}
+
+/** `skep doctor --all` asks this of every node. */
+export const doctorPath = '/skep/v1/doctor'
+
+/**
+ * Serves this node's engine to managers, one request a stream: only what concerns a container of a task of this
+ * node, and of that only what shows it, or talks to its processes. A manager that was taken over shall get no
+ * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found, and
+ * can list and move volumes, and copy the images that have Skep's tag.
+ */
+export class EngineGate {
+  readonly #env: Env
+  readonly #engine: HostEngine
+  readonly #taskOf: (containerId: string) => string | undefined
+  readonly #server = createServer({ keepAlive: false })
+
+  /**
+   * @param taskOf the task of this node whose container has this full ID.
+   * @param examine answers `GET /skep/v1/doctor`.
+   */
+  constructor(
+    env: Env,
+    engine: HostEngine,
+    taskOf: (containerId: string) => string | undefined,
+    examine: () => Promise<readonly Finding[]>,
+    images: Pick<NodeImages, 'handlers'>,
+  ) {
+    this.#env = env
+    this.#engine = engine
+    this.#taskOf = taskOf
+    this.#server.on('request', (request, response) => {
+      if (request.method === 'GET' && request.url === doctorPath) {
+        void examine().then((findings) => sendJson(response, 200, findings))
+        return
+      }
+      this.#admit(request).then(
+        ({ path, apiVersion }) => engine.passThrough(request, response, path, apiVersion),
+        (error: unknown) => refuse(response, errorText(error)),
+      )
+    })
+    const handlers = [...new NodeVolumes(env, engine).handlers, ...images.handlers]
+    this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+      const onError = (error: unknown) => env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted')
+      socket.on('error', onError)
+      const handler = handlers.find(({ name }) => request.url === `${transferPrefix}${name}`)
+      if (handler !== undefined) {
+        serveCall(handler, socket).catch(onError)
+        return
+      }
+      this.#admit(request).then(
+        ({ path, apiVersion }) => engine.upgrade(request, socket, head, path, apiVersion),
+        (error: unknown) => socket.end(refusedUpgrade('403 Forbidden', errorText(error))),
+      )
+    })
+  }
+
+  /** Answers the one request that comes through `stream`. */
+  serve(stream: Duplex): void {
+    stream.on('error', (error) => this.#env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted'))
+    this.#server.emit('connection', stream)
+  }
+
+  /** @throws {Error} saying why not. */
+  async #admit(request: IncomingMessage): Promise<Wanted> {
+    const wanted = parse(request)
+    if (wanted === undefined) {
+      throw new Error(`other nodes may not request ${request.method ?? ''} ${request.url ?? ''}`)
+    }
+    const containerId = wanted.kind === 'exec' ? await this.#containerOfExec(wanted.id) : wanted.id
+    const taskId = this.#taskOf(containerId)
+    if (taskId === undefined)
+      throw new Error(`container ${containerId} does not belong to a task of this node`)
+    this.#env.log.info(
+      { task: taskId, method: request.method, path: wanted.path },
+      'a manager sends a request to the engine',
+    )
+    return wanted
+  }
+
+  async #containerOfExec(execId: string): Promise<string> {
+    const { status, body } = await this.#engine.call({ method: 'GET', path: `/exec/${execId}/json` })
+    const answer: unknown = status === 200 ? JSON.parse(body.toString()) : undefined
+    if (typeof answer === 'object' && answer !== null && 'ContainerID' in answer)
+      return String(answer.ContainerID)
+    throw new Error(`No such exec instance: ${execId}`)
+  }
+}
+
+function parse({ method = '', url = '' }: IncomingMessage): Wanted | undefined {
+  const match = /^\/v([0-9.]+)(\/(containers|exec)\/([0-9a-f]+)\/([a-z]+)(?:\?.*)?)$/.exec(url)
+  if (match === null) return undefined
+  const [, apiVersion = '', path = '', kind, id = '', verb = ''] = match
+  const calls = kind === 'exec' ? execCalls : containerCalls
+  if (!calls.some(([asked, verbs]) => asked === method && verbs.test(verb))) return undefined
+  return { kind: kind === 'exec' ? 'exec' : 'containers', id, path, apiVersion }
+}
+
+function refuse(response: ServerResponse, message: string): void {
+  sendJson(response, 403, { message })
+}
+
+function sendJson(response: ServerResponse, status: number, body: unknown): void {
+  response.writeHead(status, { 'Content-Type': 'application/json' }).end(`${JSON.stringify(body)}\n`)
+}

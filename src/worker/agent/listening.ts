@@ -1,0 +1,53 @@
+import type { Env } from '../../env/env.js'
+import { listenTimeoutMs, type Controller } from '../executor/interface.js'
+import { errorText } from '../../model/errors.js'
+
+/** `portless`: the container has not listened within the timeout. `listening` may still follow. */
+export type ListeningResult = 'listening' | 'portless'
+
+/** Watches a running container until it accepts connections. */
+export class ListeningWatch {
+  readonly #env: Env
+  readonly #onResult: (result: ListeningResult) => void
+  #stop: (() => void) | undefined
+
+  constructor(env: Env, onResult: (result: ListeningResult) => void) {
+    this.#env = env
+    this.#onResult = onResult
+  }
+
+  /** The container accepts no connections yet, as far as known. */
+  get isWaiting(): boolean {
+    return this.#stop !== undefined
+  }
+
+  /** Does nothing if the watch already runs, or if the executor cannot list sockets. */
+  start(controller: Controller): void {
+    if (this.isWaiting || controller.listening === undefined) return
+    const abort = new AbortController()
+    const stop = () => {
+      cancelTimer()
+      this.#stop = undefined
+      abort.abort(new Error('nobody waits for the container to listen any more'))
+    }
+    const end = () => {
+      if (this.#stop !== stop) return
+      stop()
+      this.#onResult('listening')
+    }
+    const cancelTimer = this.#env.after(listenTimeoutMs, () => this.#onResult('portless'))
+    this.#stop = stop
+    controller.listening(abort.signal).then(end, (error: unknown) => {
+      if (abort.signal.aborted) return
+      this.#env.log.warn(
+        { err: errorText(error) },
+        'cannot check whether a container listens on its ports; sending it connections anyway',
+      )
+      end()
+    })
+  }
+
+  stop(): void {
+    this.#stop?.()
+  }
+}

@@ -1,0 +1,200 @@
+import type { Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
+import { LogQueue, oldestOf } from '../../model/log-queue.js'
+import type { LogMessage, LogPosition, LogSource, TaskLogMessage, TaskPlace } from '../../model/logs.js'
+import {
+  encodeLogFrame,
+  logMessageBytes,
+  maxLogMessageBytes,
+  type LogSubscribeMessage,
+} from '../../wire/index.js'
+
+/** A frame is sent when it has so much, or some time after the one before: engines hand over line by line. */
+const frameBytes = 32 * 1024
+const frameEveryMs = 10
+
+/** The log of one task, in the order of time. */
+export interface TaskLog extends TaskPlace {
+  readonly messages: AsyncIterable<readonly LogMessage[]>
+}
+
+/**
+ * Sends log messages for one subscription, no faster than its reader takes them: a container that writes
+ * without end must fill neither this process nor the manager.
+ */
+export class LogFeed {
+  readonly #env: Env
+  readonly #channel: { sendFrame(frame: Uint8Array): void }
+  readonly #subscriptionId: string
+  readonly #signal: AbortSignal
+  #creditBytes: number
+  #batch: TaskLogMessage[] = []
+  #batchBytes = 0
+  #flushScheduled = false
+  #flushedMs = -frameEveryMs
+  #waiters: (() => void)[] = []
+
+  constructor(
+    env: Env,
+    channel: { sendFrame(frame: Uint8Array): void },
+    { subscriptionId, windowBytes }: Pick<LogSubscribeMessage, 'subscriptionId' | 'windowBytes'>,
+    signal: AbortSignal,
+  ) {
+    this.#env = env
+    this.#channel = channel
+    this.#subscriptionId = subscriptionId
+    this.#creditBytes = windowBytes
+    this.#signal = signal
+    signal.addEventListener('abort', () => this.#wake(), { once: true })
+  }
+
+  /** The reader took so many bytes. */
+  credit(bytes: number): void {
+    this.#creditBytes += bytes
+    this.#wake()
+  }
+
+  /** Says where a log begins, before any of its messages. */
+  begin(taskId: string, position: LogPosition): void {
+    if (this.#signal.aborted) return
+    const frame = {
+      subscriptionId: this.#subscriptionId,
+      messages: [],
+      positions: new Map([[taskId, position]]),
+    }
+    this.#channel.sendFrame(encodeLogFrame(frame))
+  }
+
+  /** Sends a log as it comes, beside others. */
+  follow(log: TaskLog): void {
+    const pump = async () => {
+      const name = naming(log)
+      for await (const messages of log.messages) {
+        for (const message of messages) {
+          this.#put(name(message))
+          if (this.#creditBytes <= 0) await this.#credited()
+          if (this.#signal.aborted) return
+        }
+      }
+    }
+    pump().catch((error: unknown) => {
+      if (this.#signal.aborted) return
+      const text = 'a log could not be followed to its end'
+      this.#env.log.warn({ task: log.taskId, err: errorText(error) }, text)
+    })
+  }
+
+  /**
+   * Sends logs that have an end as one, in the order of time. Never rejects.
+   * @returns what could not be read.
+   */
+  async merge(logs: readonly TaskLog[]): Promise<string[]> {
+    const errors: string[] = []
+    const readers = logs.map((log) => new TaskLogReader(log, errors))
+    await Promise.all(readers.map((reader) => reader.fill()))
+    for (let next = oldestOf(readers); next !== undefined; next = oldestOf(readers)) {
+      const { owner, untilNs } = next
+      for (const message of owner.queue.take(untilNs)) {
+        this.#put(message)
+        if (this.#creditBytes <= 0) await this.#credited()
+        if (this.#signal.aborted) break
+      }
+      if (this.#signal.aborted) break
+      await owner.fill()
+    }
+    await Promise.all(readers.map((reader) => reader.close()))
+    this.#flush()
+    return errors
+  }
+
+  #put(message: TaskLogMessage): void {
+    const bytes = logMessageBytes(message)
+    this.#batch.push(message)
+    this.#batchBytes += bytes
+    this.#creditBytes -= bytes
+    if (this.#batchBytes >= frameBytes) this.#flush()
+    else this.#scheduleFlush()
+  }
+
+  /** Resolves when the next message may come. */
+  async #credited(): Promise<void> {
+    // The reader takes nothing that is still here.
+    this.#flush()
+    while (this.#creditBytes <= 0 && !this.#signal.aborted) {
+      await new Promise<void>((resolve) => this.#waiters.push(resolve))
+    }
+  }
+
+  #scheduleFlush(): void {
+    if (this.#flushScheduled) return
+    this.#flushScheduled = true
+    const flush = () => {
+      this.#flushScheduled = false
+      this.#flush()
+    }
+    const waitMs = this.#flushedMs + frameEveryMs - this.#env.monotonicMs()
+    if (waitMs > 0) this.#env.after(waitMs, flush)
+    else setImmediate(flush)
+  }
+
+  #flush(): void {
+    if (this.#batch.length === 0) return
+    const messages = this.#batch
+    this.#batch = []
+    this.#batchBytes = 0
+    this.#flushedMs = this.#env.monotonicMs()
+    if (!this.#signal.aborted)
+      this.#channel.sendFrame(encodeLogFrame({ subscriptionId: this.#subscriptionId, messages }))
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiters.splice(0)) resolve()
+  }
+}
+
+/** One of several logs that are merged. */
+class TaskLogReader {
+  readonly queue = new LogQueue<TaskLogMessage>()
+  readonly #taskId: string
+  readonly #messages: AsyncIterator<readonly LogMessage[]>
+  readonly #name: (message: LogMessage) => TaskLogMessage
+  readonly #errors: string[]
+
+  constructor(log: TaskLog, errors: string[]) {
+    this.#taskId = log.taskId
+    this.#messages = log.messages[Symbol.asyncIterator]()
+    this.#name = naming(log)
+    this.#errors = errors
+  }
+
+  /** Reads on where the queue is empty, until the log ends. Never rejects. */
+  async fill(): Promise<void> {
+    try {
+      while (this.queue.head === undefined) {
+        const { value, done } = await this.#messages.next()
+        if (done === true) return
+        this.queue.push(value.map(this.#name))
+      }
+    } catch (error) {
+      this.#errors.push(`task ${this.#taskId}: ${errorText(error)}`)
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#messages.return?.()
+  }
+}
+
+/** Says of messages whose they are; in few objects, since each costs its place in a frame. */
+function naming({ nodeId, serviceId, taskId }: TaskPlace): (message: LogMessage) => TaskLogMessage {
+  const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
+  return ({ stream, attrs, timestampNs, data }) => {
+    let source = sources[stream]
+    if (source?.attrs !== attrs) {
+      source = { nodeId, serviceId, taskId, stream, attrs }
+      sources[stream] = source
+    }
+    const isLong = data.length > maxLogMessageBytes
+    return { source, timestampNs, data: isLong ? data.subarray(0, maxLogMessageBytes) : data }
+  }
+}

@@ -1,0 +1,138 @@
+import type { Env } from '../../env/env.js'
+import { errorText } from '../../model/errors.js'
+import type { LogMessage, LogOptions, LogPosition, LogStart, LogStarts } from '../../model/logs.js'
+import { TaskState } from '../../model/task-state.js'
+import {
+  cutText,
+  decodeLogStarts,
+  maxLogErrors,
+  maxStatusTextLength,
+  type AgentMessage,
+  type LogSubscribeMessage,
+} from '../../wire/index.js'
+import { LogFeed, type TaskLog } from './log-feed.js'
+import { findTail, readFrom, readTail, type ReadLog } from './log-position.js'
+import type { TaskManager } from './task-manager.js'
+
+/** How the publisher reaches the manager. */
+export interface LogChannel {
+  send(message: AgentMessage): void
+  sendFrame(frame: Uint8Array): void
+}
+
+interface Subscription {
+  readonly message: LogSubscribeMessage
+  readonly feed: LogFeed
+  readonly abort: AbortController
+  readonly starts: LogStarts
+}
+
+/**
+ * Sends the logs of this node's tasks to the readers that managers announce.
+ * Behaviour: moby/swarmkit agent/worker.go, Subscribe.
+ */
+export class LogPublisher {
+  readonly #env: Env
+  readonly #channel: LogChannel
+  readonly #managers: () => Iterable<TaskManager>
+  readonly #subscriptions = new Map<string, Subscription>()
+
+  /** @param managers all tasks of the node. */
+  constructor(env: Env, channel: LogChannel, managers: () => Iterable<TaskManager>) {
+    this.#env = env
+    this.#channel = channel
+    this.#managers = managers
+  }
+
+  subscribe(message: LogSubscribeMessage): void {
+    const { subscriptionId, options } = message
+    this.unsubscribe(subscriptionId)
+    const abort = new AbortController()
+    const feed = new LogFeed(this.#env, this.#channel, message, abort.signal)
+    const subscription: Subscription = {
+      message,
+      feed,
+      abort,
+      starts: decodeLogStarts(message.starts),
+    }
+    this.#subscriptions.set(subscriptionId, subscription)
+    const reads = [...this.#managers()].flatMap((manager) => this.#join(subscription, manager))
+    if (options.follow) {
+      for (const read of reads) feed.follow(read)
+      return
+    }
+    const end = (all: readonly string[]) => {
+      if (abort.signal.aborted) return
+      const errors = all.slice(0, maxLogErrors).map((text) => cutText(text, maxStatusTextLength))
+      this.#subscriptions.delete(subscriptionId)
+      this.#channel.send({ type: 'log-end', subscriptionId, errors })
+    }
+    // The reader waits for the end of the stream, also after an error.
+    feed.merge(reads).then(end, (error: unknown) => end([errorText(error)]))
+  }
+
+  unsubscribe(subscriptionId: string): void {
+    this.#subscriptions.get(subscriptionId)?.abort.abort(new Error('the reader is gone'))
+    this.#subscriptions.delete(subscriptionId)
+  }
+
+  credit(subscriptionId: string, bytes: number): void {
+    this.#subscriptions.get(subscriptionId)?.feed.credit(bytes)
+  }
+
+  /** The session ended: the readers ask again where they still want something. */
+  reset(): void {
+    for (const id of this.#subscriptions.keys()) this.unsubscribe(id)
+  }
+
+  /** A task came to the node. */
+  taskStarted(manager: TaskManager): void {
+    for (const subscription of this.#subscriptions.values()) {
+      if (!subscription.message.options.follow) continue
+      for (const read of this.#join(subscription, manager)) subscription.feed.follow(read)
+    }
+  }
+
+  /** The task's log if the subscription is about it. */
+  #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
+    const { id, serviceId = '', nodeId = '' } = manager.task
+    const isWanted = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
+    if (!isWanted) return []
+    const onBegin = (position: LogPosition) => feed.begin(id, position)
+    const messages = readLog(manager, message.options, starts.get(id), onBegin, abort.signal)
+    return [{ taskId: id, serviceId, nodeId, messages }]
+  }
+}
+
+/**
+ * A follower waits for the container; without following, one that was never made has no log.
+ * @param onBegin told where the log begins when only its end was asked for.
+ */
+async function* readLog(
+  manager: TaskManager,
+  options: LogOptions,
+  start: LogStart | undefined,
+  onBegin: (position: LogPosition) => void,
+  signal: AbortSignal,
+): AsyncGenerator<readonly LogMessage[], void, undefined> {
+  if (options.follow) await manager.reached(TaskState.Starting, signal)
+  const { state } = manager.status
+  if (state < TaskState.Starting || state === TaskState.Rejected) return
+  const controller = manager.resolve()
+  if (controller === undefined) return
+  const read: ReadLog = (wanted, until) => controller.logs(wanted, until)
+  if (start === undefined) {
+    yield* read(options, signal)
+    return
+  }
+  let position = start
+  if ('tail' in position) {
+    if (!options.follow) {
+      yield* readTail(read, options, position.tail, onBegin, signal)
+      return
+    }
+    position = await findTail(read, options, position.tail, signal)
+    onBegin(position)
+  }
+  yield* readFrom(read, options, position, signal)
+}

@@ -1,0 +1,226 @@
+import { withAnySignal } from '../../env/any-signal.js'
+import { sleep, type Env } from '../../env/env.js'
+import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
+import { errorText } from '../../model/errors.js'
+import {
+  maxDataPathTextLength,
+  maxDataPathWarnings,
+  maxOtherAddrs,
+  type NetworkChange,
+  type NetworkTablesMessage,
+} from '../../wire/index.js'
+import type { TableStorage } from './table-database.js'
+
+/** The data path of this node's containers. */
+export interface NetworkConsumer {
+  /** How the node takes part. Read again whenever the node describes itself. */
+  readonly description: DataPathDescription
+  /** Takes the tables, whole. Resolves when the kernel has what they say. */
+  setTables(tables: NetworkTables): Promise<void>
+}
+
+/** For simulated containers: nothing has to carry packets that nobody sends. */
+export const simulatedNetwork: NetworkConsumer = {
+  description: { addr: '', simulated: true },
+  setTables: () => Promise.resolve(),
+}
+
+/** After a write, the disk rests this many times as long as the write took, so that many changes cost few writes. */
+const restPerWrite = 10
+/** Enough for an election and a new session. */
+const awaitManagersMs = 5000
+const retryDelayMs = 1000
+const maxRetryDelayMs = 30_000
+
+export interface NetworkTablesOptions {
+  readonly nodeId: string
+  readonly consumer: NetworkConsumer
+  readonly storage: TableStorage
+  /** The kernel has the tables of that revision. */
+  readonly onApplied: (revision: number) => void
+}
+
+/**
+ * The network tables of this node, as the managers told them last. They stay in force without managers, and over
+ * restarts. The kernel gets the newest ones; those in between are left out. The disk never holds it up.
+ */
+export class NetworkTablesKeeper {
+  readonly #env: Env
+  readonly #options: NetworkTablesOptions
+  readonly #closing = new AbortController()
+  #tables: NetworkTables
+  /** Revision of the tables in this session; undefined while a complete set is awaited. */
+  #revision: number | undefined
+  #isApplying = false
+  #isNew = false
+  /** Ends the wait after a failure. */
+  #retryNow: () => void = () => undefined
+  #cancelFallback: () => void = () => undefined
+  /** The tables on disk, or those that are being written. */
+  #saved: NetworkTables
+  #saving: Promise<void> | undefined
+
+  constructor(env: Env, options: NetworkTablesOptions) {
+    this.#env = env
+    this.#options = options
+    this.#tables = { nodeId: options.nodeId, port: 0, nodes: new Map(), networks: new Map() }
+    this.#saved = this.#tables
+  }
+
+  /**
+   * Puts the tables of the last run in force, unless the managers soon send theirs. After a crash, the kernel can have
+   * newer tables than the disk, and going back would refuse connections.
+   */
+  async start(): Promise<void> {
+    const stored = await this.#options.storage.loadTables()
+    if (stored?.nodeId !== this.#options.nodeId) return
+    this.#tables = stored
+    this.#saved = stored
+    this.#cancelFallback = this.#env.after(awaitManagersMs, () => this.#apply())
+  }
+
+  /** The session has ended: the next one begins with a complete set. */
+  disconnected(): void {
+    this.#revision = undefined
+  }
+
+  /** @returns false at a gap: the managers have to tell everything again. */
+  take(message: NetworkTablesMessage): boolean {
+    if (message.kind === 'incremental' && message.appliesTo !== this.#revision) {
+      // Asked once: messages before the complete set are useless.
+      const isAsked = this.#revision === undefined
+      this.#revision = undefined
+      return isAsked
+    }
+    this.#revision = message.revision
+    this.#tables = changedTables(this.#tables, message)
+    this.#apply()
+    this.#saving ??= this.#saveAll()
+    return true
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort(new Error('the agent stops'))
+    this.#cancelFallback()
+    await this.#saving
+    if (this.#saved !== this.#tables) await this.#save()
+  }
+
+  #apply(): void {
+    this.#cancelFallback()
+    this.#isNew = true
+    if (this.#isApplying) this.#retryNow()
+    else void this.#applyAll()
+  }
+
+  async #applyAll(): Promise<void> {
+    const { signal } = this.#closing
+    let delayMs = retryDelayMs
+    this.#isApplying = true
+    while (this.#isNew && !signal.aborted) {
+      this.#isNew = false
+      const revision = this.#revision
+      try {
+        await this.#options.consumer.setTables(this.#tables)
+        delayMs = retryDelayMs
+        if (revision !== undefined) this.#options.onApplied(revision)
+      } catch (error) {
+        this.#env.log.error(
+          { err: errorText(error), delayMs },
+          'could not apply the network tables; retrying',
+        )
+        this.#isNew = true
+        await this.#pause(delayMs)
+        delayMs = Math.min(2 * delayMs, maxRetryDelayMs)
+      }
+    }
+    this.#isApplying = false
+  }
+
+  /** New tables may well be possible, and others wait for their acknowledgement. */
+  async #pause(delayMs: number): Promise<void> {
+    const pause = new AbortController()
+    this.#retryNow = () => pause.abort()
+    await withAnySignal([this.#closing.signal, pause.signal], (ended) =>
+      sleep(this.#env, delayMs, ended).catch(() => undefined),
+    )
+  }
+
+  /** Begins at once: a host may crash right after a change, while no manager can repeat it. */
+  async #saveAll(): Promise<void> {
+    const { signal } = this.#closing
+    while (this.#saved !== this.#tables && !signal.aborted) {
+      const startMs = this.#env.monotonicMs()
+      const isSaved = await this.#save()
+      const restMs = isSaved ? restPerWrite * (this.#env.monotonicMs() - startMs) : maxRetryDelayMs
+      await sleep(this.#env, restMs, signal).catch(() => undefined)
+    }
+    this.#saving = undefined
+  }
+
+  async #save(): Promise<boolean> {
+    const before = this.#saved
+    this.#saved = this.#tables
+    try {
+      await this.#options.storage.putTables(this.#tables)
+      return true
+    } catch (error) {
+      this.#saved = before
+      this.#env.log.error({ err: errorText(error) }, 'could not store the network tables')
+      return false
+    }
+  }
+}
+
+/** The tables after a message. Parts that stay are the same objects. */
+export function changedTables(before: NetworkTables, message: NetworkTablesMessage): NetworkTables {
+  const { nodeId } = before
+  const { port, removedNodes, removedNetworks } = message
+  const base = message.kind === 'complete' ? { nodes: new Map(), networks: new Map() } : before
+  const networks = new Map<string, NetworkTable>(base.networks)
+  for (const id of removedNetworks) networks.delete(id)
+  for (const change of message.networks) {
+    const table = changedTable(networks.get(change.id), change)
+    if (table !== undefined) networks.set(change.id, table)
+  }
+  return { nodeId, port, nodes: changedRows(base.nodes, message.nodes, removedNodes), networks }
+}
+
+function changedTable(
+  known: NetworkTable | undefined,
+  { network, endpoints, services, removed }: NetworkChange,
+): NetworkTable | undefined {
+  const base = network === undefined ? known : { network, endpoints: new Map(), services: new Map() }
+  return (
+    base && {
+      network: base.network,
+      endpoints: changedRows(base.endpoints, endpoints, removed),
+      services: changedRows(base.services, services, removed),
+    }
+  )
+}
+
+function changedRows<T extends { readonly id: string }>(
+  before: ReadonlyMap<string, T>,
+  rows: readonly T[],
+  removed: readonly string[],
+): ReadonlyMap<string, T> {
+  if (rows.length === 0 && !removed.some((id) => before.has(id))) return before
+  const after = new Map(before)
+  for (const id of removed) after.delete(id)
+  for (const row of rows) after.set(row.id, row)
+  return after
+}
+
+/** Within what managers take: see `DataPathDescription` in `wire`. */
+export function boundedDescription(description: DataPathDescription): DataPathDescription {
+  const { problem, warnings, otherAddrs } = description
+  return {
+    ...description,
+    ...(problem !== undefined && { problem: problem.slice(0, maxDataPathTextLength) }),
+    ...(otherAddrs !== undefined && { otherAddrs: otherAddrs.slice(0, maxOtherAddrs) }),
+    ...(warnings !== undefined && {
+      warnings: warnings.slice(0, maxDataPathWarnings).map((text) => text.slice(0, maxDataPathTextLength)),
+    }),
+  }
+}

@@ -1,0 +1,175 @@
+import { access, readFile } from 'node:fs/promises'
+import { errorText } from '../../../model/errors.js'
+import type { BootFile } from '../boot-file.js'
+import { broadcastRules } from '../plan/broadcast.js'
+import { redirectSample } from '../dns/monitor/redirect.js'
+import { meshDevice } from '../plan/mesh-nodes.js'
+import { sampleRules } from '../plan/sample-rules.js'
+import { ProgramError, type Programs } from './programs.js'
+
+/** What this host can do, as tried. */
+export interface HostFacts {
+  /** In network namespaces of our own. */
+  readonly ipv6: boolean
+  /** On new devices of the host. Many administrators disable it there. */
+  readonly hostIpv6: boolean
+  /** Timeouts of single services' connections. */
+  readonly idleTimeouts: boolean
+  /** Copies of broadcast and multicast packets. */
+  readonly broadcast: boolean
+  readonly wireguard: 'kernel' | 'userspace' | undefined
+}
+
+export type ProbeResult = { readonly problem: string } | { readonly facts: HostFacts }
+
+/** Packages by program, for the way out. */
+const programs = {
+  ip: 'iproute2',
+  bridge: 'iproute2',
+  nft: 'nftables',
+  conntrack: 'conntrack',
+  nsenter: 'util-linux',
+  sysctl: 'procps',
+}
+
+/** Programs that the data path needs and this host lacks, each with its package. */
+export async function missingPrograms(run: Programs): Promise<ReadonlyMap<string, string>> {
+  const names = Object.keys(programs).join(' ')
+  const output = await run.run('sh', [
+    '-c',
+    `for p in ${names}; do command -v $p >/dev/null || echo $p; done`,
+  ])
+  const missing = new Set(output.split('\n'))
+  return new Map(Object.entries(programs).filter(([name]) => missing.has(name)))
+}
+
+/** Each is tried in a network namespace that ends with the shell. */
+const trials = {
+  vxlan: 'ip link add vx0 type vxlan id 1 dstport 4789 nolearning',
+  bridge: 'ip link add gw0 type bridge',
+  veth: 'ip link add ve0 type veth peer name ve1',
+  nftables: loadRules({ ipv6: false, idleTimeouts: false }),
+  ipv6: 'ip link set lo up && ip -6 addr add fd00::1/128 dev lo',
+  nftables6: loadRules({ ipv6: true, idleTimeouts: false }),
+  timeouts: loadRules({ ipv6: false, idleTimeouts: true }),
+  broadcast: `printf %s 'table ip skep {\n${broadcastRules([{ device: 've0', addresses: ['10.0.0.2'] }])}}\n' | nft -f -`,
+  rules: 'ip rule add pref 500 fwmark 1/1 table 5001 protocol 83',
+  wireguard: 'ip link add wg0 type wireguard',
+}
+
+function loadRules(features: Parameters<typeof sampleRules>[0]): string {
+  // Each set of rules gets its own table, because replacing one makes the kernel wait.
+  const suffix = Object.values(features).join('_')
+  const tables = sampleRules(features).map((body, at) => `table inet skep_${at}_${suffix} {\n${body}}\n`)
+  return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
+}
+
+/** Trials that succeeded for a process with these capabilities and this version of `nft`. */
+interface Passed {
+  readonly capabilities: string
+  readonly nft: string
+  readonly commands: readonly string[]
+}
+
+/** @param file trials that succeeded since the last boot, which are not repeated. */
+export async function probeHost(
+  run: Programs,
+  file: Pick<BootFile<Passed>, 'read' | 'write'>,
+): Promise<ProbeResult> {
+  if (process.getuid?.() !== 0) {
+    return { problem: 'skepd does not run as root, so it cannot set up networks between nodes' }
+  }
+  const missing = await missingPrograms(run)
+  if (missing.size > 0) {
+    const packages = new Set(missing.values())
+    return { problem: `${[...missing.keys()].join(', ')} not found: install ${[...packages].join(', ')}` }
+  }
+  const capabilities = /^CapEff:.*$/m.exec(await readFile('/proc/self/status', 'utf8'))?.[0] ?? ''
+  const nft = (await run.run('nft', ['--version'])).trim()
+  const before = await file.read()
+  const passed = new Set(before?.capabilities === capabilities && before.nft === nft ? before.commands : [])
+  const open = Object.entries(trials).filter(([, command]) => !passed.has(command))
+  const script = open.map(
+    ([name, command]) =>
+      `if out=$( { ${command}; } 2>&1 ); then echo ${name}; else echo "-${name} "$(echo "$out" | grep -v '^expected any of' | head -n 2); fi`,
+  )
+  let lines: readonly string[]
+  try {
+    const output =
+      script.length === 0 ? '' : await run.run('unshare', ['--net', 'sh'], `set -f\n${script.join('\n')}\n`)
+    lines = output.split('\n')
+  } catch (error) {
+    if (!(error instanceof ProgramError)) throw error
+    return { problem: `skepd cannot make network namespaces: ${errorText(error)}` }
+  }
+  for (const [name, command] of open) if (lines.includes(name)) passed.add(command)
+  await file.write({ capabilities, nft, commands: [...passed] })
+  const works = (trial: keyof typeof trials) => passed.has(trials[trial])
+  const reason = (trial: keyof typeof trials) =>
+    lines.find((line) => line.startsWith(`-${trial} `))?.slice(trial.length + 2) ?? 'no reason given'
+  for (const [trial, what] of needed) {
+    if (!works(trial)) return { problem: `the kernel of this host lacks ${what}: ${reason(trial)}` }
+  }
+  const rules = works('ipv6') ? 'nftables6' : 'nftables'
+  if (!works(rules)) return { problem: `${nft} cannot load Skep's rules on this kernel: ${reason(rules)}` }
+  const disabled = await run.run('sh', ['-c', 'sysctl -n net.ipv6.conf.default.disable_ipv6 || echo 1'])
+  return {
+    facts: {
+      ipv6: works('ipv6'),
+      hostIpv6: works('ipv6') && disabled.trim() === '0',
+      idleTimeouts: works('timeouts'),
+      broadcast: works('broadcast'),
+      wireguard: works('wireguard') ? 'kernel' : (await hasUserspaceWireguard(run)) ? 'userspace' : undefined,
+    },
+  }
+}
+
+const needed = [
+  ['vxlan', 'VXLAN devices'],
+  ['bridge', 'bridges'],
+  ['veth', 'veth pairs'],
+  ['rules', 'policy routing'],
+] as const
+
+async function hasUserspaceWireguard(run: Programs): Promise<boolean> {
+  try {
+    await run.run('sh', ['-c', 'command -v wireguard-go && command -v wg'])
+    await access('/dev/net/tun')
+    return true
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Chains of other tables that drop forwarded packets, whatever our own accept: `inet firewalld filter_FORWARD`. iptables'
+ * chain is none of them, because our rules are in it. Neither is a chain with a rule for our interfaces.
+ */
+export async function foreignFirewalls(run: Programs): Promise<readonly string[]> {
+  const listed = JSON.parse(await run.run('nft', ['-j', 'list', 'chains'])) as {
+    readonly nftables: readonly { readonly chain?: NftChain }[]
+  }
+  const dropping = listed.nftables
+    .flatMap(({ chain }) => (chain === undefined ? [] : [chain]))
+    .filter(({ hook, policy }) => hook === 'forward' && policy === 'drop')
+    .filter(({ table, name }) => !(table === 'filter' && name === 'FORWARD'))
+  const closed: string[] = []
+  for (const { family, table, name } of dropping) {
+    // In JSON, because a name may be a keyword of this `nft`.
+    const command = { nftables: [{ list: { chain: { family, table, name } } }] }
+    const rules = await run.run('nft', ['-j', JSON.stringify(command)])
+    if (!rules.includes(meshDevice)) closed.push(`${family} ${table} ${name}`)
+  }
+  return closed
+}
+
+export const firewallWarning = (chain: string): string =>
+  `nftables chain ${chain} drops forwarded packets: accept those of interfaces skg* and skmesh there`
+
+interface NftChain {
+  readonly family: string
+  readonly table: string
+  readonly name: string
+  readonly hook?: string
+  readonly policy?: string
+}

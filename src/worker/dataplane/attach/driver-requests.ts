@@ -1,0 +1,54 @@
+import Type, { type Static } from 'typebox'
+import { SwarmError } from '../../../model/errors.js'
+import { Shape } from '../../../model/shape.js'
+
+/**
+ * Docker's requests to a network driver, as far as we read them.
+ * Source: moby daemon/libnetwork/drivers/remote/api/api.go.
+ */
+
+const Id = Type.String({ minLength: 1 })
+/** Go writes an absent map or object as null. */
+const optional = <T extends Type.TSchema>(schema: T) => Type.Optional(Type.Union([schema, Type.Null()]))
+const Options = optional(Type.Record(Type.String(), Type.Unknown()))
+const endpoint = { NetworkID: Id, EndpointID: Id }
+
+export const CreateNetwork = Type.Object({ NetworkID: Id, Options })
+export const DeleteNetwork = Type.Object({ NetworkID: Id })
+export const CreateEndpoint = Type.Object({
+  ...endpoint,
+  Options,
+  /** Addresses have the subnet's prefix: `10.0.2.11/24`. */
+  Interface: optional(
+    Type.Object({
+      Address: Type.Optional(Type.String()),
+      AddressIPv6: Type.Optional(Type.String()),
+      MacAddress: Type.Optional(Type.String()),
+    }),
+  ),
+})
+export const Join = Type.Object({ ...endpoint, SandboxKey: Id })
+export const OfEndpoint = Type.Object(endpoint)
+export const ProgramExternalConnectivity = Type.Object({ ...endpoint, Options })
+
+const Port = Type.Integer({ minimum: 0, maximum: 65535 })
+/** `Proto` is the number of the IP protocol. Any port from `HostPort` to `HostPortEnd` will do; 0: any at all. */
+const DriverPortBinding = Type.Object({
+  Proto: Type.Integer(),
+  Port,
+  HostIP: Type.Optional(Type.String()),
+  HostPort: Type.Optional(Port),
+  HostPortEnd: Type.Optional(Port),
+})
+export type DriverPortBinding = Readonly<Static<typeof DriverPortBinding>>
+export const PortBindings = optional(Type.Array(DriverPortBinding))
+
+/** Checks a value of the engine's. @throws {SwarmError} InvalidArgument when it has another shape. */
+export function checker<T extends Type.TSchema>(what: string, schema: T): (value: unknown) => Static<T> {
+  const shape = new Shape(schema)
+  return (value) => {
+    if (shape.fits(value)) return value
+    const text = `the engine sent a ${what} that Skep does not understand${shape.misfit(value)}`
+    throw new SwarmError('InvalidArgument', text)
+  }
+}

@@ -1,0 +1,291 @@
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { SwarmError } from '../../../model/errors.js'
+import { legGateway, legGateway6 } from '../addresses.js'
+import { namespaceOf, type DataPath } from '../interface.js'
+import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
+import type { Programs } from '../apply/programs.js'
+import {
+  checker,
+  CreateEndpoint,
+  CreateNetwork,
+  DeleteNetwork,
+  Join,
+  OfEndpoint,
+  PortBindings,
+  ProgramExternalConnectivity,
+  type DriverPortBinding,
+} from './driver-requests.js'
+import { chooseHostPorts, type WantedHostPort } from './host-ports.js'
+import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
+import { overlayRoutes } from './routes.js'
+import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
+
+/** Options of a container's endpoint in an overlay network, which the engine hands to the driver. */
+export const taskOption = 'skep.task'
+/** Present if the routing mesh leads to the task. */
+export const publishedOption = 'skep.published'
+/** Addresses with their prefix, joined by commas, IPv4 first. For networks in which the engine knows none. */
+export const addressOption = 'skep.address'
+/** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
+export const macOption = 'skep.mac'
+/** `LocalEndpoint.links`, joined by commas. */
+export const linksOption = 'skep.links'
+/** Addresses, joined by commas. */
+export const dnsServersOption = 'skep.dns'
+
+const networkOptions = 'com.docker.network.generic'
+const portMap = 'com.docker.network.portmap'
+const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
+
+/** An endpoint before its container has joined. */
+interface Planned extends Pick<
+  LocalEndpoint,
+  'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished'
+> {}
+
+export interface DriverOptions {
+  readonly env: Env
+  readonly dataPath: DataPath
+  readonly programs: Programs
+  readonly records: NetworkRecords
+}
+
+export type DriverCall = (request: unknown) => Promise<object>
+
+/**
+ * Docker's network driver `skep`. It gives containers their interfaces in overlay networks and their gateway leg.
+ * Every call may come twice, and for things that are gone.
+ */
+export class NetworkDriver {
+  readonly #env: Env
+  readonly #dataPath: DataPath
+  readonly #programs: Programs
+  readonly #records: NetworkRecords
+  readonly #planned = new Map<string, Planned>()
+  /** Ports are chosen one container at a time. */
+  readonly #portChoices = new SerialQueue()
+
+  constructor({ env, dataPath, programs, records }: DriverOptions) {
+    this.#env = env
+    this.#dataPath = dataPath
+    this.#programs = programs
+    this.#records = records
+  }
+
+  /** By the name that Docker calls them. */
+  readonly calls: Readonly<Record<string, DriverCall>> = {
+    'Plugin.Activate': () => Promise.resolve({ Implements: ['NetworkDriver'] }),
+    'NetworkDriver.GetCapabilities': () => Promise.resolve({ Scope: 'local', ConnectivityScope: 'global' }),
+    'NetworkDriver.CreateNetwork': (request) => this.#createNetwork(request),
+    'NetworkDriver.DeleteNetwork': (request) => this.#deleteNetwork(request),
+    'NetworkDriver.CreateEndpoint': (request) => this.#createEndpoint(request),
+    'NetworkDriver.DeleteEndpoint': (request) => this.#deleteEndpoint(request),
+    'NetworkDriver.EndpointOperInfo': () => Promise.resolve({ Value: {} }),
+    'NetworkDriver.Join': (request) => this.#join(request),
+    'NetworkDriver.Leave': (request) => this.#leave(request),
+    'NetworkDriver.ProgramExternalConnectivity': (request) => this.#publish(request),
+    'NetworkDriver.RevokeExternalConnectivity': (request) => this.#unpublish(request),
+    'NetworkDriver.DiscoverNew': () => Promise.resolve({}),
+    'NetworkDriver.DiscoverDelete': () => Promise.resolve({}),
+  }
+
+  async #createNetwork(request: unknown): Promise<object> {
+    const { NetworkID, Options } = checkCreateNetwork(request)
+    const purpose = purposeOf(asRecord(Options?.[networkOptions]))
+    if (purpose === undefined) {
+      throw new SwarmError(
+        'InvalidArgument',
+        'only skepd can create networks with the driver skep: create an overlay network instead',
+      )
+    }
+    if (purpose.kind === 'overlay') await this.#dataPath.openNetwork(purpose.network)
+    await this.#records.set(NetworkID, purpose)
+    return {}
+  }
+
+  async #deleteNetwork(request: unknown): Promise<object> {
+    const { NetworkID } = checkDeleteNetwork(request)
+    const purpose = this.#records.get(NetworkID)
+    await this.#records.delete(NetworkID)
+    if (purpose?.kind === 'overlay' && !this.#records.carries(purpose.network.id)) {
+      await this.#dataPath.closeNetwork(purpose.network.id)
+    }
+    return {}
+  }
+
+  #createEndpoint(request: unknown): Promise<object> {
+    const { NetworkID, EndpointID, Interface, Options: given } = checkCreateEndpoint(request)
+    const purpose = this.#purpose(NetworkID)
+    const Options = { ...(purpose.kind === 'overlay' && purpose.endpoint), ...given }
+    const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface ?? {}
+    const [own, own6] = Address === '' ? (textOption(Options, addressOption)?.split(',') ?? []) : []
+    const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => cidr.split('/')[0] || [])
+    const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
+    if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac))
+      throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)
+    const taskId = textOption(Options, taskOption)
+    const dnsServers = textOption(Options, dnsServersOption)
+    const links = textOption(Options, linksOption)
+    this.#planned.set(EndpointID, {
+      mac,
+      addresses,
+      ...(links !== undefined && { links: links.split(',') }),
+      ...(taskId !== undefined && { taskId }),
+      ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
+      ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
+    })
+    // The engine refuses to be told what it has said itself.
+    return Promise.resolve({
+      Interface: {
+        ...(MacAddress === '' && { MacAddress: mac }),
+        ...(own !== undefined && { Address: own }),
+        ...(own6 !== undefined && { AddressIPv6: own6 }),
+      },
+    })
+  }
+
+  async #deleteEndpoint(request: unknown): Promise<object> {
+    const { EndpointID } = checkEndpoint(request)
+    this.#planned.delete(EndpointID)
+    await this.#remove(EndpointID)
+    return {}
+  }
+
+  async #join(request: unknown): Promise<object> {
+    const { NetworkID, EndpointID, SandboxKey } = checkJoin(request)
+    const purpose = this.#purpose(NetworkID)
+    const pair = vethNames(EndpointID, purpose.kind === 'gateway')
+    const attached = this.#endpoint(EndpointID)
+    if (attached?.sandbox !== SandboxKey) {
+      const planned = this.#planned.get(EndpointID)
+      if (planned === undefined) {
+        throw new SwarmError(
+          'NotFound',
+          `endpoint ${EndpointID} is not known to skepd: start the container again`,
+        )
+      }
+      await this.#attach(purpose, {
+        id: EndpointID,
+        sandbox: SandboxKey,
+        device: pair.outer,
+        hasEngineResolver: true,
+        ...planned,
+        ...(purpose.kind === 'gateway' && this.#ofSandbox(SandboxKey)),
+        networkId: purpose.kind === 'gateway' ? gatewayNetworkId : purpose.network.id,
+      })
+    }
+    const InterfaceName = { SrcName: pair.inner, DstPrefix: 'eth' }
+    if (purpose.kind === 'gateway') {
+      const hasIpv6 = this.#endpoint(EndpointID)?.addresses.some((address) => address.includes(':')) === true
+      return { InterfaceName, Gateway: legGateway, ...(hasIpv6 && { GatewayIPv6: legGateway6 }) }
+    }
+    const StaticRoutes = overlayRoutes(purpose.network).map(({ destination, via }) =>
+      via === undefined
+        ? { Destination: destination, RouteType: 1 }
+        : { Destination: destination, RouteType: 0, NextHop: via },
+    )
+    // Without a gateway endpoint, a container has no way out, whatever happens to the host's rules.
+    const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
+    return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
+  }
+
+  async #attach(purpose: NetworkPurpose, endpoint: LocalEndpoint): Promise<void> {
+    await this.#remove(endpoint.id)
+    const pair = vethNames(endpoint.id, purpose.kind === 'gateway')
+    if (purpose.kind === 'gateway') {
+      await makeVeth(this.#programs, { pair })
+    } else {
+      // After a reboot the engine has its networks, but the kernel does not.
+      await this.#dataPath.openNetwork(purpose.network)
+      const mtu = this.#dataPath.mtu(purpose.network)
+      await makeVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
+    }
+    await this.#dataPath.attach(endpoint)
+  }
+
+  /** What the engine tells only of a container's other interfaces. */
+  #ofSandbox(sandbox: string): Pick<LocalEndpoint, 'taskId' | 'dnsServers'> {
+    const others = this.#dataPath.endpoints().filter((other) => other.sandbox === sandbox)
+    const taskId = others.find((other) => other.taskId !== undefined)?.taskId
+    const dnsServers = others.find((other) => other.dnsServers !== undefined)?.dnsServers
+    return { ...(taskId !== undefined && { taskId }), ...(dnsServers !== undefined && { dnsServers }) }
+  }
+
+  async #leave(request: unknown): Promise<object> {
+    await this.#remove(checkEndpoint(request).EndpointID)
+    return {}
+  }
+
+  async #remove(endpointId: string): Promise<void> {
+    const endpoint = this.#endpoint(endpointId)
+    if (endpoint === undefined) return
+    const { networkId, device } = endpoint
+    const namespace = networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
+    await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
+  }
+
+  /** Docker calls this for the interface that is the container's way out: the leg. */
+  async #publish(request: unknown): Promise<object> {
+    const { EndpointID, Options } = checkPublish(request)
+    const wanted = (checkBindings(Options?.[portMap]) ?? []).flatMap(wantedPort)
+    await this.#portChoices.run(async () => {
+      const endpoint = this.#endpoint(EndpointID)
+      if (endpoint?.networkId !== gatewayNetworkId || endpoint.hostPorts !== undefined) return
+      const taken = this.#dataPath.endpoints().flatMap(({ hostPorts = [] }) => hostPorts)
+      const hostPorts = await chooseHostPorts(this.#env, this.#programs, wanted, taken)
+      if (hostPorts.length > 0) await this.#dataPath.attach({ ...endpoint, hostPorts })
+    })
+    return {}
+  }
+
+  async #unpublish(request: unknown): Promise<object> {
+    const endpoint = this.#endpoint(checkEndpoint(request).EndpointID)
+    if (endpoint?.hostPorts === undefined) return {}
+    const { hostPorts: _closed, ...rest } = endpoint
+    await this.#dataPath.attach(rest)
+    return {}
+  }
+
+  #endpoint(id: string): LocalEndpoint | undefined {
+    return this.#dataPath.endpoints().find((endpoint) => endpoint.id === id)
+  }
+
+  #purpose(engineId: string): NetworkPurpose {
+    const purpose = this.#records.get(engineId)
+    if (purpose !== undefined) return purpose
+    throw new SwarmError(
+      'NotFound',
+      `network ${engineId} is not known to skepd: remove it with docker network rm, and skepd makes it again`,
+    )
+  }
+}
+
+const checkCreateNetwork = checker('CreateNetwork', CreateNetwork)
+const checkDeleteNetwork = checker('DeleteNetwork', DeleteNetwork)
+const checkCreateEndpoint = checker('CreateEndpoint', CreateEndpoint)
+const checkJoin = checker('Join', Join)
+const checkEndpoint = checker('request for an endpoint', OfEndpoint)
+const checkPublish = checker('ProgramExternalConnectivity', ProgramExternalConnectivity)
+const checkBindings = checker('port map', PortBindings)
+
+const asRecord = (value: unknown): Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null ? { ...value } : {}
+
+function textOption(options: Readonly<Record<string, unknown>> | null | undefined, name: string) {
+  const value = options?.[name]
+  return typeof value === 'string' && value !== '' ? value : undefined
+}
+
+function wantedPort({
+  Proto,
+  Port,
+  HostIP = '',
+  HostPort = 0,
+  HostPortEnd = 0,
+}: DriverPortBinding): WantedHostPort[] {
+  const protocol = protocols[Proto]
+  if (protocol === undefined) return []
+  const range = { from: HostPort, to: Math.max(HostPort, HostPortEnd) }
+  return [{ protocol, containerPort: Port, ...range, ...(HostIP !== '' && { hostAddr: HostIP }) }]
+}

@@ -1,0 +1,191 @@
+import { readdir } from 'node:fs/promises'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import type { DataPathNetwork } from '../../../model/data-path.js'
+import { isIpv6, legGateway, legGateway6 } from '../addresses.js'
+import { ProgramError, type Programs } from '../apply/programs.js'
+import { namespaceOf, type DataPath } from '../interface.js'
+import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
+import { chooseHostPorts, type WantedHostPort } from './host-ports.js'
+import { chooseLegAddresses } from './leg-addresses.js'
+import { overlayRoutes, type ContainerRoute } from './routes.js'
+import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
+
+/** The network that a task's container finds when it starts. */
+export interface NamespaceSpec {
+  readonly taskId: string
+  /** In the order of the interfaces. Addresses have the subnet's prefix: `10.0.2.11/24`. */
+  readonly networks: readonly { readonly network: DataPathNetwork; readonly addresses: readonly string[] }[]
+  /** The routing mesh leads to the task. */
+  readonly isPublished: boolean
+  readonly hostPorts: readonly WantedHostPort[]
+  readonly dnsServers?: readonly string[]
+}
+
+const folder = '/run/netns'
+const prefix = 'sk-t-'
+const nameOf = (taskId: string): string => `${prefix}${taskId}`
+export const namespacePath = (taskId: string): string => `${folder}/${nameOf(taskId)}`
+
+/** An interface of a namespace that is being built. */
+interface Interface {
+  readonly name: string
+  readonly endpoint: LocalEndpoint
+  /** With their prefix. */
+  readonly addresses: readonly string[]
+  readonly routes: readonly ContainerRoute[]
+  readonly mtu?: number
+}
+
+/**
+ * Network namespaces that are ready before their container is made, for engines that start a container in a namespace
+ * of a given name.
+ */
+export class NamedNamespaces {
+  readonly #env: Env
+  readonly #dataPath: DataPath
+  readonly #programs: Programs
+  /** One change at a time: a network is closed with its last container. */
+  readonly #changes = new SerialQueue()
+
+  constructor(env: Env, dataPath: DataPath, programs: Programs) {
+    this.#env = env
+    this.#dataPath = dataPath
+    this.#programs = programs
+  }
+
+  /** Makes a task's namespace, unless it is there. */
+  build(spec: NamespaceSpec): Promise<void> {
+    return this.#changes.run(async () => {
+      const names = await this.taskIds()
+      const count = spec.networks.length + (hasGateway(spec) ? 1 : 0)
+      if (names.includes(spec.taskId) && this.#endpointsOf(spec.taskId).length >= count) return
+      await this.#remove(spec.taskId)
+      try {
+        await this.#build(spec)
+      } catch (error) {
+        await this.#remove(spec.taskId)
+        throw error
+      }
+    })
+  }
+
+  /** Removes a task's namespace, and closes networks that no container is left in. */
+  remove(taskId: string): Promise<void> {
+    return this.#changes.run(() => this.#remove(taskId))
+  }
+
+  /** Tasks that have a namespace. */
+  async taskIds(): Promise<readonly string[]> {
+    const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') return []
+      throw error
+    })
+    return names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length))
+  }
+
+  async #build(spec: NamespaceSpec): Promise<void> {
+    const { taskId, networks, dnsServers } = spec
+    await this.#programs.run('ip', ['netns', 'add', nameOf(taskId)])
+    const interfaces: Interface[] = []
+    for (const [index, { network, addresses }] of networks.entries()) {
+      await this.#dataPath.openNetwork(network)
+      interfaces.push({
+        name: `eth${index}`,
+        endpoint: endpointOf(taskId, network.id, addresses),
+        addresses,
+        routes: overlayRoutes(network),
+        mtu: this.#dataPath.mtu(network),
+      })
+    }
+    if (hasGateway(spec)) interfaces.push(await this.#leg(spec))
+    for (const { name, endpoint, mtu } of interfaces) {
+      await makeVeth(this.#programs, {
+        pair: { inner: name, outer: endpoint.device },
+        innerNamespace: nameOf(taskId),
+        outerNamespace: outerNamespaceOf(endpoint),
+        mtu,
+      })
+    }
+    const lines = ['link set lo up', ...interfaces.flatMap(configuration)]
+    await this.#programs.run('ip', ['-n', nameOf(taskId), '-batch', '-'], `${lines.join('\n')}\n`)
+    for (const { endpoint } of interfaces) {
+      await this.#dataPath.attach({ ...endpoint, ...(dnsServers !== undefined && { dnsServers }) })
+    }
+  }
+
+  async #leg({ taskId, networks, hostPorts }: NamespaceSpec): Promise<Interface> {
+    const endpoints = this.#dataPath.endpoints()
+    const addresses = chooseLegAddresses(this.#env, new Set(endpoints.flatMap(({ addresses }) => addresses)))
+    const taken = endpoints.flatMap((endpoint) => endpoint.hostPorts ?? [])
+    const ports = await chooseHostPorts(this.#env, this.#programs, hostPorts, taken)
+    return {
+      name: `eth${networks.length}`,
+      endpoint: {
+        ...endpointOf(taskId, gatewayNetworkId, addresses),
+        ...(ports.length > 0 && { hostPorts: ports }),
+      },
+      addresses: addresses.map((address) => `${address}/${isIpv6(address) ? 64 : 16}`),
+      routes: addresses.map((address) =>
+        isIpv6(address)
+          ? { destination: '::/0', via: legGateway6 }
+          : { destination: '0.0.0.0/0', via: legGateway },
+      ),
+    }
+  }
+
+  async #remove(taskId: string): Promise<void> {
+    const endpoints = this.#endpointsOf(taskId)
+    for (const endpoint of endpoints) {
+      await this.#dataPath.detach(endpoint.id, () =>
+        removeVeth(this.#programs, endpoint.device, outerNamespaceOf(endpoint)),
+      )
+    }
+    try {
+      await this.#programs.run('ip', ['netns', 'delete', nameOf(taskId)])
+    } catch (error) {
+      if (!(error instanceof ProgramError && error.stderr.includes('No such file or directory'))) throw error
+    }
+    const used = new Set(this.#dataPath.endpoints().map(({ networkId }) => networkId))
+    for (const { networkId } of endpoints) {
+      if (networkId !== gatewayNetworkId && !used.has(networkId)) await this.#dataPath.closeNetwork(networkId)
+    }
+  }
+
+  #endpointsOf(taskId: string): readonly LocalEndpoint[] {
+    return this.#dataPath.endpoints().filter(({ sandbox }) => sandbox === namespacePath(taskId))
+  }
+}
+
+/** As in Docker, a container that is only in internal networks has no way out. */
+const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
+  isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)
+
+function endpointOf(taskId: string, networkId: string, cidrs: readonly string[]): LocalEndpoint {
+  const id = `${taskId}.${networkId}`
+  const addresses = cidrs.map((cidr) => cidr.split('/')[0] ?? '')
+  return {
+    id,
+    networkId,
+    taskId,
+    sandbox: namespacePath(taskId),
+    device: vethNames(id, networkId === gatewayNetworkId).outer,
+    mac: macOf(addresses.find((address) => !isIpv6(address)) ?? ''),
+    addresses,
+  }
+}
+
+const outerNamespaceOf = ({ networkId }: LocalEndpoint): string | undefined =>
+  networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
+
+/** Lines for `ip -batch` in the namespace. */
+function configuration({ name, endpoint, addresses, routes }: Interface): readonly string[] {
+  return [
+    `link set ${name} address ${endpoint.mac} up`,
+    ...addresses.map((cidr) => `addr add ${cidr} dev ${name}${isIpv6(cidr) ? ' nodad' : ''}`),
+    ...routes.map(
+      ({ destination, via }) =>
+        `route replace ${destination}${via === undefined ? '' : ` via ${via}`} dev ${name}`,
+    ),
+  ]
+}

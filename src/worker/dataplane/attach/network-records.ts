@@ -1,0 +1,117 @@
+import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import Type, { type Static } from 'typebox'
+import Value from 'typebox/value'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import type { DataPathNetwork } from '../../../model/data-path.js'
+
+const DataPathNetworkSchema = Type.Object({
+  id: Type.String({ minLength: 1 }),
+  name: Type.String(),
+  vxlanId: Type.Integer(),
+  subnets: Type.Array(Type.Object({ subnet: Type.String(), gateway: Type.String() })),
+  ingress: Type.Boolean(),
+  internal: Type.Boolean(),
+  encrypted: Type.Boolean(),
+  mtu: Type.Optional(Type.Integer()),
+})
+
+/** What a network of the engine is for: one of the swarm's, or the gateway legs. */
+const PurposeSchema = Type.Union([
+  Type.Object({
+    kind: Type.Literal('overlay'),
+    network: DataPathNetworkSchema,
+    endpoint: Type.Optional(Type.Record(Type.String(), Type.String())),
+  }),
+  Type.Object({ kind: Type.Literal('gateway') }),
+])
+export type NetworkPurpose =
+  | {
+      readonly kind: 'overlay'
+      readonly network: DataPathNetwork
+      /** Default driver options of its endpoints. */
+      readonly endpoint?: Readonly<Record<string, string>>
+    }
+  | { readonly kind: 'gateway' }
+
+const RecordsSchema = Type.Record(Type.String(), PurposeSchema)
+
+const purposeOption = 'skep'
+
+/** The options that the engine's network is created with. The engine hands them to the driver. */
+export const driverOptions = (purpose: NetworkPurpose): Readonly<Record<string, string>> => ({
+  [purposeOption]: JSON.stringify(purpose),
+})
+
+/** The reverse of `driverOptions`; undefined for a network that somebody else created. */
+export function purposeOf(options: Readonly<Record<string, unknown>>): NetworkPurpose | undefined {
+  const text = options[purposeOption]
+  return typeof text === 'string' ? parse(PurposeSchema, text) : undefined
+}
+
+/**
+ * The engine's networks that have our driver, by their ID on the engine. An engine tells its driver of a network
+ * only once, so the records are kept in a file.
+ */
+export class NetworkRecords {
+  readonly #path: string
+  readonly #records: Map<string, NetworkPurpose>
+  readonly #saves = new SerialQueue()
+
+  private constructor(path: string, records: Map<string, NetworkPurpose>) {
+    this.#path = path
+    this.#records = records
+  }
+
+  static async open(env: Env, path: string): Promise<NetworkRecords> {
+    const text = await readFile(path, 'utf8').catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return '{}'
+      throw error
+    })
+    const records = parse(RecordsSchema, text)
+    if (records === undefined) {
+      env.log.error({ path }, 'cannot read the list of the engine’s networks; containers cannot join them')
+    }
+    return new NetworkRecords(path, new Map(Object.entries(records ?? {})))
+  }
+
+  get(engineId: string): NetworkPurpose | undefined {
+    return this.#records.get(engineId)
+  }
+
+  /** Whether a network of the engine carries this one of the swarm. */
+  carries(networkId: string): boolean {
+    return [...this.#records.values()].some(
+      (purpose) => purpose.kind === 'overlay' && purpose.network.id === networkId,
+    )
+  }
+
+  async set(engineId: string, purpose: NetworkPurpose): Promise<void> {
+    this.#records.set(engineId, purpose)
+    await this.#save()
+  }
+
+  async delete(engineId: string): Promise<void> {
+    if (this.#records.delete(engineId)) await this.#save()
+  }
+
+  #save(): Promise<void> {
+    return this.#saves.run(async () => {
+      await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 })
+      const temporary = `${this.#path}.new`
+      const text = JSON.stringify(Object.fromEntries(this.#records), undefined, 2)
+      await writeFile(temporary, text, { mode: 0o600, flush: true })
+      await rename(temporary, this.#path)
+    })
+  }
+}
+
+function parse<T extends Type.TSchema>(schema: T, text: string): Static<T> | undefined {
+  try {
+    const value: unknown = JSON.parse(text)
+    return Value.Check(schema, value) ? value : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,122 @@
+import { once } from 'node:events'
+import { chmod, mkdir, rm } from 'node:fs/promises'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { connect } from 'node:net'
+import { dirname } from 'node:path'
+import { limitRequests } from '../../../env/http-limits.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import { DirectPrograms } from '../apply/direct-programs.js'
+import type { Programs } from '../apply/programs.js'
+import { NetworkDriver, type DriverOptions } from './driver.js'
+import { NetworkRecords } from './network-records.js'
+
+/** Docker finds a driver by the name of its socket in this folder. */
+export const driverName = 'skep'
+export const pluginSocketPath = `/run/docker/plugins/${driverName}.sock`
+/** Enough for a container that publishes all ports of TCP and UDP. */
+const maxCallLength = 16 * 1024 * 1024
+
+export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
+  readonly socketPath?: string
+  /** File that keeps which networks the engine has. */
+  readonly recordsPath: string
+  readonly programs?: Programs
+}
+
+/** Serves the network driver to Docker. The socket must exist before the engine starts. */
+export class NetworkPlugin {
+  readonly #server: Server
+  readonly #unanswered = new Set<ServerResponse>()
+
+  private constructor(server: Server) {
+    this.#server = server
+    server.on('request', (_, response) => {
+      this.#unanswered.add(response)
+      response.once('close', () => this.#unanswered.delete(response))
+    })
+  }
+
+  /** @throws {SwarmError} FailedPrecondition when another process serves the socket. */
+  static async start(options: PluginOptions): Promise<NetworkPlugin> {
+    const {
+      env,
+      dataPath,
+      recordsPath,
+      socketPath = pluginSocketPath,
+      programs = new DirectPrograms(),
+    } = options
+    const records = await NetworkRecords.open(env, recordsPath)
+    const driver = new NetworkDriver({ env, dataPath, records, programs })
+    const server = createServer((request, response) => {
+      void answer(driver, request).then(
+        (body) => send(response, body),
+        (error: unknown) => {
+          env.log.warn({ call: request.url, error: errorText(error) }, 'network driver: request failed')
+          send(response, { Err: errorText(error) })
+        },
+      )
+    })
+    // Docker keeps its connections, and waits a second before it repeats a request on one that was just closed.
+    server.keepAliveTimeout = 0
+    limitRequests(server)
+    await mkdir(dirname(socketPath), { recursive: true })
+    if (await isServed(socketPath)) {
+      throw new SwarmError(
+        'FailedPrecondition',
+        `another process serves ${socketPath}: stop it, or start skepd with --engine simulated`,
+      )
+    }
+    await rm(socketPath, { force: true })
+    server.listen(socketPath)
+    await once(server, 'listening')
+    await chmod(socketPath, 0o600)
+    return new NetworkPlugin(server)
+  }
+
+  /** Answers the requests in progress. Then closes all connections, because Docker never does. */
+  async stop(): Promise<void> {
+    const closed = once(this.#server, 'close')
+    this.#server.close()
+    for (const response of this.#unanswered) await once(response, 'close')
+    this.#server.closeAllConnections()
+    await closed
+  }
+}
+
+async function answer(driver: NetworkDriver, request: IncomingMessage): Promise<object> {
+  const name = request.url?.slice(1) ?? ''
+  const call = Object.hasOwn(driver.calls, name) ? driver.calls[name] : undefined
+  const body = await readCall(request)
+  if (call === undefined) throw new SwarmError('Unimplemented', `the driver ${driverName} has no ${name}`)
+  return call(body === '' ? {} : (JSON.parse(body) as unknown))
+}
+
+/** @throws {SwarmError} InvalidArgument if it is too long. */
+async function readCall(request: IncomingMessage): Promise<string> {
+  let body = ''
+  for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {
+    body += chunk
+    if (body.length > maxCallLength)
+      throw new SwarmError(
+        'InvalidArgument',
+        `a call of the driver ${driverName} exceeds ${maxCallLength} bytes`,
+      )
+  }
+  return body
+}
+
+function send(response: ServerResponse, body: object): void {
+  response.setHeader('Content-Type', 'application/vnd.docker.plugins.v1.1+json')
+  response.end(JSON.stringify(body))
+}
+
+function isServed(socketPath: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(socketPath)
+    socket.once('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+    socket.once('error', () => resolve(false))
+  })
+}

@@ -1,0 +1,78 @@
+import { createHash } from 'node:crypto'
+import { SwarmError } from '../../../model/errors.js'
+import { parseIp } from '../../../model/ip.js'
+import { ProgramError, type Programs } from '../apply/programs.js'
+
+/** The two ends of a container's interface. */
+export interface VethPair {
+  /** Moves into the container. */
+  readonly inner: string
+  /** Stays in the network's namespace or, for a leg, in the host's. */
+  readonly outer: string
+}
+
+/**
+ * Names that follow from the endpoint's ID, so that a repeated call finds what the first one made. The kernel allows
+ * 15 characters. Firewall rules know the legs by `skg`.
+ */
+export function vethNames(endpointId: string, isLeg: boolean): VethPair {
+  const hash = createHash('sha256').update(endpointId).digest('hex').slice(0, 12)
+  return { inner: `skc${hash}`, outer: `${isLeg ? 'skg' : 'sko'}${hash}` }
+}
+
+/** The hardware address that Docker derives from an IPv4 address. */
+export function macOf(address: string): string {
+  if (parseIp(address)?.family !== 4) {
+    throw new SwarmError('InvalidArgument', `${address} is not an IPv4 address`)
+  }
+  const bytes = address.split('.').map((byte) => Number(byte).toString(16).padStart(2, '0'))
+  return ['02', '42', ...bytes].join(':')
+}
+
+export interface VethPlace {
+  readonly pair: VethPair
+  /** Names of namespaces. Absent: the host's. */
+  readonly innerNamespace?: string | undefined
+  readonly outerNamespace?: string | undefined
+  /** Absent: the kernel's default. */
+  readonly mtu?: number | undefined
+}
+
+/** Makes a pair, in place of one that an interrupted call left. The outer end is up. */
+export async function makeVeth(programs: Programs, place: VethPlace): Promise<void> {
+  const { pair, outerNamespace, innerNamespace, mtu } = place
+  const end = (name: string, namespace: string | undefined) => [
+    'name',
+    name,
+    ...(mtu === undefined ? [] : ['mtu', String(mtu)]),
+    ...(namespace === undefined ? [] : ['netns', namespace]),
+  ]
+  const outer = end(pair.outer, outerNamespace)
+  const inner = end(pair.inner, innerNamespace)
+  const add = () => programs.run('ip', ['link', 'add', ...outer, 'up', 'type', 'veth', 'peer', ...inner])
+  try {
+    await add()
+  } catch (error) {
+    if (!(error instanceof ProgramError && error.stderr.includes('exists'))) throw error
+    await removeVeth(programs, pair.outer, outerNamespace)
+    await add()
+  }
+}
+
+/** Removes a pair by its outer end. Does nothing when the pair or its namespace is gone. */
+export async function removeVeth(
+  programs: Programs,
+  outer: string,
+  outerNamespace: string | undefined,
+): Promise<void> {
+  const place = outerNamespace === undefined ? [] : ['-n', outerNamespace]
+  try {
+    await programs.run('ip', [...place, 'link', 'delete', 'dev', outer])
+  } catch (error) {
+    if (!isGone(error)) throw error
+  }
+}
+
+/** `Cannot find device "x"`; `Cannot open network namespace "x": No such file or directory`. */
+const isGone = (error: unknown): boolean =>
+  error instanceof ProgramError && /Cannot find device|No such file or directory/i.test(error.stderr)

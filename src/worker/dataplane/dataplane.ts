@@ -1,0 +1,500 @@
+import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../../env/env.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
+import { errorText, SwarmError } from '../../model/errors.js'
+import { forgetUnanswered } from './apply/connections.js'
+import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js'
+import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
+import { firstError, type Programs } from './apply/programs.js'
+import { BootFile } from './boot-file.js'
+import { awaitTable } from './dns/await-table.js'
+import type { DnsSupervisor } from './dns/supervisor.js'
+import type { Tunnel } from './encryption/tunnel.js'
+import { namespaceOf, type DataPath, type Drift } from './interface.js'
+import { gatewayNetworkId, type LocalEndpoint } from './local-endpoint.js'
+import type { Libc } from './netlink/libc.js'
+import { hostPart, Parts } from './parts.js'
+import { concernsHost, haveSameNodes } from './plan/host-tables.js'
+import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
+import { planOverlay } from './plan/overlay.js'
+import { mtuOf, tunnelMtu } from './plan/underlay.js'
+import type { ProxiedPort, WantedNamespace } from './plan/wanted.js'
+import { claimOf, collide, meshAddresses } from './plan/published.js'
+import { PortHolder } from './ports/holder.js'
+import { Ipv6Proxy } from './ports/ipv6-proxy.js'
+import { ContainerListeners } from './ports/listeners.js'
+import { listeningSockets } from './ports/listening-sockets.js'
+import { usableNodes, type UsableNodes } from './usable-nodes.js'
+import { DriftWatch } from './watch/drift-watch.js'
+
+export interface DataplaneOptions {
+  readonly env: Env
+  /** An existing folder, which keeps the containers of this host across restarts. */
+  readonly stateDir: string
+  /** Address to which other nodes send VXLAN packets. Empty: the one that managers see. */
+  readonly addr: string
+  /** Absent: containers get no DNS server. */
+  readonly dns?: DnsSupervisor
+}
+
+/** The addresses for `findHostAddresses`. */
+interface HostQuery {
+  readonly own: string
+  readonly peer: string | undefined
+}
+
+/** Networks and containers that exist in this node's kernel until the next boot. */
+interface LocalState {
+  readonly networks: readonly DataPathNetwork[]
+  readonly endpoints: readonly LocalEndpoint[]
+}
+
+/** How long a network that failed to open is reported. The next task usually tries again before that. */
+const failedOpenMs = 60_000
+
+const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
+
+export class Dataplane implements DataPath {
+  readonly #env: Env
+  readonly #addr: string
+  readonly #dns: DnsSupervisor | undefined
+  readonly #announced = new Set<string>()
+  readonly #programs: Programs
+  readonly #facts: HostFacts
+  readonly #tunnel: Tunnel
+  readonly #file: BootFile<LocalState>
+  readonly #release: () => Promise<void>
+  readonly #hostLooks = new SerialQueue()
+  #addresses: HostAddresses
+  /** The query that `#addresses` answers. */
+  #lookedFor: HostQuery | undefined
+  #warnings: readonly string[] = []
+  #tables: NetworkTables | undefined
+  /** The result for the nodes that managers sent last. */
+  #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
+  #silent: ReadonlySet<string> = new Set()
+  /** Networks that the engine has, by ID. */
+  readonly #networks = new Map<string, DataPathNetwork>()
+  readonly #endpoints = new Map<string, LocalEndpoint>()
+  /** Networks that failed to open, by ID. Nothing else of them remains. */
+  readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
+  readonly #parts: Parts
+  readonly #ports: PortHolder
+  readonly #listeners: ContainerListeners
+  readonly #proxy: Ipv6Proxy
+  readonly #watch: DriftWatch
+  #closed = false
+
+  constructor(
+    { env, addr, stateDir, dns, libc }: DataplaneOptions & { readonly libc: Libc | undefined },
+    programs: Programs,
+    facts: HostFacts,
+    tunnel: Tunnel,
+    release: () => Promise<void>,
+  ) {
+    this.#env = env
+    this.#addr = addr
+    this.#dns = dns
+    this.#programs = programs
+    this.#facts = facts
+    this.#tunnel = tunnel
+    this.#file = new BootFile(join(stateDir, 'endpoints.json'))
+    this.#release = release
+    this.#watch = new DriftWatch(env, programs, libc, {
+      parts: () => this.#parts,
+      partIds: () => this.#partIds(),
+      refreshHost: () => this.#refreshHost(),
+      tend: () => this.#tend(),
+    })
+    this.#parts = new Parts(env, programs, (id) => this.#plan(id), this.#watch)
+    this.#ports = new PortHolder({ env })
+    this.#listeners = new ContainerListeners(
+      env,
+      (sandbox, withUdp) => listeningSockets(libc, programs, sandbox, withUdp),
+      () => {
+        this.#parts.apply([hostPart]).catch((error: unknown) => this.#logRetry(error))
+      },
+    )
+    this.#proxy = new Ipv6Proxy(env, stateDir)
+    this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [], isDockerGatewayFree: false }
+  }
+
+  /** Containers may have lived on while no skepd ran. */
+  async start(): Promise<void> {
+    const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
+    for (const network of networks) this.#networks.set(network.id, network)
+    for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
+    await this.#lookAtHost()
+    this.#watch.start()
+    void this.#updateDns()
+  }
+
+  get description(): DataPathDescription {
+    const { others } = this.#addresses
+    const { publicKeys } = this.#tunnel
+    const warnings = [...this.#warnings, ...this.#ports.warnings, ...(this.#dns?.warnings ?? [])]
+    return {
+      addr: this.#addr,
+      ...(others.length > 0 && { otherAddrs: others }),
+      ...(publicKeys !== undefined && { publicKeys }),
+      ...(warnings.length > 0 && { warnings }),
+    }
+  }
+
+  mtu(network: DataPathNetwork): number {
+    return mtuOf(network, this.#addresses.underlay)
+  }
+
+  /** Returns the same map for the same nodes, because a new one makes `setTables` plan every network again. */
+  #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
+    if (this.#usable?.of === sent.nodes) return this.#usable.nodes
+    const known = this.#usable?.faults ?? []
+    this.#usable = { ...usableNodes(sent), of: sent.nodes }
+    for (const what of this.#usable.faults)
+      if (!known.includes(what)) this.#env.log.warn({ what }, 'dataplane: left out a peer')
+    return this.#usable.nodes
+  }
+
+  async setTables(sent: NetworkTables): Promise<void> {
+    const tables = { ...sent, nodes: this.#usableNodes(sent) }
+    const before = this.#tables
+    const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
+    if (addrOf(before) === addrOf(tables)) this.#tables = tables
+    else await this.#lookAtHost(tables)
+    const isSame = haveSameNodes(before, tables)
+    const changed = [...this.#networks.keys()].filter(
+      (id) => !isSame || before?.networks.get(id) !== tables.networks.get(id),
+    )
+    const parts = [...changed, ...this.#hostIf(concernsHost(before, tables))]
+    await Promise.all([this.#parts.apply(parts), this.#updateDns()])
+  }
+
+  async setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void> {
+    const lost = new Set([...nodeIds].filter((id) => !this.#silent.has(id)))
+    this.#silent = nodeIds
+    await this.#parts.apply([...this.#networks.keys(), hostPart])
+    for (const [id, { network, endpoints }] of this.#tables?.networks ?? []) {
+      const behind = [...endpoints.values()].filter(({ nodeId }) => lost.has(nodeId))
+      if (behind.length === 0 || (!network.ingress && !this.#networks.has(id))) continue
+      const addresses = behind.flatMap((endpoint) =>
+        network.ingress ? meshAddresses(network, endpoint, this.#facts.hostIpv6) : endpoint.addresses,
+      )
+      await forgetUnanswered(this.#programs, network.ingress ? undefined : namespaceOf(id), addresses)
+    }
+  }
+
+  async openNetwork(network: DataPathNetwork): Promise<void> {
+    const wasOpen = this.#networks.has(network.id)
+    const isSame = isDeepStrictEqual(this.#networks.get(network.id), network)
+    this.#networks.set(network.id, network)
+    try {
+      if (network.encrypted && !wasOpen) await this.#openTunnel()
+      await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
+      this.#failedOpens.delete(network.id)
+    } catch (error) {
+      // The engine does not close a network that it could not open.
+      // If closing fails too, `failures` reports that.
+      if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
+      const reason = `network ${network.name}: ${firstError(error)}`
+      if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
+      throw new SwarmError('FailedPrecondition', reason, { cause: error })
+    }
+  }
+
+  #reportFailedOpen(networkId: string, reason: string): void {
+    this.#failedOpens.set(networkId, {
+      what: `cannot set up ${reason}`,
+      untilMs: this.#env.nowMs() + failedOpenMs,
+    })
+  }
+
+  /** Before an encrypted network exists, its packets must have no other way than the tunnel. */
+  async #openTunnel(): Promise<void> {
+    await this.#parts.apply([hostPart])
+    if (this.#tunnel.problem !== undefined) throw new Error(this.#tunnel.problem)
+  }
+
+  async closeNetwork(networkId: string): Promise<void> {
+    if (!this.#networks.delete(networkId)) return
+    await Promise.all([this.#parts.apply([networkId, hostPart]), this.#save()])
+  }
+
+  async attach(endpoint: LocalEndpoint): Promise<void> {
+    await this.#awaitTable(endpoint)
+    const { id, networkId, device } = endpoint
+    const part = partOf(endpoint)
+    if (part !== hostPart && !this.#networks.has(networkId)) {
+      throw new SwarmError('FailedPrecondition', `network ${networkId} is not open on this node`)
+    }
+    this.#endpoints.set(id, endpoint)
+    this.#parts.expect(part, device)
+    await Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#save(), this.#updateDns()])
+    const problem = this.#parts.lacks(part, device)
+      ? `interface ${device} does not exist`
+      : (this.#portProblem(endpoint) ?? this.#dns?.problem(endpoint.sandbox))
+    if (problem === undefined) return
+    await this.detach(id)
+    throw new SwarmError('FailedPrecondition', problem)
+  }
+
+  /** Why a container cannot have one of the ports of the host that it wants for itself. */
+  #portProblem({ id, hostPorts = [] }: LocalEndpoint): string | undefined {
+    const others = this.endpoints().filter((other) => other.id !== id)
+    for (const port of hostPorts) {
+      const isTaken = others.some((other) => other.hostPorts?.some((own) => collide(own, port)))
+      const problem = isTaken ? 'another container has it' : this.#ports.problem(claimOf(port))
+      if (problem !== undefined) return `port ${port.hostPort}/${port.protocol} of the host: ${problem}`
+    }
+    return undefined
+  }
+
+  async noteListening(taskId: string): Promise<void> {
+    if (this.#listeners.doubt(taskId)) await this.#parts.apply([hostPart])
+  }
+
+  async detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void> {
+    const endpoint = this.#endpoints.get(endpointId)
+    if (endpoint === undefined) return
+    const update = () => Promise.all([this.#parts.apply(this.#partsWith(endpoint)), this.#updateDns()])
+    if (deleteDevice === undefined) {
+      this.#endpoints.delete(endpointId)
+      await Promise.all([update(), this.#save()])
+      return
+    }
+    await this.#parts.deleteDevice(partOf(endpoint), endpoint, async () => {
+      await deleteDevice()
+      this.#endpoints.delete(endpointId)
+    })
+    // The next container with these addresses waits for this, because the changes of a part keep their order.
+    update().catch((error: unknown) => this.#logRetry(error))
+    await this.#save()
+  }
+
+  /** The parts whose plans depend on an endpoint. */
+  #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
+    if (networkId === gatewayNetworkId) return [hostPart]
+    const hasLeg = this.endpoints().some((other) => other.sandbox === sandbox && partOf(other) === hostPart)
+    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasLeg)]
+  }
+
+  /** No container may start while the host's rules are missing. So a host part that has failed is always tried again. */
+  #hostIf(isChanged: boolean): readonly string[] {
+    return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
+  }
+
+  async announce(taskId: string): Promise<void> {
+    this.#announced.add(taskId)
+    // With Podman, the task is attached already.
+    for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
+    await this.#updateDns()
+  }
+
+  withdraw(taskId: string): void {
+    this.#announced.delete(taskId)
+  }
+
+  async #awaitTable(endpoint: LocalEndpoint): Promise<void> {
+    if (this.#dns === undefined) return
+    await awaitTable(this.#env, endpoint, () => ({ tables: this.#tables, announced: this.#announced }))
+  }
+
+  async #updateDns(): Promise<void> {
+    if (this.#closed) return
+    await this.#dns?.update({
+      tables: this.#tables,
+      networks: this.#networks,
+      endpoints: this.endpoints(),
+      announced: this.#announced,
+    })
+  }
+
+  endpoints(): readonly LocalEndpoint[] {
+    return [...this.#endpoints.values()]
+  }
+
+  networks(): readonly DataPathNetwork[] {
+    return [...this.#networks.values()]
+  }
+
+  get repaired(): number {
+    return this.#parts.repaired
+  }
+
+  get failures(): readonly Drift[] {
+    const ofParts = [...this.#parts.failures].map(([networkId, reason]) => {
+      const name = this.#networks.get(networkId)?.name ?? networkId
+      const part = networkId === hostPart ? "the host's network" : `network ${name}`
+      return { networkId, what: `cannot set up ${part}: ${reason}` }
+    })
+    const { problem } = this.#proxy
+    return [
+      ...ofParts,
+      ...this.#parts.refused,
+      ...[...(this.#usable?.faults ?? []), ...this.#tunnel.refused].map((what) => ({
+        networkId: hostPart,
+        what,
+      })),
+      ...(problem === undefined ? [] : [{ networkId: hostPart, what: problem }]),
+      ...[...this.#failedOpens].map(([networkId, { what }]) => ({ networkId, what })),
+    ]
+  }
+
+  async reconcile(): Promise<readonly Drift[]> {
+    if (this.#isUnused) return []
+    await this.#lookAtHost()
+    return this.#parts.repair(this.#partIds())
+  }
+
+  async diff(networkId?: string): Promise<readonly Drift[]> {
+    const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
+    // A failure explains the differences of its part. Every network depends on the host's part.
+    const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
+    const failures = this.failures.filter(
+      (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
+    )
+    return [...failures, ...differences]
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    this.#watch.close()
+    await this.#parts.close()
+    await this.#dns?.close()
+    this.#listeners.close()
+    this.#ports.close()
+    await this.#release()
+  }
+
+  async remove(): Promise<void> {
+    await this.#hostLooks.idle()
+    const open = [...this.#networks.keys()]
+    this.#tables = undefined
+    this.#usable = undefined
+    this.#networks.clear()
+    this.#endpoints.clear()
+    await this.#updateDns()
+    await this.#dns?.remove()
+    await this.#parts.apply([...open, hostPart])
+    await this.#parts.removeOthers()
+    await this.#file.remove()
+  }
+
+  /** Nothing here needs a network: the host stays as it is. */
+  get #isUnused(): boolean {
+    const known = this.#tables?.networks.size ?? 0
+    return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0
+  }
+
+  /**
+   * @param next tables that take effect together with the result. A plan from new tables and an old address would delete
+   * the VXLAN devices.
+   */
+  #lookAtHost(next?: NetworkTables): Promise<void> {
+    return this.#hostLooks.run(async () => {
+      const query = this.#hostQuery(next ?? this.#tables)
+      const [addresses, firewalls] = await Promise.all([
+        findHostAddresses(this.#programs, query.own, query.peer),
+        foreignFirewalls(this.#programs),
+      ])
+      this.#addresses = addresses
+      this.#lookedFor = query
+      this.#tables = next ?? this.#tables
+      this.#warnings = firewalls.map(firewallWarning)
+    })
+  }
+
+  #hostQuery(tables: NetworkTables | undefined): HostQuery {
+    const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
+    // The oldest one, so that a new node cannot choose this node's source address by reporting an odd one of its own.
+    const [peer] = [...nodes.values()]
+      .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
+      .sort((a, b) => a.index - b.index)
+    return { own: nodes.get(nodeId)?.addr ?? this.#addr, peer: peer?.addr }
+  }
+
+  async #refreshHost(): Promise<void> {
+    if (this.#isUnused) return
+    const { underlay } = this.#addresses
+    try {
+      await this.#lookAtHost()
+    } catch (error) {
+      this.#lookedFor = undefined
+      throw error
+    }
+    // The ports depend on all addresses of the host, but the networks only on the underlay.
+    const isSame = isDeepStrictEqual(underlay, this.#addresses.underlay)
+    await this.#parts.apply(isSame ? [hostPart] : this.#partIds())
+  }
+
+  /** Looks after the things that the kernel's notifications do not cover. */
+  async #tend(): Promise<void> {
+    for (const [id, { untilMs }] of this.#failedOpens)
+      if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
+    if (this.#isUnused) return
+    if (!isDeepStrictEqual(this.#lookedFor, this.#hostQuery(this.#tables))) this.#watch.doubtHost()
+    const isDue = this.#tunnel.isNeeded || this.#ports.warnings.length > 0 || !(await this.#proxy.isIntact())
+    if (isDue) await this.#parts.apply([hostPart])
+  }
+
+  #partIds(): readonly string[] {
+    return this.#isUnused ? [] : [...this.#networks.keys(), hostPart]
+  }
+
+  #logRetry(error: unknown): void {
+    this.#env.log.warn({ error: errorText(error) }, 'dataplane: cannot repair the network; retrying')
+  }
+
+  async #updateProxy(input: MeshInput): Promise<readonly ProxiedPort[]> {
+    // Until tables arrive, the proxy keeps the ports that an earlier skepd gave it.
+    if (input.tables === undefined && !this.#isUnused) return []
+    return this.#proxy.update(await this.#listeners.ipv4Only(proxyCandidates(input)))
+  }
+
+  #save(): Promise<void> {
+    return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
+  }
+
+  /** @returns undefined where nothing is wanted: the engine has no such network, or nothing needs one. */
+  async #plan(part: string): Promise<WantedNamespace | undefined> {
+    const { ipv6, hostIpv6, idleTimeouts } = this.#facts
+    const { underlay } = this.#addresses
+    const tables = this.#tables
+    const isIncomplete = tables === undefined
+    const shared = { silent: this.#silent, underlay, idleTimeouts }
+    if (part === hostPart) {
+      const input = {
+        ...shared,
+        tables,
+        networks: this.#networks,
+        endpoints: this.endpoints(),
+        ipv6: hostIpv6,
+        isDockerGatewayFree: this.#addresses.isDockerGatewayFree,
+      }
+      await this.#tunnel.update({ tables, networks: this.#networks, mtu: tunnelMtu(underlay) })
+      const held = await this.#ports.hold(portsOf(input))
+      const proxied = await this.#updateProxy(input)
+      if (this.#isUnused) return undefined
+      const mesh = planMesh(input, held, proxied)
+      return { ...this.#tunnel.plan(mesh), isIncomplete }
+    }
+    const opened = this.#networks.get(part)
+    if (opened === undefined) return undefined
+    const table = tables?.networks.get(part)
+    const wanted = planOverlay({
+      ...shared,
+      ipv6,
+      broadcast: this.#facts.broadcast,
+      network: table?.network ?? opened,
+      endpoints: table?.endpoints ?? new Map(),
+      services: table?.services ?? new Map(),
+      nodes: tables?.nodes ?? new Map(),
+      nodeId: tables?.nodeId ?? '',
+      port: tables?.port ?? 0,
+      local: this.endpoints().filter(({ networkId }) => networkId === part),
+    })
+    return { ...wanted, isIncomplete }
+  }
+}

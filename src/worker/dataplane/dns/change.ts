@@ -1,0 +1,100 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { DataPathEndpoint, DataPathService } from '../../../model/data-path.js'
+import type { DnsConfig, DnsSandbox, Zone } from './config.js'
+
+/** The difference between two configurations. Its size depends only on what has changed. */
+export interface DnsChange {
+  /** By the ID of the network. */
+  readonly zones: RowChanges<ZoneChange>
+  /** By path. */
+  readonly sandboxes: RowChanges<DnsSandbox>
+}
+
+interface RowChanges<T> {
+  /** New and changed rows. */
+  readonly put: readonly T[]
+  /** Keys of the rows that are gone. */
+  readonly removed: readonly string[]
+}
+
+interface ZoneChange extends Pick<Zone, 'networkId' | 'name'> {
+  readonly endpoints: RowChanges<DataPathEndpoint>
+  readonly services: RowChanges<DataPathService>
+}
+
+const idOf = ({ id }: { readonly id: string }) => id
+
+/** Is fast for zones and rows that both configurations share. */
+export function diffDns(before: DnsConfig, after: DnsConfig): DnsChange {
+  const known = new Map(before.zones.map((zone) => [zone.networkId, zone]))
+  const put = after.zones.flatMap((zone) => {
+    const old = known.get(zone.networkId)
+    known.delete(zone.networkId)
+    if (old === zone) return []
+    const endpoints = diffRows(old?.endpoints ?? [], zone.endpoints, idOf)
+    const services = diffRows(old?.services ?? [], zone.services, idOf)
+    const isSame = old?.name === zone.name && isEmpty(endpoints) && isEmpty(services)
+    return isSame ? [] : { ...zone, endpoints, services }
+  })
+  return {
+    zones: { put, removed: [...known.keys()] },
+    sandboxes: diffRows(before.sandboxes, after.sandboxes, ({ path }) => path),
+  }
+}
+
+export const changesNothing = ({ zones, sandboxes }: DnsChange): boolean =>
+  isEmpty(zones) && isEmpty(sandboxes)
+
+const isEmpty = ({ put, removed }: RowChanges<unknown>) => put.length + removed.length === 0
+
+function diffRows<T>(before: readonly T[], after: readonly T[], keyOf: (row: T) => string): RowChanges<T> {
+  const known = new Map(before.map((row) => [keyOf(row), row]))
+  const put = after.filter((row) => {
+    const old = known.get(keyOf(row))
+    known.delete(keyOf(row))
+    return old !== row && !isDeepStrictEqual(old, row)
+  })
+  return { put, removed: [...known.keys()] }
+}
+
+/** The configuration that results from a series of changes. A zone keeps its identity until it changes. */
+export class DnsState {
+  readonly #zones = new Map<string, Zone>()
+  readonly #sandboxes = new Map<string, DnsSandbox>()
+
+  /** By the ID of the network. */
+  get zones(): ReadonlyMap<string, Zone> {
+    return this.#zones
+  }
+
+  /** By path. */
+  get sandboxes(): ReadonlyMap<string, DnsSandbox> {
+    return this.#sandboxes
+  }
+
+  get config(): DnsConfig {
+    return { zones: [...this.#zones.values()], sandboxes: [...this.#sandboxes.values()] }
+  }
+
+  apply({ zones, sandboxes }: DnsChange): void {
+    for (const id of zones.removed) this.#zones.delete(id)
+    for (const change of zones.put) {
+      const old = this.#zones.get(change.networkId)
+      this.#zones.set(change.networkId, {
+        ...change,
+        endpoints: changedRows(old?.endpoints ?? [], change.endpoints),
+        services: changedRows(old?.services ?? [], change.services),
+      })
+    }
+    for (const path of sandboxes.removed) this.#sandboxes.delete(path)
+    for (const sandbox of sandboxes.put) this.#sandboxes.set(sandbox.path, sandbox)
+  }
+}
+
+function changedRows<T extends { readonly id: string }>(
+  rows: readonly T[],
+  { put, removed }: RowChanges<T>,
+): readonly T[] {
+  const outdated = new Set([...removed, ...put.map(idOf)])
+  return [...rows.filter(({ id }) => !outdated.has(id)), ...put]
+}

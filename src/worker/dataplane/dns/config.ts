@@ -1,0 +1,131 @@
+import { groupBy } from '../../../env/group-by.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathService,
+  NetworkTable,
+  NetworkTables,
+} from '../../../model/data-path.js'
+import type { LocalEndpoint } from '../local-endpoint.js'
+import { remember } from '../plan/remember.js'
+
+/** Everything that the DNS server needs to know. */
+export interface DnsConfig {
+  readonly zones: readonly Zone[]
+  readonly sandboxes: readonly DnsSandbox[]
+}
+
+/** The containers and services of one network. */
+export interface Zone {
+  readonly networkId: string
+  readonly name: string
+  readonly endpoints: readonly DataPathEndpoint[]
+  readonly services: readonly DataPathService[]
+}
+
+/** The network namespace of a container. */
+export interface DnsSandbox {
+  readonly path: string
+  readonly taskId: string | undefined
+  /** In search order. */
+  readonly networkIds: readonly string[]
+  /** As `LocalEndpoint.links`, in lower case. */
+  readonly links?: readonly string[]
+  /** Addresses of the interfaces that Skep made. */
+  readonly addresses: readonly string[]
+  /** The engine runs a resolver in the namespace, which takes all names that the swarm lacks. */
+  readonly hasEngineResolver: boolean
+  /** The servers that the user chose. Empty: those of the host. */
+  readonly servers: readonly string[]
+  /** All its overlay networks are internal. Queries must not leave them, because they can carry data (CVE-2024-29018). */
+  readonly isInternal: boolean
+}
+
+export interface DnsInput {
+  /** Undefined while skepd starts, and while a manager is locked. */
+  readonly tables: NetworkTables | undefined
+  /** Networks that are open on this node, by ID. */
+  readonly networks: ReadonlyMap<string, DataPathNetwork>
+  readonly endpoints: readonly LocalEndpoint[]
+  /** IDs of the tasks that were passed to `DataPath.announce`. */
+  readonly announced: ReadonlySet<string>
+}
+
+export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
+
+/**
+ * Returns the same zone and sandbox objects for unchanged input, so that a comparison can skip them.
+ * @param previous supplies the zone of a network that has containers here, but no table.
+ */
+export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
+  const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
+    .map(([path, endpoints]) => sandboxOf(path, endpoints, input.networks))
+    .filter(({ networkIds, hasEngineResolver }) => networkIds.length > 0 || !hasEngineResolver)
+  const started = new Set(sandboxes.map(({ taskId = '' }) => taskId).filter((id) => input.announced.has(id)))
+  const zones = [...new Set(sandboxes.flatMap(({ networkIds }) => networkIds))].flatMap((id) => {
+    const table = input.tables?.networks.get(id)
+    return table ? zoneOf(table, started) : previous.zones.filter(({ networkId }) => networkId === id)
+  })
+  return { zones, sandboxes }
+}
+
+/** By the first of the objects that a sandbox was made from. */
+const knownSandboxes = new WeakMap<
+  object,
+  { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }
+>()
+
+function sandboxOf(
+  path: string,
+  endpoints: readonly LocalEndpoint[],
+  open: DnsInput['networks'],
+): DnsSandbox {
+  const networks = endpoints.flatMap(({ networkId }) => open.get(networkId) ?? []).sort(bySearchOrder)
+  const sources = [...endpoints, ...networks]
+  const [key = sources] = sources
+  const known = knownSandboxes.get(key)
+  const isSame =
+    known?.sources.length === sources.length && sources.every((one, at) => one === known.sources[at])
+  if (isSame) return known.sandbox
+  const sandbox = {
+    path,
+    taskId: endpoints.find(({ taskId }) => taskId !== undefined)?.taskId,
+    networkIds: networks.map(({ id }) => id),
+    links: endpoints.flatMap(({ links = [] }) => links.map((link) => link.toLowerCase())),
+    addresses: endpoints.flatMap(({ addresses }) => addresses),
+    hasEngineResolver: endpoints.every(({ hasEngineResolver }) => hasEngineResolver === true),
+    servers: endpoints.find(({ dnsServers }) => dnsServers !== undefined)?.dnsServers ?? [],
+    isInternal: networks.length > 0 && networks.every(({ internal }) => internal),
+  }
+  knownSandboxes.set(key, { sources, sandbox })
+  return sandbox
+}
+
+/** As libnetwork's `Endpoint.Less` sorts overlay networks: internal ones last, else by name. */
+function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
+  if (a.internal !== b.internal) return a.internal ? 1 : -1
+  return a.name < b.name ? -1 : 1
+}
+
+/** The zone as the managers see it, and the IDs of its tasks that are starting. */
+const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
+  const endpoints = [...byId.values()]
+  const zone: Zone = {
+    networkId: network.id,
+    name: network.name,
+    endpoints,
+    services: [...services.values()],
+  }
+  return { zone, starting: endpoints.filter(({ phase }) => phase === 'starting').map(({ id }) => id) }
+})
+
+/** @param started IDs of tasks that have started, although the managers may not know it yet. */
+export function zoneOf(table: NetworkTable, started?: ReadonlySet<string>): Zone {
+  const { zone, starting } = managersZone(table)
+  const ahead = new Set(starting.filter((id) => started?.has(id)))
+  if (ahead.size === 0) return zone
+  return {
+    ...zone,
+    endpoints: zone.endpoints.map((one) => (ahead.has(one.id) ? { ...one, phase: 'started' } : one)),
+  }
+}

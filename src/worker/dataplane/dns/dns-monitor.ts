@@ -1,0 +1,59 @@
+import { spawn } from 'node:child_process'
+import { constants, setPriority } from 'node:os'
+import { dirname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { silentLog } from '../../../env/log.js'
+import { systemEnv } from '../../../env/system.js'
+import { loadLibc } from '../netlink/libc.js'
+import { Channel } from './channel.js'
+import { trimMalloc } from './libc.js'
+import { DnsMonitor } from './monitor/monitor.js'
+import { nodeFlags, type MonitorRequest } from './protocol.js'
+
+/**
+ * The program `skep-dns`: the privileged half of the DNS server. Its argument is the path of `dns.json`, by which later
+ * daemons recognize it.
+ */
+
+/** Clients wait this long for a response. */
+const drainMs = 5000
+const sweepEveryMs = 5000
+
+const env = systemEnv(silentLog)
+const libc = await loadLibc()
+const path = process.argv[2] ?? ''
+const program = fileURLToPath(new URL('./dns-server.js', import.meta.url))
+const server = spawn('unshare', ['--net', '--ipc', process.execPath, ...nodeFlags, program], {
+  cwd: dirname(path),
+  stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+})
+const monitor = new DnsMonitor(env, libc, server)
+
+try {
+  setPriority(constants.priority.PRIORITY_HIGH)
+} catch {
+  // A host that is itself a container forbids this. The priority only widens our lead over a starting container.
+}
+
+void new Channel(process, async ({ body }) => {
+  const request = body as MonitorRequest
+  await (request.type === 'ping' ? monitor.ping() : monitor.change(request.change))
+  return { body: monitor.status }
+})
+
+server.on('exit', () => process.exit(1))
+process.on('exit', () => server.kill('SIGKILL'))
+process.on('SIGHUP', () => monitor.standBy())
+process.on('SIGTERM', () => {
+  monitor.standBy()
+  env.after(monitor.isIdle ? 0 : drainMs, () => process.exit(0))
+})
+
+async function sweep(): Promise<void> {
+  await monitor.reconcile()
+  trimMalloc()
+  // Without skepd, no new container can come.
+  if (monitor.isIdle && !process.connected) process.exit(0)
+  env.after(sweepEveryMs, () => void sweep())
+}
+env.after(sweepEveryMs, () => void sweep())

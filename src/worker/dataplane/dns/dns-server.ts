@@ -1,0 +1,36 @@
+import { Socket as UdpSocket } from 'node:dgram'
+import { mkdtempSync, rmdirSync } from 'node:fs'
+import { Server } from 'node:net'
+import { resolve } from 'node:path'
+import { silentLog } from '../../../env/log.js'
+import { systemEnv } from '../../../env/system.js'
+import { Channel } from './channel.js'
+import { chroot, trimMalloc } from './libc.js'
+import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
+import { DnsServer } from './server/server.js'
+
+/** The unprivileged half of the DNS server. It has no files and no network, only the sockets that the monitor sends. */
+
+const nobody = 65_534
+
+// A deleted folder stays empty forever.
+const root = resolve(mkdtempSync('dns-root-'))
+process.chdir(root)
+rmdirSync(root)
+chroot('.')
+process.setgroups?.([])
+process.setgid?.(nobody)
+process.setuid?.(nobody)
+
+const server = new DnsServer(systemEnv(silentLog), (request) => monitor.request(request))
+const monitor: Channel<DialRequest, DialResponse> = new Channel(process, async ({ body, socket }) => {
+  const request = body as DnsServerRequest
+  if (request.type === 'change') server.change(request.change)
+  if (request.type === 'ping') trimMalloc()
+  if (request.type === 'close') server.close(request.sandbox)
+  if (request.type === 'listen' && (socket instanceof UdpSocket || socket instanceof Server)) {
+    server.listen(request.sandbox, socket)
+  }
+  return { body: undefined }
+})
+process.on('disconnect', () => process.exit(0))

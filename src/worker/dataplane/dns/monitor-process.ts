@@ -1,0 +1,150 @@
+import { spawn, type ChildProcess } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { readdir, readFile } from 'node:fs/promises'
+import { basename } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { ownScope } from '../../../env/detached.js'
+import type { Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { diffDns, type DnsChange } from './change.js'
+import { Channel } from './channel.js'
+import { emptyDnsConfig, type DnsConfig } from './config.js'
+import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.js'
+
+const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
+const processName = 'skep-dns'
+const pingEveryMs = 2000
+/** Pings are counted, not timed, so that a pause of skepd itself does not count against the monitor. */
+const maxOpenPings = 3
+const maxOpenPingsAtStart = 30
+const killAfterMs = 60_000
+
+/** A monitor that this skepd has started. */
+export class MonitorProcess {
+  /** As the monitor reported them last. */
+  problems: MonitorStatus['problems'] = {}
+  readonly #env: Env
+  readonly #child: ChildProcess
+  readonly #channel: Channel<MonitorRequest, MonitorStatus>
+  #onFailure: ((reason: string) => void) | undefined
+  #failure: string | undefined
+  #stderr = ''
+  #openPings = 0
+  #cancelPing: () => void = () => undefined
+
+  private constructor(env: Env, configPath: string) {
+    this.#env = env
+    const scope = ownScope(env, { name: 'dns', description: 'DNS server of Skep for containers' })
+    const [command, ...args] = [...scope, process.execPath, ...nodeFlags, program, configPath]
+    this.#child = spawn(command, args, {
+      argv0: processName,
+      cwd: '/',
+      env: { PATH: process.env['PATH'], MALLOC_ARENA_MAX: '1' },
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    })
+    this.#child.on('error', (error) => this.#fail(error.message))
+    this.#child.on('exit', (code, signal) => this.#fail(`${processName} ended with ${signal ?? code}`))
+    this.#child.stderr?.on('data', (text: Buffer) => (this.#stderr += text.toString()))
+    this.#channel = new Channel(this.#child)
+    this.#schedulePing()
+  }
+
+  /**
+   * Starts a monitor, lets it take over from all earlier ones, and ends those.
+   * @param onFailure is called once if the monitor later ends or hangs.
+   * @throws if the monitor does not start. The earlier ones keep serving then.
+   */
+  static async start(
+    env: Env,
+    configPath: string,
+    config: DnsConfig,
+    onFailure: (reason: string) => void,
+  ): Promise<MonitorProcess> {
+    // Only one monitor at a time may change the rules in the containers.
+    const earlier = await findMonitors(configPath)
+    for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
+    const monitor = new MonitorProcess(env, configPath)
+    await monitor.change(diffDns(emptyDnsConfig, config))
+    if (!monitor.isAlive) throw new Error(monitor.#failure)
+    monitor.#onFailure = onFailure
+    for (const pid of earlier) retireMonitor(pid, configPath)
+    return monitor
+  }
+
+  get isAlive(): boolean {
+    return this.#failure === undefined
+  }
+
+  /** Resolves when the change is in force, or when the monitor has failed. */
+  change(change: DnsChange): Promise<void> {
+    return this.#request({ type: 'change', change })
+  }
+
+  /** Lets the monitor run on without this process. */
+  release(): void {
+    this.#failure ??= 'released'
+    this.#cancelPing()
+    if (this.#child.connected) this.#child.disconnect()
+    this.#child.stderr?.destroy()
+    this.#child.unref()
+  }
+
+  async #request(request: MonitorRequest): Promise<void> {
+    try {
+      this.problems = (await this.#channel.request(request)).body.problems
+    } catch (error) {
+      this.#fail(errorText(error))
+    }
+  }
+
+  #schedulePing(): void {
+    this.#cancelPing = this.#env.after(pingEveryMs, () => {
+      if (this.#openPings++ >= (this.#onFailure ? maxOpenPings : maxOpenPingsAtStart)) {
+        this.#fail(`${processName} does not respond`)
+        return
+      }
+      this.#schedulePing()
+      void this.#request({ type: 'ping' }).then(() => this.#openPings--)
+    })
+  }
+
+  #fail(reason: string): void {
+    if (!this.isAlive) return
+    this.#failure = /^\w*Error.*/m.exec(this.#stderr)?.[0] ?? reason
+    // It may only be slow, so it serves until its successor retires it. This timer ends one that really hangs.
+    this.#env.after(killAfterMs, () => this.#child.kill('SIGKILL'))
+    this.release()
+    this.#onFailure?.(this.#failure)
+  }
+}
+
+/** Asks a monitor to finish its queries and end, even if it is suspended. */
+export function retireMonitor(pid: number, configPath: string): void {
+  signal(pid, configPath, 'SIGTERM')
+  signal(pid, configPath, 'SIGCONT')
+}
+
+/** PIDs of the monitors of this file. Unlike a PID file, command lines are still right after a crash at any moment. */
+export async function findMonitors(configPath: string): Promise<readonly number[]> {
+  const found: number[] = []
+  for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
+    // The process may have ended meanwhile.
+    const line = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')
+    if (isMonitor(line, configPath)) found.push(pid)
+  }
+  return found
+}
+
+function isMonitor(commandLine: string, configPath: string): boolean {
+  return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
+}
+
+/** The monitor may have ended since it was found, and another process may have its number. */
+function signal(pid: number, configPath: string, name: NodeJS.Signals): void {
+  try {
+    if (isMonitor(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), configPath)) process.kill(pid, name)
+  } catch (error) {
+    if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+  }
+}

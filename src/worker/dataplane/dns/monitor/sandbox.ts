@@ -1,0 +1,146 @@
+import { existsSync } from 'node:fs'
+import type { AddressInfo } from 'node:net'
+import type { Env } from '../../../../env/env.js'
+import { errorText } from '../../../../model/errors.js'
+import { resolverAddress } from '../../addresses.js'
+import { Merging } from '../../merging.js'
+import type { Libc } from '../../netlink/libc.js'
+import type { NetlinkRequest } from '../../netlink/messages.js'
+import type { Channel } from '../channel.js'
+import type { DnsSandbox } from '../config.js'
+import type { DnsServerRequest } from '../protocol.js'
+import { awaitFile } from './await-file.js'
+import { commitNftables } from './nftables.js'
+import { redirectRules, removeRedirect } from './redirect.js'
+import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
+
+/**
+ * Docker before 28 creates the namespace only after it has called our plugin. It creates the file, mounts the namespace
+ * there, and sets the loopback device up. Only the first step causes an event.
+ */
+const pollEveryMs = 2
+/** While the file is missing. An event is lost if the folder is replaced. */
+const watchedPollEveryMs = 500
+const appearWithinMs = 60_000
+
+export interface SandboxTools {
+  readonly env: Env
+  readonly libc: Libc
+  readonly server: Channel<DnsServerRequest, unknown>
+  /** False once a successor has started. */
+  readonly mayChangeRules: () => boolean
+}
+
+/** Keeps the server's sockets and the redirect in one network namespace. */
+export class ServedSandbox {
+  /** Undefined once the container has left its last overlay network. */
+  desired: DnsSandbox | undefined
+  /** Why the last `reconcile` failed. */
+  problem: string | undefined
+  readonly path: string
+  readonly #tools: SandboxTools
+  readonly #work = new Merging(() => this.#reconcile())
+  /** Inode of the namespace that has the sockets. */
+  #served: number | undefined
+  /** Undefined once the namespace has appeared. */
+  #appearByMs: number | undefined
+  #cancelPoll: () => void = () => undefined
+
+  constructor(path: string, tools: SandboxTools) {
+    this.path = path
+    this.#tools = tools
+    this.#appearByMs = tools.env.monotonicMs() + appearWithinMs
+  }
+
+  /** The namespace is served, or about to appear. */
+  get isActive(): boolean {
+    return this.#served !== undefined || this.#isExpected
+  }
+
+  /** The namespace is served, and will stay so. */
+  get isSettled(): boolean {
+    return this.#served !== undefined && this.desired !== undefined && this.problem === undefined
+  }
+
+  get #isExpected(): boolean {
+    return this.desired !== undefined && this.#tools.env.monotonicMs() < (this.#appearByMs ?? 0)
+  }
+
+  /** Does not wait for a namespace to appear. Never rejects. */
+  reconcile(): Promise<void> {
+    return this.#work.run()
+  }
+
+  async #reconcile(): Promise<void> {
+    this.#cancelPoll()
+    try {
+      await this.#apply()
+      this.problem = undefined
+    } catch (error) {
+      this.problem = errorText(error)
+    }
+    if (!this.#isExpected) return
+    const again = () => void this.reconcile()
+    const cancelWatch = awaitFile(this.path, again)
+    const cancelTimer = this.#tools.env.after(cancelWatch ? watchedPollEveryMs : pollEveryMs, again)
+    this.#cancelPoll = () => {
+      cancelWatch?.()
+      cancelTimer()
+    }
+  }
+
+  async #apply(): Promise<void> {
+    const { desired } = this
+    const present = namespaceAt(this.path)
+    if (this.#served !== undefined) {
+      if (this.#served === present && desired !== undefined) return
+      if (this.#served === present) this.#unredirect()
+      await this.#close()
+    }
+    if (desired === undefined) return
+    if (present !== undefined && (await isLoopbackUp(this.path))) {
+      this.#appearByMs = undefined
+      await this.#open(desired)
+      this.#served = present
+    } else if (this.#appearByMs !== undefined && !this.#isExpected && existsSync(this.path)) {
+      throw new Error(`${this.path} is no network namespace: run the engine in the mount namespace of skepd`)
+    }
+  }
+
+  async #open({ hasEngineResolver }: DnsSandbox): Promise<void> {
+    try {
+      const [udp, tcp] = [await this.#listen(bindUdp), await this.#listen(listenTcp)]
+      this.#commit(redirectRules({ udp, tcp }, hasEngineResolver))
+    } catch (error) {
+      await this.#close()
+      throw error
+    }
+  }
+
+  /** @returns the port. */
+  async #listen(open: typeof bindUdp | typeof listenTcp): Promise<number> {
+    const socket = await open(this.path, resolverAddress)
+    const { port } = socket.address() as AddressInfo
+    await this.#tools.server.request({ type: 'listen', sandbox: this.path }, socket)
+    return port
+  }
+
+  #unredirect(): void {
+    try {
+      this.#commit(removeRedirect)
+    } catch (error) {
+      // Usually the container has stopped, and the engine is removing the namespace.
+      if (namespaceAt(this.path) !== undefined) throw error
+    }
+  }
+
+  async #close(): Promise<void> {
+    await this.#tools.server.request({ type: 'close', sandbox: this.path })
+    this.#served = undefined
+  }
+
+  #commit(batch: readonly NetlinkRequest[]): void {
+    const { libc, mayChangeRules } = this.#tools
+    if (mayChangeRules()) commitNftables(libc, this.path, batch)
+  }
+}

@@ -1,0 +1,104 @@
+import { createSocket, type Socket as UdpSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { closeSync, openSync, statfsSync, statSync } from 'node:fs'
+import { createServer, isIPv6, Socket, type Server } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import { SerialQueue } from '../../../../env/serial-queue.js'
+import { enterNetworkNamespace } from '../libc.js'
+
+/** Opens sockets in network namespaces. A socket stays in the namespace in which it was created. */
+
+const NSFS_MAGIC = 0x6e73_6673
+const connectTimeoutMs = 2000
+
+/** The path of the namespace in which this process started. */
+export const hostNamespace = `/proc/self/fd/${openSync('/proc/self/ns/net', 'r')}`
+
+/** The thread is in one namespace at a time. */
+const visits = new SerialQueue()
+
+function inNamespace<T>(path: string, work: () => T | Promise<T>): Promise<T> {
+  return visits.run(async () => {
+    enter(path)
+    try {
+      return await work()
+    } finally {
+      enter(hostNamespace)
+    }
+  })
+}
+
+function enter(path: string): void {
+  const fd = openSync(path, 'r')
+  try {
+    enterNetworkNamespace(fd)
+  } finally {
+    closeSync(fd)
+  }
+}
+
+/** The inode of the namespace that is mounted at `path`. Undefined if there is none. */
+export function namespaceAt(path: string): number | undefined {
+  try {
+    const stat = () => statSync(path, { throwIfNoEntry: false })
+    // The engine creates an empty file first.
+    return stat() && statfsSync(path).type === NSFS_MAGIC ? stat()?.ino : undefined
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+/** The IPv4 addresses of a namespace, except those on its loopback device. */
+export async function addressesIn(namespace: string): Promise<readonly string[]> {
+  return Object.values(await inNamespace(namespace, networkInterfaces))
+    .flatMap((addresses = []) => addresses)
+    .filter(({ family, internal }) => family === 'IPv4' && !internal)
+    .map(({ address }) => address)
+}
+
+/** A socket that binds to a loopback address before the device is up sends from the wrong address. */
+export async function isLoopbackUp(namespace: string): Promise<boolean> {
+  return 'lo' in (await inNamespace(namespace, networkInterfaces))
+}
+
+/** Binds to a free port. */
+export function bindUdp(namespace: string, address: string): Promise<UdpSocket> {
+  return inNamespace(namespace, async () => {
+    const socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4').bind(0, address)
+    await once(socket, 'listening').catch((error: unknown) => {
+      socket.close()
+      throw error
+    })
+    return socket
+  })
+}
+
+/** Listens on a free port. Closes connections until another process takes the socket over. */
+export function listenTcp(namespace: string, address: string): Promise<Server> {
+  return inNamespace(namespace, async () => {
+    const server = createServer((socket) => socket.destroy()).listen(0, address)
+    await once(server, 'listening')
+    return server
+  })
+}
+
+/** @returns undefined if the connection fails. */
+export async function connectTcp(
+  namespace: string,
+  target: { readonly localAddress: string; readonly host: string; readonly port: number },
+): Promise<Socket | undefined> {
+  // Paused, so that this process reads nothing from the peer.
+  const socket = new Socket().pause()
+  const connected = new Promise<Socket | undefined>((resolve) => {
+    const fail = () => resolve(void socket.destroy())
+    socket.on('error', fail).setTimeout(connectTimeoutMs, fail)
+    socket.on('connect', () => resolve(socket.setTimeout(0)))
+  })
+  await inNamespace(namespace, () => {
+    socket.connect(target)
+    // Node.js creates the socket in the next tick.
+    return new Promise((resolve) => process.nextTick(resolve))
+  })
+  return connected
+}

@@ -1,0 +1,114 @@
+import { resolve } from 'node:path'
+import type { Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { Merging } from '../merging.js'
+import { changesNothing, diffDns } from './change.js'
+import { DnsConfigFile } from './config-file.js'
+import { planDns, type DnsConfig, type DnsInput } from './config.js'
+import { findMonitors, MonitorProcess, retireMonitor } from './monitor-process.js'
+
+const retryMs = 2000
+
+/** Keeps the DNS server's configuration current, and its processes running. See `DESIGN.md` in this folder. */
+export class DnsSupervisor {
+  readonly #env: Env
+  readonly #path: string
+  readonly #file: DnsConfigFile
+  readonly #work = new Merging(() => this.#sync())
+  #input: DnsInput | undefined
+  /** The configuration that the monitor serves. */
+  #config: DnsConfig | undefined
+  #monitor: MonitorProcess | undefined
+  /** Why no monitor runs. */
+  #failure: string | undefined
+  #cancelRetry: () => void = () => undefined
+
+  constructor(env: Env, stateDir: string) {
+    this.#env = env
+    this.#path = resolve(stateDir, 'dns.json')
+    this.#file = new DnsConfigFile(this.#path)
+  }
+
+  /** Warnings for operators, one sentence each. */
+  get warnings(): readonly string[] {
+    const problem = this.#failure ?? Object.values(this.#monitor?.problems ?? {})[0]
+    return problem === undefined ? [] : [`containers cannot look up service names: ${problem}`]
+  }
+
+  /** Why the container with this network namespace has no DNS server, if it has none. */
+  problem(sandbox: string): string | undefined {
+    const problem = this.#failure ?? this.#monitor?.problems[sandbox]
+    return problem && `cannot start the DNS server of the container: ${problem}`
+  }
+
+  /** Resolves when the server answers from `input`, or when `problem` says why it does not. Failures are retried. */
+  update(input: DnsInput): Promise<void> {
+    this.#input = input
+    return this.#work.run()
+  }
+
+  /** Ends the processes and deletes the file. Call it after an `update` without containers. */
+  remove(): Promise<void> {
+    return this.#work.alone(async () => {
+      this.#release()
+      this.#config = undefined
+      for (const pid of await findMonitors(this.#path)) retireMonitor(pid, this.#path)
+      await this.#file.remove()
+    })
+  }
+
+  /** Leaves the processes running. */
+  close(): Promise<void> {
+    return this.#work.alone(async () => {
+      this.#release()
+      if (this.#config !== undefined) await this.#store(this.#file.compact(this.#config))
+    })
+  }
+
+  /** Only the next skepd reads the file, so a full disk must not keep changes from the server. */
+  async #store(written: Promise<void>): Promise<void> {
+    await written.catch((error: unknown) => {
+      this.#env.log.warn(
+        { err: errorText(error) },
+        'dns: cannot store the names; retrying with the next change',
+      )
+    })
+  }
+
+  #release(): void {
+    this.#cancelRetry()
+    this.#monitor?.release()
+    this.#monitor = undefined
+    this.#input = undefined
+  }
+
+  async #sync(): Promise<void> {
+    const input = this.#input
+    if (input === undefined) return
+    this.#cancelRetry()
+    try {
+      await this.#apply(input)
+      this.#failure = undefined
+    } catch (error) {
+      const err = errorText(error)
+      if (err !== this.#failure) this.#env.log.error({ err }, 'dns: cannot update the server; retrying')
+      this.#failure = err
+      this.#cancelRetry = this.#env.after(retryMs, () => void this.#work.run())
+    }
+  }
+
+  async #apply(input: DnsInput): Promise<void> {
+    this.#config ??= await this.#file.read()
+    const config = planDns(input, this.#config)
+    const change = diffDns(this.#config, config)
+    const hasChanged = !changesNothing(change)
+    if (hasChanged) await this.#store(this.#file.write(config, change))
+    this.#config = config
+    if (hasChanged) await this.#monitor?.change(change)
+    if (this.#monitor?.isAlive === true || config.sandboxes.length === 0) return
+    this.#monitor = await MonitorProcess.start(this.#env, this.#path, config, (reason) => {
+      this.#env.log.warn({ reason }, 'dns: the server failed; replacing it')
+      void this.#work.run()
+    })
+  }
+}

@@ -1,0 +1,233 @@
+import type { Env } from '../../../env/env.js'
+import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../../model/data-path.js'
+import { errorText } from '../../../model/errors.js'
+import type { Programs } from '../apply/programs.js'
+import { refusedOf } from '../apply/refusals.js'
+import type { WantedNamespace } from '../plan/wanted.js'
+import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
+import { isConnected, peerNodes, peersOf, strayNodes } from './peers.js'
+import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
+import { withTunnel, type TunnelRouting } from './tunnel-plan.js'
+import { parseDump, peerChanges, peerConfig, type DeviceState } from './wireguard.js'
+
+export interface TunnelOptions {
+  readonly env: Env
+  readonly programs: Programs
+  /** What runs the devices: the kernel's module, or the program `wireguard-go`. Undefined: the host has neither. */
+  readonly kind: 'kernel' | 'userspace' | undefined
+}
+
+export interface TunnelInput {
+  /** Undefined before managers have sent any. */
+  readonly tables: NetworkTables | undefined
+  /** Networks that are open on this node, by ID. */
+  readonly networks: ReadonlyMap<string, DataPathNetwork>
+  /** Of the devices. */
+  readonly mtu: number
+}
+
+/** A slot's key, and the period in which it was made; undefined: before skepd started. */
+interface SlotKey extends KeyPair {
+  readonly period: number | undefined
+}
+
+/**
+ * This node's end of the WireGuard tunnels that carry encrypted networks. The devices and their keys outlive skepd; so
+ * the traffic goes on without it, and the next skepd takes them over.
+ */
+export class Tunnel {
+  readonly #env: Env
+  readonly #programs: Programs
+  readonly #kind: TunnelOptions['kind']
+  readonly #spread: number
+  readonly #keys: [SlotKey, SlotKey]
+  /** Devices that there should be. */
+  readonly #made: Set<string>
+  #mtu = 0
+  #index: number | undefined
+  #isNeeded = false
+  #routing: TunnelRouting
+  #problem: string | undefined
+  #refused: readonly string[] = []
+
+  private constructor({ env, programs, kind }: TunnelOptions, devices: ReadonlyMap<string, DeviceState>) {
+    this.#env = env
+    this.#programs = programs
+    this.#kind = kind
+    this.#spread = env.randomInt(1000) / 1000
+    this.#routing = { preferred: preferredSlot(env.nowMs()), strays: [] }
+    this.#made = new Set(slots.map(deviceOf).filter((name) => devices.has(name)))
+    const keyIn = (slot: KeySlot): SlotKey => {
+      const device = devices.get(deviceOf(slot))
+      return device === undefined || device.privateKey === '(none)'
+        ? { ...newKeyPair(env), period: periodOf(env.nowMs()) }
+        : { ...keyPairOf(device.privateKey), period: undefined }
+    }
+    this.#keys = [keyIn(0), keyIn(1)]
+  }
+
+  static async open(options: TunnelOptions): Promise<Tunnel> {
+    const { env, programs, kind } = options
+    if (kind === undefined) return new Tunnel(options, new Map())
+    try {
+      return new Tunnel(options, await readDevices(programs))
+    } catch (error) {
+      env.log.warn({ error: errorText(error) }, 'encryption: cannot use WireGuard')
+      return new Tunnel({ env, programs, kind: undefined }, new Map())
+    }
+  }
+
+  /** What other nodes need to know. It changes every 12 hours. Undefined: this host cannot carry encrypted networks. */
+  get publicKeys(): readonly string[] | undefined {
+    return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
+  }
+
+  /** Whether this node had encrypted networks in the last `update`. */
+  get isNeeded(): boolean {
+    return this.#isNeeded
+  }
+
+  /** Why this node cannot carry encrypted networks, or not at the moment. */
+  get problem(): string | undefined {
+    return this.#kind === undefined
+      ? 'encrypted networks need WireGuard: install wireguard-tools, and wireguard-go if the kernel lacks its module'
+      : this.#problem
+  }
+
+  /** Peers that WireGuard does not take, one sentence each. The others work without them. */
+  get refused(): readonly string[] {
+    return this.#refused
+  }
+
+  /**
+   * Makes and repairs the devices, sets their peers, and renews a key when its time has come. To be called every few
+   * seconds and after each change of the tables, and `plan` after it. A failure is logged and told by `problem`: other
+   * networks must not suffer from it.
+   */
+  async update(input: TunnelInput): Promise<void> {
+    const { tables, networks } = input
+    this.#index = tables?.nodes.get(tables.nodeId)?.index
+    this.#isNeeded = hasEncrypted(tables, networks)
+    if (this.#kind === undefined) return
+    try {
+      await (this.#isNeeded ? this.#makeDevices(input) : this.#removeDevices())
+      this.#problem = undefined
+    } catch (error) {
+      this.#problem = `cannot set up WireGuard: ${errorText(error)}`
+      this.#env.log.warn({ error: errorText(error) }, 'encryption: cannot set up WireGuard; retrying')
+    }
+  }
+
+  /** Adds what the host's namespace needs for the tunnel, or at least what stops plain packets. */
+  plan(host: WantedNamespace): WantedNamespace {
+    const index = this.#kind === undefined ? undefined : this.#index
+    return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
+  }
+
+  async #removeDevices(): Promise<void> {
+    this.#refused = []
+    if (this.#made.size === 0) return
+    const devices = await readDevices(this.#programs)
+    for (const name of this.#made)
+      if (devices.has(name)) await this.#programs.run('ip', ['link', 'del', name])
+    this.#made.clear()
+  }
+
+  async #makeDevices({ tables, mtu }: TunnelInput): Promise<void> {
+    const nowMs = this.#env.nowMs()
+    const devices = await readDevices(this.#programs)
+    const nodes = tables === undefined ? [] : peerNodes(tables)
+    const preferred = preferredSlot(nowMs)
+    this.#routing = { preferred, strays: strayNodes(nodes, preferred, devices, nowMs) }
+    this.#renewKey(nowMs)
+
+    const refused: string[] = []
+    for (const slot of slots) {
+      const name = deviceOf(slot)
+      const device = devices.get(name)
+      if (device === undefined) {
+        if (this.#made.has(name))
+          this.#env.log.warn({ device: name }, 'encryption: device is missing; creating it again')
+        await this.#makeDevice(name)
+      }
+      if (device === undefined || this.#mtu !== mtu) {
+        await this.#programs.run('ip', ['link', 'set', name, 'mtu', String(mtu), 'up'])
+      }
+      await this.#setKey(slot, device)
+      // Peers that the last skepd left are still right, until tables come.
+      if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
+      this.#made.add(name)
+    }
+    this.#mtu = mtu
+    for (const what of refused)
+      if (!this.#refused.includes(what)) this.#env.log.warn({ what }, 'encryption: left out a peer')
+    this.#refused = refused
+  }
+
+  /** Only the idle slot's key may change, and only while no peer depends on that slot. */
+  #renewKey(nowMs: number): void {
+    const { preferred, strays } = this.#routing
+    const idle: KeySlot = preferred === 0 ? 1 : 0
+    const period = periodOf(nowMs)
+    if (strays.length > 0 || this.#keys[idle].period === period || !isRenewalTime(nowMs, this.#spread)) return
+    this.#keys[idle] = { ...newKeyPair(this.#env), period }
+    this.#env.log.info({ device: deviceOf(idle) }, 'encryption: created a new key')
+  }
+
+  /** `wireguard-go` goes to the background, and ends when its device is deleted. */
+  async #makeDevice(name: string): Promise<void> {
+    if (this.#kind === 'kernel') await this.#programs.run('ip', ['link', 'add', name, 'type', 'wireguard'])
+    else await this.#programs.run('wireguard-go', [name])
+  }
+
+  async #setKey(slot: KeySlot, device: DeviceState | undefined): Promise<void> {
+    const { privateKey } = this.#keys[slot]
+    const port = portOf(slot)
+    if (device?.privateKey === privateKey && device.port === port) return
+    await this.#configure(privateKey, 'set', deviceOf(slot), 'listen-port', String(port), 'private-key')
+  }
+
+  /** @returns a sentence for each peer that was left out. */
+  async #setPeers(
+    slot: KeySlot,
+    device: DeviceState | undefined,
+    nodes: readonly DataPathNode[],
+    nowMs: number,
+  ): Promise<readonly string[]> {
+    const { set, remove } = peerChanges(peersOf(nodes, slot), device?.peers ?? new Map(), (peer) =>
+      isConnected(peer, nowMs),
+    )
+    const name = deviceOf(slot)
+    const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
+    const refused = await refusedOf(set, add)
+    // This throws if the device is at fault, and not the peers.
+    if (refused.size > 0) await add([])
+    if (remove.length > 0) {
+      await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
+    }
+    return [...refused].map(
+      ([{ endpoint }, reason]) => `no encrypted traffic goes to the node at ${endpoint}: ${reason}`,
+    )
+  }
+
+  /**
+   * Runs `wg` with a file that holds `input`. Others could read arguments; and `wg` cannot open the socket that Node
+   * gives programs as their stdin, but it can open a pipe.
+   */
+  async #configure(input: string, ...args: readonly string[]): Promise<void> {
+    await this.#programs.run('sh', ['-c', 'cat | wg "$@" /dev/stdin', 'sh', ...args], input)
+  }
+}
+
+/** Whether this node has encrypted networks. The routing mesh, which no container opens, may be one. */
+function hasEncrypted(
+  tables: NetworkTables | undefined,
+  open: ReadonlyMap<string, DataPathNetwork>,
+): boolean {
+  const known = [...(tables?.networks.values() ?? [])].map(({ network }) => network)
+  return [...open.values(), ...known.filter(({ ingress }) => ingress)].some(({ encrypted }) => encrypted)
+}
+
+async function readDevices(programs: Programs): Promise<ReadonlyMap<string, DeviceState>> {
+  return parseDump(await programs.run('wg', ['show', 'all', 'dump']))
+}

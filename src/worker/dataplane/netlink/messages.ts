@@ -1,0 +1,88 @@
+import { formatIp } from '../../../model/ip.js'
+
+/** The framing of netlink (`man 7 netlink`). Headers are little-endian, like all processors that Skep runs on. */
+
+export interface NetlinkMessage {
+  readonly type: number
+  readonly flags: number
+  readonly sequence: number
+  /** Everything after the netlink header. */
+  readonly payload: Buffer
+}
+
+export type NetlinkRequest = Pick<NetlinkMessage, 'type' | 'flags' | 'payload'>
+
+const headerBytes = 16
+const attributeHeaderBytes = 4
+/** Removes `NLA_F_NESTED` and `NLA_F_NET_BYTEORDER`. */
+const attributeTypeMask = 0x3fff
+
+const aligned = (bytes: number) => (bytes + 3) & ~3
+
+export function encodeMessage({ type, flags, payload }: NetlinkRequest, sequence: number): Buffer {
+  const message = Buffer.alloc(headerBytes + aligned(payload.length))
+  message.writeUInt32LE(headerBytes + payload.length, 0)
+  message.writeUInt16LE(type, 4)
+  message.writeUInt16LE(flags, 6)
+  message.writeUInt32LE(sequence, 8)
+  payload.copy(message, headerBytes)
+  return message
+}
+
+/** Splits a datagram. The payloads share its memory. */
+export function decodeMessages(datagram: Buffer): NetlinkMessage[] {
+  const messages: NetlinkMessage[] = []
+  for (let at = 0; at + headerBytes <= datagram.length;) {
+    const length = Math.max(headerBytes, datagram.readUInt32LE(at))
+    messages.push({
+      type: datagram.readUInt16LE(at + 4),
+      flags: datagram.readUInt16LE(at + 6),
+      sequence: datagram.readUInt32LE(at + 8),
+      payload: datagram.subarray(at + headerBytes, at + length),
+    })
+    at += aligned(length)
+  }
+  return messages
+}
+
+/** @param value a string gets its final zero; a number takes 32 bits; a list holds nested attributes. */
+export function encodeAttribute(type: number, value: Buffer | string | number | readonly Buffer[]): Buffer {
+  const data = bytesOf(value)
+  const attribute = Buffer.alloc(attributeHeaderBytes + aligned(data.length))
+  attribute.writeUInt16LE(attributeHeaderBytes + data.length, 0)
+  attribute.writeUInt16LE(type, 2)
+  data.copy(attribute, attributeHeaderBytes)
+  return attribute
+}
+
+function bytesOf(value: Buffer | string | number | readonly Buffer[]): Buffer {
+  if (typeof value === 'string') return Buffer.from(`${value}\0`)
+  if (typeof value === 'number') return Buffer.from(Uint32Array.of(value).buffer)
+  return Buffer.isBuffer(value) ? value : Buffer.concat(value)
+}
+
+/**
+ * Values by type. If a type occurs twice, the last value counts.
+ * @param offset size in bytes of the fixed header that precedes the attributes, such as `ifinfomsg`.
+ */
+export function decodeAttributes(payload: Buffer, offset = 0): ReadonlyMap<number, Buffer> {
+  const attributes = new Map<number, Buffer>()
+  for (let at = offset; at + attributeHeaderBytes <= payload.length;) {
+    const length = Math.max(attributeHeaderBytes, payload.readUInt16LE(at))
+    const type = payload.readUInt16LE(at + 2) & attributeTypeMask
+    attributes.set(type, payload.subarray(at + attributeHeaderBytes, at + length))
+    at += aligned(length)
+  }
+  return attributes
+}
+
+/** The text of a string attribute; empty if it is absent. */
+export const attributeText = (value: Buffer | undefined): string => value?.toString().split('\0')[0] ?? ''
+
+/** The text of an IPv4 or IPv6 address; empty if it is absent. */
+export function attributeIp(value: Buffer | undefined): string {
+  if (value === undefined) return ''
+  return value.length === 4
+    ? value.join('.')
+    : formatIp({ family: 6, value: BigInt(`0x${value.toString('hex')}`) })
+}

@@ -1,0 +1,62 @@
+import type { DataPathDescription, DataPathNetwork } from '../../model/data-path.js'
+import { SwarmError } from '../../model/errors.js'
+import type { DataPath, Drift } from './interface.js'
+import type { LocalEndpoint } from './local-endpoint.js'
+
+/** The data path of a host that cannot carry networks between nodes. Its networks stay on the host. */
+export class NoDataPath implements DataPath {
+  readonly description: DataPathDescription
+  readonly failures = []
+  readonly repaired = 0
+  readonly #problem: string
+
+  constructor(addr: string, problem: string) {
+    this.description = { addr, problem }
+    this.#problem = problem
+  }
+
+  async announce(): Promise<void> {}
+  withdraw(): void {}
+  async setTables(): Promise<void> {}
+  async noteListening(): Promise<void> {}
+  async setSilentPeers(): Promise<void> {}
+
+  mtu({ mtu = 1500 }: DataPathNetwork): number {
+    return mtu
+  }
+
+  openNetwork({ name }: DataPathNetwork): Promise<void> {
+    return Promise.reject(this.#error(`network ${name}`))
+  }
+
+  async closeNetwork(): Promise<void> {}
+
+  attach({ device }: LocalEndpoint): Promise<void> {
+    return Promise.reject(this.#error(`interface ${device}`))
+  }
+
+  async detach(): Promise<void> {}
+
+  endpoints(): readonly LocalEndpoint[] {
+    return []
+  }
+
+  networks(): readonly DataPathNetwork[] {
+    return []
+  }
+
+  async reconcile(): Promise<readonly Drift[]> {
+    return []
+  }
+
+  async diff(): Promise<readonly Drift[]> {
+    return []
+  }
+
+  async close(): Promise<void> {}
+  async remove(): Promise<void> {}
+
+  #error(what: string): SwarmError {
+    return new SwarmError('FailedPrecondition', `${what}: ${this.#problem}`)
+  }
+}

@@ -1,0 +1,39 @@
+import { join } from 'node:path'
+import { errorText } from '../../model/errors.js'
+import { DirectPrograms } from './apply/direct-programs.js'
+import { lockHostNetwork } from './apply/lock.js'
+import { probeHost } from './apply/probe.js'
+import { BootFile } from './boot-file.js'
+import { Dataplane, type DataplaneOptions } from './dataplane.js'
+import { Tunnel } from './encryption/tunnel.js'
+import type { DataPath } from './interface.js'
+import { loadLibc } from './netlink/libc.js'
+import { NoDataPath } from './no-data-path.js'
+
+/** Carries the networks of this host, or says in its description why it cannot. */
+export async function openDataPath(options: DataplaneOptions): Promise<DataPath> {
+  const { env, addr, stateDir } = options
+  const programs = new DirectPrograms()
+  const probed = await probeHost(programs, new BootFile(join(stateDir, 'trials.json')))
+  if ('problem' in probed) return new NoDataPath(addr, probed.problem)
+  const release = await lockHostNetwork()
+  if (release === undefined) {
+    return new NoDataPath(
+      addr,
+      'another skepd carries the networks of this host: end it, then restart this one',
+    )
+  }
+  try {
+    const tunnel = await Tunnel.open({ env, programs, kind: probed.facts.wireguard })
+    const libc = await loadLibc().catch((error: unknown) => {
+      env.log.warn({ error: errorText(error) }, 'dataplane: cannot load koffi; polling the kernel instead')
+      return undefined
+    })
+    const dataplane = new Dataplane({ ...options, libc }, programs, probed.facts, tunnel, release)
+    await dataplane.start()
+    return dataplane
+  } catch (error) {
+    await release()
+    throw error
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Tells a dead daemon from a dead host. skepd leaves a rule in its kernel that rejects one particular datagram with an
+ * unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the port of the data path, the
+ * only one that firewalls must open on workers.
+ */
+import { createHash } from 'node:crypto'
+import { createSocket } from 'node:dgram'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { isIpv6 } from '../addresses.js'
+import { firstError, type Programs } from '../apply/programs.js'
+import type { Libc } from '../netlink/libc.js'
+import { nftChain } from '../plan/nft.js'
+import { Paced } from '../watch/paced.js'
+import { TableWatch } from '../watch/table-watch.js'
+
+export interface ProbedNode {
+  readonly nodeId: string
+  /** UDP port of the data path. */
+  readonly port: number
+}
+
+/** A separate table, because a node without networks has no other. */
+const table = 'inet skep_probe'
+const deleteTable = `add table ${table}\ndelete table ${table}\n`
+/** The reload of a firewall may delete the table. Without the kernel's notifications, skepd loads it this often. */
+const reloadMs = 30_000
+
+/** 64 bits that are no valid VXLAN header. They name the node, because another host may get its address. */
+function payloadOf(nodeId: string): Buffer {
+  return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
+}
+
+/** Resolves with true if the node's rule responds at `addr` before `signal` aborts. Never rejects. */
+export function probeHost({ nodeId, port }: ProbedNode, addr: string, signal: AbortSignal): Promise<boolean> {
+  const [type, expected] = isIpv6(addr) ? (['udp6', 'EACCES'] as const) : (['udp4', 'ENOPROTOOPT'] as const)
+  const socket = createSocket(type)
+  return new Promise<boolean>((resolve) => {
+    signal.addEventListener('abort', () => resolve(false), { once: true })
+    socket.on('error', ({ code, syscall }: NodeJS.ErrnoException) =>
+      resolve(syscall === 'recvmsg' && code === expected),
+    )
+    socket.once('connect', () => socket.send(payloadOf(nodeId)))
+    socket.connect(port, addr)
+  }).finally(() => socket.close())
+}
+
+/** Keeps the rule that responds to `probeHost` in this host's kernel. */
+export class ProbeResponder {
+  readonly #env: Env
+  readonly #programs: Programs
+  readonly #changes = new SerialQueue()
+  #script: string | undefined
+  readonly #check: Paced
+  readonly #watch: TableWatch | undefined
+  /** Since the last check. */
+  #transactions = 0
+  #cancelReload: () => void = () => undefined
+
+  /** @param libc undefined: there are no notifications. */
+  constructor(env: Env, programs: Programs, libc: Libc | undefined) {
+    this.#env = env
+    this.#programs = programs
+    this.#check = new Paced(env, { delayMs: 50, burst: 10, perSecond: 0.2 }, () => this.#repair())
+    this.#watch = libc && new TableWatch(libc, table, () => this.#check.request())
+  }
+
+  /** Loads the rule, unless it is unchanged. After a failure, it logs the reason and retries later. */
+  async respondAs({ nodeId, port }: ProbedNode): Promise<void> {
+    const match = `udp dport ${port} @th,64,64 0x${payloadOf(nodeId).toString('hex')}`
+    const chain = nftChain('sk_in', [
+      // Before Skep's other rules, which drop datagrams of nodes that share no network with this one.
+      'type filter hook input priority -10; policy accept;',
+      `${match} reject with icmp type prot-unreachable`,
+      `${match} reject with icmpv6 type admin-prohibited`,
+    ])
+    const script = `${deleteTable}table ${table} {\n${chain}}\n`
+    if (script !== this.#script) await this.#keepLoaded(script)
+  }
+
+  /** Leaves the rule in the kernel. */
+  async close(): Promise<void> {
+    this.#cancelReload()
+    this.#script = undefined
+    this.#check.stop()
+    await this.#changes.idle()
+    this.#watch?.close()
+  }
+
+  /** @throws {ProgramError} if `nft` fails. */
+  async remove(): Promise<void> {
+    this.#cancelReload()
+    this.#script = undefined
+    await this.#run(deleteTable)
+  }
+
+  async #repair(): Promise<void> {
+    const isDoubted = await this.#changes.run(async () => {
+      const own = this.#transactions
+      this.#transactions = 0
+      return this.#watch?.mayHaveForeignChanges(own)
+    })
+    if (isDoubted === true && this.#script !== undefined) await this.#keepLoaded(this.#script)
+  }
+
+  async #keepLoaded(script: string): Promise<void> {
+    this.#script = script
+    this.#cancelReload()
+    const cancelReload = this.#env.after(reloadMs, () => void this.#keepLoaded(script))
+    this.#cancelReload = cancelReload
+    try {
+      await this.#run(script)
+      if (this.#watch !== undefined) cancelReload()
+    } catch (error) {
+      this.#env.log.warn(
+        { err: firstError(error) },
+        'dataplane: cannot load the rule that shows managers that this host is up; retrying',
+      )
+    }
+  }
+
+  #run(script: string): Promise<void> {
+    return this.#changes.run(async () => {
+      await this.#programs.run('nft', ['-f', '-'], script)
+      this.#transactions++
+    })
+  }
+}

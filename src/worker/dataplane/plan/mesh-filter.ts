@@ -1,0 +1,181 @@
+import {
+  dockerGateway,
+  isIpv6,
+  legGateway,
+  legGateway6,
+  legSubnet,
+  legSubnet6,
+  nodeAddress,
+  nodeAddress6,
+  nodeMac,
+} from '../addresses.js'
+import type { DataPathNode } from '../../../model/data-path.js'
+import { byFamily, families } from './families.js'
+import { idleRules } from './idle-timeout.js'
+import { loopbackRules } from './loopback.js'
+import { entryMark, isEntryMark } from './mesh-answers.js'
+import type { Mesh, MeshPeer, MeshTask } from './mesh-nodes.js'
+import { nftChain, nftMap, nftSet } from './nft.js'
+import { proxyRules } from './proxy-rules.js'
+import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
+import type { HeldPorts, PublishedPort } from './published.js'
+import { remember } from './remember.js'
+import type { ProxiedPort } from './wanted.js'
+
+export interface MeshRulesInput {
+  readonly mesh: Mesh | undefined
+  readonly ports: readonly PublishedPort[]
+  readonly held: HeldPorts
+  readonly proxied: readonly ProxiedPort[]
+  readonly isDockerGatewayFree: boolean
+}
+
+const largestHeaders = 60
+
+/** The rules that lead connections to published ports, and from containers to the outside. */
+export function meshRules(input: MeshRulesInput): string {
+  const { mesh, ports, held, proxied } = input
+  const tasks = mesh?.tasks ?? []
+  const here = tasks.filter(({ leg }) => leg !== undefined).map((task) => toOwnLeg(task))
+  const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
+  const returning = tasks.filter(({ leg }) => leg === undefined).map((task) => meetsItself(task))
+  return [
+    ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
+    publishedRules(ports, held, proxied),
+    ...proxyRules(proxied, mesh),
+    ...families.map(({ ip, name, type }) =>
+      nftMap(
+        name('sk_here'),
+        `${type} : ${type}`,
+        here.flatMap((one) => one[ip]),
+      ),
+    ),
+    ...families.map(({ ip, name, type }) =>
+      nftSet(
+        name('sk_returning'),
+        `${type} . ${type}`,
+        returning.flatMap((one) => one[ip]),
+      ),
+    ),
+    entriesMap(serves && mesh !== undefined ? mesh.peers : []),
+    nftChain('sk_raw', [
+      'type filter hook prerouting priority -300; policy accept;',
+      // One client port may come through two entry nodes. The zone, the last two bytes of the entry node's hardware
+      // address, keeps the connections apart.
+      'iifname "skmesh" ct original zone set @ll,80,16',
+    ]),
+    nftChain('sk_entry', [
+      'type filter hook prerouting priority -150; policy accept;',
+      'iifname "skmesh" ct state new ct mark set ether saddr map @sk_entries',
+      // For the reverse path check of firewalld, which comes next.
+      `iifname "skmesh" ct mark ${isEntryMark} meta mark set ct mark`,
+    ]),
+    nftChain('sk_answer', [
+      'type filter hook prerouting priority 20; policy accept;',
+      `iifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
+      `iifname "skg*" ct mark ${isEntryMark} meta mark set ct mark`,
+    ]),
+    nftChain('sk_tunnel', [
+      'type filter hook postrouting priority 110; policy accept;',
+      // The VXLAN packet inherits the mark, which would lead it back into the device.
+      `oifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
+    ]),
+    nftChain('sk_pre', [
+      'type nat hook prerouting priority -105; policy accept;',
+      ...idleTasks(mesh).map(({ rule }) => rule),
+      'iifname "skmesh" dnat ip to ip daddr map @sk_here',
+      'iifname "skmesh" dnat ip6 to ip6 daddr map @sk_here6',
+      'iifname "skmesh" return',
+      'jump sk_guard-loopback',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
+      ...(input.isDockerGatewayFree ? dockerGatewayRules : []),
+    ]),
+    nftChain('sk_out', [
+      'type nat hook output priority -105; policy accept;',
+      // No IPv6 packet leaves the loopback device with this source: skepd's socket on the port forwards.
+      'ip6 daddr ::1 return',
+      'fib daddr type local meta l4proto . th dport vmap @sk_published',
+    ]),
+    nftChain('sk_forw', [
+      'type filter hook forward priority -1; policy accept;',
+      'oifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set rt mtu',
+      ...(mesh === undefined
+        ? []
+        : [
+            `iifname "skmesh" tcp flags syn / syn,rst tcp option maxseg size set ${mesh.link.mtu - largestHeaders}`,
+          ]),
+    ]),
+    nftChain('sk_post', [
+      'type nat hook postrouting priority 95; policy accept;',
+      'iifname "skmesh" return',
+      'oifname { "skg*", "skmesh" } ct status dnat goto sk_source',
+      'iifname "skg*" oifname != { "skg*", "skmesh" } masquerade',
+    ]),
+    nftChain('sk_source', sourceRules(mesh?.self)),
+    nftChain('sk_in', [
+      'type filter hook input priority -4; policy accept;',
+      'ct state established,related accept',
+      'meta l4proto . th dport vmap @sk_refused',
+    ]),
+    ...loopbackRules,
+  ].join('')
+}
+
+/** Containers reach the host, and its published ports, at the address that it usually has in Docker's swarm. */
+const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${legGateway}`].map(
+  (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
+)
+
+const entriesMap = remember((peers: readonly MeshPeer[]) =>
+  nftMap(
+    'sk_entries',
+    'ether_addr : mark',
+    peers.map(({ index }) => `${nodeMac(index)} : ${hex(entryMark(index))}`),
+  ),
+)
+
+const hex = (value: number) => `0x${value.toString(16)}`
+
+/** Translates the addresses that a container has between the nodes to its own. */
+const toOwnLeg = remember(({ addresses, leg }: MeshTask) =>
+  byFamily(
+    addresses.flatMap((address) => {
+      const own = leg?.addresses.find((other) => isIpv6(other) === isIpv6(address))
+      return own === undefined ? [] : [`${address} : ${own}`]
+    }),
+  ),
+)
+
+/** A client that is a node and meets a container of its own would get the answer past the entry node. */
+const meetsItself = remember(({ addresses, node }: MeshTask) =>
+  byFamily(
+    [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
+      addresses
+        .filter((address) => isIpv6(address) === isIpv6(client))
+        .map((address) => `${client} . ${address}`),
+    ),
+  ),
+)
+
+/** Which connections to published ports get this node as source: those whose answer would not find back. */
+function sourceRules(self: DataPathNode | undefined): readonly string[] {
+  const own = self === undefined ? legGateway : nodeAddress(self.index)
+  const own6 = self === undefined ? legGateway6 : nodeAddress6(self.index)
+  return [
+    `meta nfproto ipv4 fib saddr type local snat ip to ${own}`,
+    `ip saddr ${legSubnet} snat ip to ${own}`,
+    `oifname "skmesh" ip saddr . ip daddr @sk_returning snat ip to ${own}`,
+    `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${own}`,
+    `meta nfproto ipv6 fib saddr type local snat ip6 to ${own6}`,
+    `ip6 saddr ${legSubnet6} snat ip6 to ${own6}`,
+    `oifname "skmesh" ip6 saddr . ip6 daddr @sk_returning6 snat ip6 to ${own6}`,
+    `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${own6}`,
+  ]
+}
+
+/** On the node of the container; the entry node has its own in the chains of the ports. */
+function idleTasks(mesh: Mesh | undefined) {
+  return (mesh?.tasks ?? [])
+    .filter(({ leg, idleMs }) => leg !== undefined && idleMs !== undefined)
+    .flatMap(({ addresses, idleMs }) => idleRules(idleMs, addresses, 'iifname "skmesh"'))
+}

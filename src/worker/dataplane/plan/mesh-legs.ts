@@ -1,0 +1,48 @@
+import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
+import { isIpv6 } from '../addresses.js'
+import type { DataPathNetwork } from '../../../model/data-path.js'
+import { groupBy } from '../../../env/group-by.js'
+import { remember } from './remember.js'
+
+/** The second interface of a container, which ends in the host's namespace. */
+export interface Leg {
+  readonly device: string
+  /** The container's network namespace. */
+  readonly sandbox: string
+  readonly mac: string
+  readonly addresses: readonly string[]
+  /** Absent: no task of the swarm, or not yet known. */
+  readonly taskId: string | undefined
+  /** The container is in internal networks only: it reaches nothing through this interface. */
+  readonly isolated: boolean
+  readonly hostPorts: readonly PortMapping[]
+}
+
+/**
+ * @param endpoints all of this node: the others say which networks a leg's container is in.
+ * @param networks those that are open on this node.
+ */
+export function legsOf(
+  endpoints: readonly LocalEndpoint[],
+  networks: ReadonlyMap<string, DataPathNetwork>,
+  ipv6: boolean,
+): readonly Leg[] {
+  const bySandbox = groupBy(endpoints, ({ sandbox }) => sandbox)
+  return endpoints
+    .filter(({ networkId }) => networkId === gatewayNetworkId)
+    .map((endpoint) => {
+      const all = bySandbox.get(endpoint.sandbox) ?? []
+      const others = all.filter(({ networkId }) => networkId !== gatewayNetworkId)
+      const isolated =
+        others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false)
+      return legOf(endpoint, all.find(({ taskId }) => taskId !== undefined)?.taskId, isolated, ipv6)
+    })
+}
+
+const legOf = remember(
+  (endpoint: LocalEndpoint, taskId: string | undefined, isolated: boolean, ipv6: boolean): Leg => {
+    const { device, sandbox, mac, hostPorts = [] } = endpoint
+    const addresses = endpoint.addresses.filter((address) => ipv6 || !isIpv6(address))
+    return { device, sandbox, mac, addresses, taskId, isolated, hostPorts }
+  },
+)

@@ -1,0 +1,189 @@
+import {
+  hostPrefix,
+  isIpv6,
+  nodeAddress,
+  nodeAddress6,
+  nodeMac,
+  nodeSubnet,
+  nodeSubnet6,
+} from '../addresses.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathNode,
+  NetworkTable,
+  NetworkTables,
+} from '../../../model/data-path.js'
+import { nodesOf } from './host-tables.js'
+import type { Leg } from './mesh-legs.js'
+import { meshAddresses } from './published.js'
+import { remember } from './remember.js'
+import { mtuOf, underlayOf, type Underlay } from './underlay.js'
+import type { WantedEntries, WantedLink, WantedRoute } from './wanted.js'
+
+/** The VXLAN device between the hosts, which carries connections to published ports. */
+export const meshDevice = 'skmesh'
+
+/** Published tasks and the nodes that they are reached through. */
+export interface Mesh {
+  readonly self: DataPathNode
+  /** The ingress network. */
+  readonly network: DataPathNetwork
+  readonly link: Extract<WantedLink, { kind: 'vxlan' }>
+  /** Real other nodes that this one exchanges packets with. */
+  readonly peers: readonly MeshPeer[]
+  readonly tasks: readonly MeshTask[]
+}
+
+export interface MeshPeer {
+  readonly index: number
+  /** Where VXLAN packets for it are sent. */
+  readonly destination: string
+}
+
+export interface MeshTask {
+  /** Between the nodes, IPv4 first. */
+  readonly addresses: readonly string[]
+  readonly node: DataPathNode
+  /** Absent for a container of another node. */
+  readonly leg?: Leg
+  readonly idleMs?: number
+}
+
+/** @returns undefined without an ingress network, and for a node that the tables do not have. */
+export function meshOf(
+  tables: NetworkTables,
+  ingress: NetworkTable | undefined,
+  legs: readonly Leg[],
+  underlay: Underlay,
+  ipv6: boolean,
+): Mesh | undefined {
+  const self = tables.nodes.get(tables.nodeId)
+  if (self === undefined || ingress === undefined) return undefined
+  const { network } = ingress
+  const local = network.encrypted ? underlayOf(network, self) : underlay.address
+  const tasks = tasksOf(tables, ingress, legs, ipv6)
+  // A client may enter at any node, but only nodes with published containers have to answer it.
+  const serves = tasks.some(({ leg }) => leg !== undefined)
+  return {
+    self,
+    network,
+    link: {
+      kind: 'vxlan',
+      name: meshDevice,
+      vxlanId: network.vxlanId,
+      port: tables.port,
+      local,
+      mac: nodeMac(self.index),
+      mtu: mtuOf(network, underlay),
+    },
+    peers: peersOf(
+      tables.nodes,
+      self,
+      network,
+      isIpv6(local),
+      serves ? undefined : nodesOf(...tables.networks.values()),
+    ),
+    tasks,
+  }
+}
+
+/** @param contacts from `nodesOf`; undefined: all nodes. */
+const peersOf = remember(
+  (
+    nodes: NetworkTables['nodes'],
+    self: DataPathNode,
+    network: DataPathNetwork,
+    isOverIpv6: boolean,
+    contacts: string | undefined,
+  ): readonly MeshPeer[] => {
+    const ids = new Set(contacts?.split(' ') ?? nodes.keys())
+    return (
+      [...nodes.values()]
+        .filter(({ id, simulated }) => id !== self.id && simulated !== true && ids.has(id))
+        .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
+        // A VXLAN device sends over the family of its own address only.
+        .filter(({ destination }) => isIpv6(destination) === isOverIpv6)
+    )
+  },
+)
+
+/** Published containers of real nodes. Those of this node count from when their leg is there. */
+function tasksOf(
+  { nodes, nodeId }: NetworkTables,
+  { network, endpoints, services }: NetworkTable,
+  legs: readonly Leg[],
+  ipv6: boolean,
+): readonly MeshTask[] {
+  const legByTask = new Map(legs.map((leg) => [leg.taskId, leg]))
+  return [...endpoints.values()].flatMap((endpoint) => {
+    const node = nodes.get(endpoint.nodeId)
+    const leg = endpoint.nodeId === nodeId ? legByTask.get(endpoint.id) : undefined
+    if (node === undefined || node.simulated === true) return []
+    if (endpoint.nodeId === nodeId && leg === undefined) return []
+    const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
+    return taskOf(endpoint, meshAddresses(network, endpoint, ipv6), node, leg, idleMs)
+  })
+}
+
+const taskOf = remember(
+  (
+    _: DataPathEndpoint,
+    addresses: readonly string[],
+    node: DataPathNode,
+    leg: Leg | undefined,
+    idleMs: number | undefined,
+  ): MeshTask => ({
+    addresses,
+    node,
+    ...(leg !== undefined && { leg }),
+    ...(idleMs !== undefined && { idleMs }),
+  }),
+)
+
+/** Routes to other nodes and their published containers, as `WantedNamespace.groups`. */
+export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<WantedEntries>[] {
+  return [
+    {
+      addresses: addressesOf(self.index, ipv6).map((address) => ({
+        device: meshDevice,
+        address: hostPrefix(address),
+      })),
+      routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => routeTo(subnet, meshDevice)),
+    },
+    peerEntries(peers, ipv6),
+    ...tasks.filter(({ leg }) => leg === undefined).map((task) => taskEntries(task)),
+  ]
+}
+
+const addressesOf = (index: number, ipv6: boolean) => [
+  nodeAddress(index),
+  ...(ipv6 ? [nodeAddress6(index)] : []),
+]
+
+const peerEntries = remember((peers: readonly MeshPeer[], ipv6: boolean) => ({
+  neighbours: peers.flatMap(({ index }) =>
+    addressesOf(index, ipv6).map((address) => ({ device: meshDevice, address, mac: nodeMac(index) })),
+  ),
+  forwarding: peers.map(({ index, destination }) => ({
+    device: meshDevice,
+    mac: nodeMac(index),
+    destination,
+  })),
+}))
+
+const taskEntries = remember(({ addresses, node: { index } }: MeshTask) => ({
+  routes: addresses.map((address) =>
+    routeTo(address, meshDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+  ),
+}))
+
+/** @param destination an address or a subnet. */
+export function routeTo(destination: string, device: string, via?: string): WantedRoute {
+  return {
+    destination: destination.includes('/') ? destination : hostPrefix(destination),
+    family: isIpv6(destination) ? 6 : 4,
+    device,
+    ...(via !== undefined && { via }),
+  }
+}

@@ -1,0 +1,191 @@
+import { hostPrefix, isIpv6, legGateway, legGateway6 } from '../addresses.js'
+import type { LocalEndpoint } from '../local-endpoint.js'
+import type {
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+  NetworkTable,
+  NetworkTables,
+} from '../../../model/data-path.js'
+import { firewallIptables, firewallRules, type PublishedContainer } from './firewall.js'
+import { answerRoutes } from './mesh-answers.js'
+import { meshRules } from './mesh-filter.js'
+import { legsOf, type Leg } from './mesh-legs.js'
+import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
+import { proxyIptables } from './proxy-rules.js'
+import { publishedUdp } from './published-rules.js'
+import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
+import { remember } from './remember.js'
+import type { Underlay } from './underlay.js'
+import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
+import type { ProxiedPort, WantedEntries, WantedIptablesRule, WantedNamespace } from './wanted.js'
+
+/** Holds the gateway address, also while no container has a leg. */
+const gatewayDevice = 'skhost'
+
+export interface MeshInput {
+  /** Absent before managers have sent any. */
+  readonly tables: NetworkTables | undefined
+  /** Networks that are open on this node, by ID. */
+  readonly networks: ReadonlyMap<string, DataPathNetwork>
+  /** All of this node, not only legs. */
+  readonly endpoints: readonly LocalEndpoint[]
+  /** IDs of nodes that do not answer on the data path. */
+  readonly silent: ReadonlySet<string>
+  readonly underlay: Underlay
+  readonly ipv6: boolean
+  /** Whether the kernel has timeouts for single connections. */
+  readonly idleTimeouts: boolean
+  /** No network of the host has the address `dockerGateway`. */
+  readonly isDockerGatewayFree?: boolean
+}
+
+/** The steps of one plan share these. */
+const basisOf = remember((input: MeshInput) => {
+  const { tables, silent, ipv6 } = input
+  const legs = legsOf(input.endpoints, input.networks, ipv6)
+  const ingress = ingressOf(input)
+  const nodes = tables?.nodes ?? new Map<string, DataPathNode>()
+  const ports = publishedPorts({ nodeId: tables?.nodeId ?? '', nodes, silent, ingress, legs, ipv6 })
+  return { legs, ingress, ports, published: publishedContainers(ingress, legs) }
+})
+
+/** Ports that this node should hold, before it plans with those that it got. */
+export function portsOf(input: MeshInput): readonly PublishedPort[] {
+  return basisOf(input).ports
+}
+
+/** Containers of this node that published ports lead to, also those that take no connections yet. */
+function publishedContainers(
+  ingress: NetworkTable | undefined,
+  legs: readonly Leg[],
+): readonly PublishedContainer[] {
+  return legs.flatMap((leg) =>
+    publishedOf(leg, ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')),
+  )
+}
+
+const publishedOf = remember((leg: Leg, service: DataPathService | undefined): PublishedContainer | [] => {
+  const ports = [
+    ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
+    ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
+      protocol: protocolOf(Protocol),
+      port,
+    })),
+  ].filter(({ port }) => isPort(port))
+  return ports.length > 0 ? { leg, ports } : []
+})
+
+/** A published container, with the ports for which the IPv6 proxy can stand in. */
+export interface ProxyCandidate {
+  readonly leg: Leg
+  readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
+}
+
+export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
+  return basisOf(input).published.flatMap((container) => candidateOf(container))
+}
+
+const candidateOf = remember(({ leg, ports: all }: PublishedContainer): ProxyCandidate | [] => {
+  const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
+  return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
+})
+
+/** What the host's own namespace holds: legs of containers, published ports, and the way between the nodes. */
+export function planMesh(
+  input: MeshInput,
+  held: HeldPorts,
+  proxied: readonly ProxiedPort[] = [],
+): WantedNamespace {
+  const { tables, ipv6, isDockerGatewayFree = false } = input
+  const { legs, ingress, ports, published } = basisOf(input)
+  const mesh = tables === undefined ? undefined : meshOf(tables, ingress, legs, input.underlay, ipv6)
+  const serves = mesh?.tasks.some(({ leg }) => leg !== undefined) === true
+  const hasTables = tables !== undefined
+  return {
+    name: undefined,
+    links: [{ kind: 'bridge', name: gatewayDevice }, ...(mesh === undefined ? [] : [mesh.link])],
+    sysctls: {
+      'net.ipv4.ip_forward': '1',
+      ...(ipv6 && { 'net.ipv6.conf.all.forwarding': '1' }),
+      ...(mesh !== undefined && deviceSysctls(meshDevice, ipv6, hasTables)),
+    },
+    addresses: gatewayAddresses(gatewayDevice, ipv6),
+    routes: [],
+    neighbours: [],
+    forwarding: [],
+    rules: [],
+    groups: [
+      ...legs.map((leg) => legEntries(leg, ipv6, hasTables)),
+      ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
+      ...(serves ? [answerRoutes(mesh.peers, ipv6)] : []),
+    ],
+    targets: [
+      ...published.map(({ leg }) => leg),
+      ...(mesh?.tasks ?? []).filter(({ leg }) => leg === undefined),
+    ].flatMap(({ addresses }) => addresses),
+    nftables: [
+      meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
+      ...firewallRules(legs, published, proxied),
+      ...(tables === undefined ? [] : vxlanSenderRules(tables, input.underlay)),
+      ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
+    ].join(''),
+    udpDestinations: publishedUdp(ports, held),
+    proxied,
+    iptables: [...iptablesRules(ipv6), ...(ipv6 ? proxyIptables : [])],
+  }
+}
+
+const gatewayAddresses = (device: string, ipv6: boolean) =>
+  [legGateway, ...(ipv6 ? [legGateway6] : [])].map((address) => ({ device, address: hostPrefix(address) }))
+
+const legEntries = remember(
+  ({ device, mac, addresses }: Leg, ipv6: boolean, hasTables: boolean): Partial<WantedEntries> => ({
+    sysctls: deviceSysctls(device, ipv6, hasTables),
+    // On each leg too: a host with arp_ignore=1 answers only for addresses of the device that was asked.
+    addresses: gatewayAddresses(device, ipv6),
+    routes: addresses.map((address) => routeTo(address, device)),
+    neighbours: addresses.map((address) => ({ device, address, mac })),
+  }),
+)
+
+/** The table of the ingress network, as far as this kernel can do what it says. */
+function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
+  const table = [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
+  if (table === undefined || idleTimeouts) return table
+  return { ...table, services: withoutIdleTimeouts(table.services) }
+}
+
+const withoutIdleTimeouts = remember(
+  (services: NetworkTable['services']) =>
+    new Map([...services].map(([id, service]) => [id, withoutIdleTimeout(service)])),
+)
+
+const withoutIdleTimeout = remember((service: DataPathService): DataPathService => {
+  const { idleMs: _, ...options } = service.options
+  return { ...service, options }
+})
+
+function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): WantedEntries['sysctls'] {
+  return {
+    // Clients' packets arrive where no route leads back.
+    [`net.ipv4.conf.${device}.rp_filter`]: '2',
+    // Earlier versions turned it on. Their rules need it until tables arrive and ours replace them.
+    ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
+    // Otherwise a container with NET_RAW could become the host's router.
+    ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
+  }
+}
+
+/** Engines and firewalls drop what their own chains do not accept. What they refuse expressly stays refused. */
+function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
+  const forward = [`skg+`, meshDevice].flatMap((device) => [
+    `-i ${device} -j ACCEPT`,
+    `-o ${device} -j ACCEPT`,
+  ])
+  const families = ipv6 ? ([4, 6] as const) : ([4] as const)
+  return families.flatMap((family) => [
+    ...firewallIptables(family),
+    ...forward.map((rule) => ({ family, chain: 'FORWARD', position: 'last', rule }) as const),
+  ])
+}

@@ -1,0 +1,109 @@
+import type { DataPathService } from '../../../model/data-path.js'
+import { balance, byId, targetsOf } from './balancing.js'
+import { families } from './families.js'
+import { groupBy } from '../../../env/group-by.js'
+import { idleRules } from './idle-timeout.js'
+import { nftChain, nftMap, nftSet, type NftName } from './nft.js'
+import type { OverlayInput } from './overlay-input.js'
+import type { WantedNamespace } from './wanted.js'
+
+/**
+ * Sends new connections to a service's virtual IPs to its containers. A service without any has an empty chain: its
+ * addresses belong to this namespace, where nothing listens, so that the kernel refuses at once.
+ * @param usable whether this host can use an address of its family.
+ */
+export function overlayRules(
+  input: OverlayInput,
+  gateways: readonly string[],
+  usable: (address: string) => boolean,
+): Required<Pick<WantedNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
+  const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
+  // A container that the managers list for this node may not have started, or have ended.
+  const reachable = [...input.endpoints.values()].filter(
+    ({ nodeId, addresses }) => nodeId !== input.nodeId || addresses.some((address) => here.has(address)),
+  )
+  const byService = groupBy(reachable, ({ serviceId }) => serviceId)
+  const services = [...input.services.values()]
+    .map((service) => ({ ...service, virtualIps: service.virtualIps.filter(usable) }))
+    .filter(({ virtualIps }) => virtualIps.length > 0)
+    .sort(byId)
+  const virtualIps = services.flatMap(({ id, virtualIps }) => virtualIps.map((address) => ({ id, address })))
+  const targets = new Map(
+    services.map(({ id }) => [
+      id,
+      targetsOf(byService.get(id) ?? [], input)
+        .flatMap(({ addresses }) => addresses)
+        .filter(usable),
+    ]),
+  )
+  const allTargets = [...targets.values()].flat()
+  const udpDestinations = families.flatMap(({ nfproto, is }) =>
+    virtualIps
+      .filter(({ id, address }) => is(address) && targets.get(id)?.some(is))
+      .map(({ address }) => ({ family: nfproto, address })),
+  )
+  const nftables = [
+    ...idleTimeouts(input.idleTimeouts ? services : []),
+    ...families.map(({ name, type, is }) =>
+      nftMap(
+        name('sk_vips'),
+        `${type} : verdict`,
+        virtualIps
+          .filter(({ address }) => is(address))
+          .map(({ id, address }) => `${address} : goto ${chainOf(id)}`),
+      ),
+    ),
+    ...families.map(({ name, type, is }) =>
+      nftSet(
+        name('sk_self'),
+        `${type} . ${type}`,
+        allTargets
+          .filter((address) => here.has(address) && is(address))
+          .map((address) => `${address} . ${address}`),
+      ),
+    ),
+    ...services.map(({ id, options: { balancing } }) => {
+      const addresses = targets.get(id) ?? []
+      return nftChain(
+        chainOf(id),
+        families.flatMap(({ is }) =>
+          balance(
+            balancing,
+            addresses.filter(is).map((address) => ({ address })),
+          ),
+        ),
+      )
+    }),
+    nftChain('sk_pre', [
+      'type nat hook prerouting priority -100; policy accept;',
+      ...families.map(
+        ({ ip, name }) => `meta l4proto { tcp, udp, sctp } ${ip} daddr vmap @${name('sk_vips')}`,
+      ),
+    ]),
+    nftChain('sk_post', [
+      'type nat hook postrouting priority 100; policy accept;',
+      // A container that reaches itself by a virtual IP must see another address than its own.
+      ...families.flatMap(({ ip, name, is }) =>
+        gateways
+          .filter(is)
+          .slice(0, 1)
+          .map((gateway) => `${ip} saddr . ${ip} daddr @${name('sk_self')} snat ${ip} to ${gateway}`),
+      ),
+    ]),
+  ].join('')
+  return { nftables, udpDestinations, targets: allTargets }
+}
+
+const chainOf = (serviceId: string): NftName => `sk_svc-${serviceId}`
+
+function idleTimeouts(services: readonly DataPathService[]): readonly string[] {
+  const timeouts = services.flatMap(({ virtualIps, options }) => idleRules(options.idleMs, virtualIps))
+  if (timeouts.length === 0) return []
+  return [
+    ...new Set(timeouts.map(({ object }) => object)),
+    nftChain('sk_idle', [
+      'type filter hook prerouting priority -150; policy accept;',
+      ...timeouts.map(({ rule }) => rule),
+    ]),
+  ]
+}

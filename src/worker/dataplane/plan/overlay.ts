@@ -1,0 +1,137 @@
+import { hostPrefix, isIpv6, nodeAddress, nodeAddress6, nodeMac } from '../addresses.js'
+import { namespaceOf } from '../interface.js'
+import type { DataPathEndpoint, DataPathNode } from '../../../model/data-path.js'
+import { broadcastRules } from './broadcast.js'
+import { dropForgedSource } from './firewall.js'
+import { routeTo, type MeshPeer } from './mesh-nodes.js'
+import { nftChain } from './nft.js'
+import type { OverlayInput } from './overlay-input.js'
+import { overlayRules } from './overlay-rules.js'
+import { mtuOf, underlayOf } from './underlay.js'
+import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
+import type { WantedNamespace } from './wanted.js'
+
+/** Holds the gateway's and the services' addresses. */
+const gatewayDevice = 'gw0'
+
+/** What the namespace of an overlay network holds on this node. */
+export function planOverlay(input: OverlayInput): WantedNamespace {
+  const { network, services, ipv6 } = input
+  const usable = (address: string) => ipv6 || !isIpv6(address)
+  const gateways = network.subnets.map(({ gateway }) => gateway).filter(usable)
+  const virtualIps = [...services.values()].flatMap((service) => service.virtualIps).filter(usable)
+  const local = input.local.flatMap(({ device, mac, addresses }) =>
+    addresses.filter(usable).map((address) => ({ device, mac, address })),
+  )
+  const between = betweenNodes(input, usable)
+  const { nftables, udpDestinations, targets } = overlayRules(input, gateways, usable)
+  return {
+    name: namespaceOf(network.id),
+    links: [{ kind: 'bridge', name: gatewayDevice }, ...between.links],
+    sysctls: { ...routing4, ...(ipv6 && routing6) },
+    addresses: [
+      ...[...gateways, ...virtualIps].map((address) => ({
+        device: gatewayDevice,
+        address: hostPrefix(address),
+      })),
+      // A container asks its own interface for the gateway. IPv6, and IPv4 on some hosts, answers only for addresses of
+      // the device that was asked.
+      ...input.local.flatMap(({ device }) =>
+        gateways.map((address) => ({ device, address: hostPrefix(address) })),
+      ),
+    ],
+    routes: [...local.map(({ address, device }) => routeTo(address, device)), ...between.routes],
+    neighbours: [...local, ...between.neighbours],
+    forwarding: between.forwarding,
+    rules: [],
+    nftables: [nftables, sourceGuard, ...vxlanReceiverRules(overlayDevice, network, between.peers)].join(''),
+    udpDestinations,
+    targets,
+    ...(input.broadcast === true && { broadcast: input.local.length > 1 ? broadcastRules(input.local) : '' }),
+  }
+}
+
+const sourceGuard = nftChain('sk_guard-addresses', [
+  // Before `broadcastRules` copies the packet.
+  'type filter hook prerouting priority -460; policy accept;',
+  `iifname != "${overlayDevice}" ${dropForgedSource}`,
+])
+
+const routing4 = {
+  'net.ipv4.ip_forward': '1',
+  'net.ipv4.conf.all.rp_filter': '0',
+  'net.ipv4.conf.default.rp_filter': '0',
+  'net.ipv4.conf.all.send_redirects': '0',
+  'net.ipv4.conf.default.send_redirects': '0',
+}
+
+const routing6 = {
+  'net.ipv6.conf.all.forwarding': '1',
+  'net.ipv6.conf.all.accept_dad': '0',
+  'net.ipv6.conf.default.accept_dad': '0',
+}
+
+/** The VXLAN device, and what leads by it to containers of other nodes. */
+function betweenNodes(
+  input: OverlayInput,
+  usable: (address: string) => boolean,
+): Pick<WantedNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> & {
+  readonly peers: readonly MeshPeer[]
+} {
+  const { network, nodes, nodeId, port, underlay } = input
+  const self = nodes.get(nodeId)
+  // Its hardware address follows from the node's index, which only managers know.
+  if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
+  const local = network.encrypted ? underlayOf(network, self) : underlay.address
+  const remote = remoteEndpoints(input)
+  const peers = [...new Set(remote.map(({ node }) => node))]
+    .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
+    // A VXLAN device sends over the family of its own address only.
+    .filter(({ destination }) => isIpv6(destination) === isIpv6(local))
+  return {
+    peers,
+    links: [
+      {
+        kind: 'vxlan',
+        name: overlayDevice,
+        vxlanId: network.vxlanId,
+        port,
+        local,
+        mac: nodeMac(self.index),
+        mtu: mtuOf(network, underlay),
+      },
+    ],
+    routes: remote.flatMap(({ endpoint, node: { index } }) =>
+      endpoint.addresses
+        .filter(usable)
+        .map((address) =>
+          routeTo(address, overlayDevice, isIpv6(address) ? nodeAddress6(index) : nodeAddress(index)),
+        ),
+    ),
+    neighbours: peers.flatMap(({ index }) =>
+      [nodeAddress(index), nodeAddress6(index)]
+        .filter(usable)
+        .map((address) => ({ device: overlayDevice, address, mac: nodeMac(index) })),
+    ),
+    forwarding: peers.map(({ index, destination }) => ({
+      device: overlayDevice,
+      mac: nodeMac(index),
+      destination,
+    })),
+  }
+}
+
+interface RemoteEndpoint {
+  readonly endpoint: DataPathEndpoint
+  readonly node: DataPathNode
+}
+
+/** Containers of real other nodes. An address that a local container has is not theirs, whatever the table says. */
+function remoteEndpoints({ endpoints, nodes, nodeId, local }: OverlayInput): readonly RemoteEndpoint[] {
+  const here = new Set(local.flatMap(({ addresses }) => addresses))
+  return [...endpoints.values()].flatMap((endpoint) => {
+    const node = nodes.get(endpoint.nodeId)
+    if (node === undefined || node.id === nodeId || node.simulated === true) return []
+    return endpoint.addresses.some((address) => here.has(address)) ? [] : [{ endpoint, node }]
+  })
+}

@@ -1,0 +1,100 @@
+import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/data-path.js'
+import { firstVxlanId } from '../../../model/reserved-ranges.js'
+import { legGateway, legGateway6, nodeMac } from '../addresses.js'
+import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
+import { planMesh, portsOf, type MeshInput } from './mesh.js'
+import { planOverlay } from './overlay.js'
+import { claimKey } from './published.js'
+
+/**
+ * The nftables rules of a small imaginary swarm, from the real planners. A host that loads them has an `nft` and a kernel
+ * that understand ours.
+ */
+export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
+  const swarm = {
+    nodeId: 'node1',
+    port: 4789,
+    nodes: byId([1, 2].map((index) => ({ id: `node${index}`, index, addr: `192.0.2.${index}` }))),
+  }
+  const host = {
+    ...features,
+    silent: new Set<string>(),
+    underlay: { address: '192.0.2.1', device: 'eth0', mtu: 1500 },
+  }
+  const mesh: MeshInput = {
+    ...host,
+    tables: { ...swarm, networks: new Map([[network.id, table]]) },
+    isDockerGatewayFree: true,
+    networks: byId([network]),
+    endpoints: [localEndpoint(gatewayNetworkId, [legGateway, legGateway6])],
+  }
+  const proxied = { protocol: 'tcp', address: legGateway6, port: 80, proxyPort: 8080 } as const
+  return [
+    planMesh(
+      mesh,
+      new Map(portsOf(mesh).map((port) => [claimKey(port), 'all'])),
+      features.ipv6 ? [proxied] : [],
+    ),
+    planOverlay({ ...host, ...swarm, ...table, local: [localEndpoint(network.id, addresses(11))] }),
+  ].map(({ nftables }) => nftables)
+}
+
+const byId = <T extends { readonly id: string }>(all: readonly T[]) =>
+  new Map(all.map((one) => [one.id, one]))
+
+const addresses = (last: number) => [`10.0.0.${last}`, `fd00::${last}`]
+
+const localEndpoint = (networkId: string, addresses: readonly string[]): LocalEndpoint => ({
+  id: networkId,
+  networkId,
+  sandbox: 'sample',
+  taskId: 'task0',
+  device: 'skg0',
+  mac: nodeMac(0),
+  addresses,
+})
+
+const service = (
+  id: string,
+  number: number,
+  options: Partial<DataPathService['options']>,
+): DataPathService => ({
+  id,
+  names: [],
+  virtualIps: addresses(number),
+  ports: ['tcp', 'udp'].map((Protocol) => ({ Protocol, PublishedPort: number, TargetPort: 80 })),
+  options: { balancing: 'roundrobin', ingress: 'preserve', publishAddr: [], ...options },
+})
+
+const network: DataPathNetwork = {
+  id: 'sample',
+  name: 'sample',
+  vxlanId: firstVxlanId,
+  subnets: [
+    { subnet: '10.0.0.0/24', gateway: '10.0.0.1' },
+    { subnet: 'fd00::/64', gateway: 'fd00::1' },
+  ],
+  ingress: true,
+  internal: false,
+  encrypted: true,
+}
+
+const table: NetworkTable = {
+  network,
+  services: byId([
+    service('pair', 2, { idleMs: 60_000 }),
+    service('single', 3, { ingress: 'snat', publishAddr: ['eth0'] }),
+    service('hashed', 4, { balancing: 'sourcehash' }),
+    service('empty', 5, {}),
+  ]),
+  endpoints: byId(
+    ['pair', 'pair', 'single', 'hashed', 'hashed'].map((serviceId, index) => ({
+      id: `task${index}`,
+      nodeId: index === 0 ? 'node1' : 'node2',
+      serviceId,
+      addresses: addresses(11 + index),
+      names: [],
+      serving: true,
+    })),
+  ),
+}

@@ -1,0 +1,180 @@
+import { existsSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
+import { isDeepStrictEqual } from 'node:util'
+import { sleep, type Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { isIpv6 } from '../addresses.js'
+import { claimKey, type HeldAddresses, type HeldPorts, type HostPortClaim } from '../plan/published.js'
+import { localAddresses, type Interfaces } from './local-addresses.js'
+import { openForwarding, type ForwardingSocket } from './sockets.js'
+
+export interface PortHolderOptions {
+  readonly env: Env
+  /** For tests. */
+  readonly interfaces?: () => Interfaces
+}
+
+/** A port of the host and the sockets that hold it. */
+interface Holding {
+  readonly claim: HostPortClaim
+  /** By address; `::` or `0.0.0.0` for all. */
+  readonly sockets: Map<string, ForwardingSocket>
+  /** Why it is not held at an address. */
+  problems: ReadonlyMap<string, string>
+}
+
+/**
+ * A program that another thread is starting has copies of all sockets until its `exec`. So a port that skepd has just
+ * released may stay in use for a moment.
+ */
+const release = { waitMs: 1000, pauseMs: 5 }
+
+const portOf = ({ protocol, port }: HostPortClaim) => `${port}/${protocol}`
+
+/**
+ * Holds the ports of this host that lead to containers, so that no other program can take them, and finds those that
+ * another program has: `--publish 22:22` must not cut off ssh.
+ */
+export class PortHolder {
+  readonly #env: Env
+  readonly #interfaces: () => Interfaces
+  readonly #holdings = new Map<string, Holding>()
+  readonly #calls = new SerialQueue()
+  /** Until when a port that the current call has released may still be in use, by `portOf`. */
+  readonly #releasedUntilMs = new Map<string, number>()
+
+  constructor({ env, interfaces = networkInterfaces }: PortHolderOptions) {
+    this.#env = env
+    this.#interfaces = interfaces
+  }
+
+  /**
+   * Holds exactly these ports, and tries again those that were taken.
+   * @returns the addresses at which each port could be held.
+   */
+  hold(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
+    // One call after the other: two at once would find each other's sockets.
+    return this.#calls.run(() => this.#holdAll(claims))
+  }
+
+  /** Why a port that was asked for last is not held anywhere; undefined if it is. */
+  problem(claim: HostPortClaim): string | undefined {
+    const holding = this.#holdings.get(claimKey(claim))
+    return holding === undefined || holding.sockets.size > 0 ? undefined : [...holding.problems.values()][0]
+  }
+
+  async #holdAll(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
+    const wanted = new Map(claims.map((claim) => [claimKey(claim), claim]))
+    this.#releasedUntilMs.clear()
+    for (const [key, { claim, sockets }] of this.#holdings) {
+      if (wanted.has(key) && isDeepStrictEqual(wanted.get(key)?.container, claim.container)) continue
+      for (const socket of sockets.values()) socket.close()
+      if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
+      this.#holdings.delete(key)
+    }
+    // With hundreds of containers, the list takes many milliseconds. Most calls do not need it.
+    let listed: Interfaces | undefined
+    const interfaces = () => (listed ??= this.#interfaces())
+    const held = new Map<string, HeldAddresses>()
+    for (const [key, claim] of wanted) {
+      const holding = this.#holdings.get(key) ?? { claim, sockets: new Map(), problems: new Map() }
+      this.#holdings.set(key, holding)
+      const addresses =
+        claim.protocol === 'sctp' ? sctpAddresses(holding, interfaces) : await this.#hold(holding, interfaces)
+      if (addresses !== undefined) held.set(key, addresses)
+    }
+    return held
+  }
+
+  /** Ports that are not published on this node, or not everywhere, one sentence each. */
+  get warnings(): readonly string[] {
+    return [...this.#holdings.values()].flatMap(({ claim: { protocol, port }, sockets, problems }) => {
+      const reasons = [...new Set(problems.values())]
+      if (reasons.length === 0) return []
+      const where = sockets.size === 0 ? 'on this node' : `at ${[...problems.keys()].join(', ')}`
+      return [`Port ${port}/${protocol} is not published ${where}: ${reasons.join(', ')}.`]
+    })
+  }
+
+  close(): void {
+    for (const { sockets } of this.#holdings.values()) {
+      for (const socket of sockets.values()) socket.close()
+    }
+    this.#holdings.clear()
+  }
+
+  async #hold(holding: Holding, interfaces: () => Interfaces): Promise<HeldAddresses | undefined> {
+    const { claim, sockets } = holding
+    if (claim.at.length === 0 && (sockets.has(any6) || sockets.has(any4))) return 'all'
+    if (claim.at.length === 0 && sockets.size === 0) {
+      const hasIpv6 = Object.values(interfaces()).some((infos) =>
+        infos?.some(({ address }) => isIpv6(address)),
+      )
+      holding.problems = new Map()
+      if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
+    }
+    // A program that has the port at one address, as DNS servers often do, leaves the others to us.
+    const addresses = addressesOf(claim, interfaces)
+    for (const [address, socket] of sockets) {
+      if (addresses.includes(address)) continue
+      socket.close()
+      sockets.delete(address)
+    }
+    const problems = new Map<string, string>()
+    for (const address of addresses) {
+      if (sockets.has(address)) continue
+      const target = addresses.find((other) => other !== '::1') ?? '127.0.0.1'
+      const problem = await this.#open(holding, address, target)
+      if (problem !== undefined) problems.set(address, problem)
+    }
+    holding.problems = problems
+    return sockets.size === 0 ? undefined : [...sockets.keys()]
+  }
+
+  /**
+   * nftables translates connections before they reach the socket, except those to `::1`. The socket forwards these to
+   * the claim's container, or else to `target`, another address of this host, where nftables sees them. Other clients
+   * arrive only while the rules are missing. They are refused, because a forwarded connection would return to the
+   * same socket.
+   * @returns why it failed.
+   */
+  async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
+    const { claim, sockets } = holding
+    try {
+      const socket = await openForwarding(this.#env, {
+        protocol: claim.protocol === 'udp' ? 'udp' : 'tcp',
+        address,
+        port: claim.port,
+        ipv6Only: claim.at.length > 0 && isIpv6(address),
+        to: claim.container ?? { host: target, port: claim.port },
+        onlyFrom: '::1',
+      })
+      sockets.set(address, socket)
+      return undefined
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException
+      if (code !== 'EADDRINUSE') return message
+      if (this.#env.monotonicMs() >= (this.#releasedUntilMs.get(portOf(claim)) ?? -Infinity))
+        return 'another program has it'
+      await sleep(this.#env, release.pauseMs)
+      return this.#open(holding, address, target)
+    }
+  }
+}
+
+const any6 = '::'
+const any4 = '0.0.0.0'
+
+/** Only the kernel knows whether a container's address is valid: `interfaces` lacks 127.0.0.2, and an idle `docker0`. */
+const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
+  container === undefined ? localAddresses(interfaces(), at) : at
+
+/** Node.js has no SCTP sockets, so another program's port is not seen. */
+function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
+  const { at } = holding.claim
+  if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {
+    return at.length === 0 ? 'all' : addressesOf(holding.claim, interfaces)
+  }
+  holding.problems = new Map([['', 'the kernel cannot translate SCTP connections']])
+  return undefined
+}

@@ -1,0 +1,83 @@
+// The IPv6 proxy: a program that forwards IPv6 clients to containers that listen only for IPv4. It outlives skepd.
+// Its argument names a control socket in its working directory. A request there lists all targets, as
+// `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The response lists the proxy's port for each, or is an error text. Later versions
+// of skepd must keep this format. After an empty request, the proxy ends with its last connection.
+import { once } from 'node:events'
+import { fstatSync, openSync } from 'node:fs'
+import { createServer, isIPv4 } from 'node:net'
+import { silentLog } from '../../../env/log.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { systemEnv } from '../../../env/system.js'
+import { ownTurn } from '../../../env/turns.js'
+import { legGateway6 } from '../addresses.js'
+import { openForwarding, type ForwardingSocket } from './sockets.js'
+
+const nobody = 65534
+const checkIntervalMs = 1000
+/** Enough for all ports of TCP and UDP. */
+const maxRequestLength = 4 * 1024 * 1024
+
+const env = systemEnv(silentLog)
+const sockets = new Map<string, ForwardingSocket>()
+const requests = new SerialQueue()
+
+async function setTargets(targets: readonly string[]): Promise<string> {
+  const wanted = new Set(targets)
+  for (const [target, socket] of sockets) {
+    if (wanted.has(target)) continue
+    socket.close()
+    sockets.delete(target)
+  }
+  for (const target of targets) if (!sockets.has(target)) sockets.set(target, await open(target))
+  if (targets.length === 0) control.close()
+  return targets.map((target) => sockets.get(target)?.port).join(' ')
+}
+
+async function open(target: string): Promise<ForwardingSocket> {
+  const [protocol, host = '', port] = target.split('/')
+  const to = { host, port: Number(port) }
+  if (!isIPv4(host) || !Number.isInteger(to.port) || to.port < 1 || to.port > 65_535)
+    throw new Error(`invalid target ${target}: it must be PROTOCOL/ADDRESS/PORT`)
+  await ownTurn()
+  return openForwarding(env, {
+    protocol: protocol === 'udp' ? 'udp' : 'tcp',
+    address: legGateway6,
+    port: 0,
+    to,
+  })
+}
+
+const control = createServer({ allowHalfOpen: true }, (skepd) => {
+  let request = ''
+  skepd.on('error', () => skepd.destroy())
+  skepd.on('data', (chunk) => {
+    request += chunk.toString()
+    if (request.length > maxRequestLength) skepd.destroy()
+  })
+  skepd.on('end', () => {
+    // skepd died before it had sent the whole line.
+    if (!request.endsWith('\n')) {
+      skepd.destroy()
+      return
+    }
+    void requests
+      .run(() => setTargets(request.match(/\S+/g) ?? []))
+      .catch(String)
+      .then((response) => skepd.end(response))
+  })
+})
+
+/** Once its folder is deleted, no skepd can reach this process. */
+function exitWithFolder(folderFd: number): void {
+  if (fstatSync(folderFd).nlink === 0) process.exit(0)
+  if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))
+}
+
+process.title = 'skep-ipv6-proxy'
+process.umask(0o177)
+await once(control.listen(process.argv[2]), 'listening')
+exitWithFolder(openSync('.', 'r'))
+process.setgroups?.([])
+process.setgid?.(nobody)
+process.setuid?.(nobody)
+process.stdout.write('ready\n')

@@ -1,0 +1,112 @@
+import { open, rm } from 'node:fs/promises'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { isListening, pathThrough, startDetached } from '../../../env/detached.js'
+import type { Env } from '../../../env/env.js'
+import { isIpv6 } from '../addresses.js'
+import { firstError } from '../apply/programs.js'
+import type { ProxyCandidate } from '../plan/mesh.js'
+import type { ProxiedPort } from '../plan/wanted.js'
+
+/** Beside this file, and beside the bundled program. */
+const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
+const controlSocket = 'ipv6-proxy.sock'
+const timeoutMs = 2000
+
+const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
+  `${protocol} ${address} ${port} ${proxyPort}`
+
+/** Controls the process of `ipv6-proxy-main.ts`, which runs only while a container needs it. Calls must not overlap. */
+export class Ipv6Proxy {
+  readonly #env: Env
+  readonly #folder: string
+  /** Undefined: an earlier skepd may have left a proxy. */
+  #proxied: readonly ProxiedPort[] | undefined
+  #problem: string | undefined
+
+  /** @param folder that only root can enter. */
+  constructor(env: Env, folder: string) {
+    this.#env = env
+    this.#folder = folder
+  }
+
+  /** Why the last `update` failed. */
+  get problem(): string | undefined {
+    return this.#problem
+  }
+
+  /**
+   * Proxies exactly these ports, and replaces a proxy that has died. A failure only sets `problem`, because other
+   * traffic must not suffer from it.
+   */
+  async update(containers: readonly ProxyCandidate[]): Promise<readonly ProxiedPort[]> {
+    const targets = new Map(
+      containers.flatMap(({ leg: { addresses }, ports }) =>
+        ports.map(
+          ({ protocol, port }) =>
+            [
+              `${protocol}/${addresses[0]}/${port}`,
+              { protocol, port, address: addresses.find(isIpv6) ?? '' },
+            ] as const,
+        ),
+      ),
+    )
+    if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
+    try {
+      const ports = await this.#setTargets([...targets.keys()])
+      // Plans reuse the rules of a port only if it is the same object.
+      const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
+      this.#proxied = [...targets.values()]
+        .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
+        .map((one) => known.get(keyOf(one)) ?? one)
+      this.#problem = undefined
+    } catch (error) {
+      this.#problem = `cannot set up the IPv6 proxy: ${firstError(error)}`
+      this.#env.log.warn({ error: String(error) }, 'ports: cannot set up the IPv6 proxy; retrying')
+    }
+    return this.#proxied ?? []
+  }
+
+  /** False if an `update` is needed, because the last one failed or the proxy has died. It may overlap other calls. */
+  async isIntact(): Promise<boolean> {
+    if (this.#problem !== undefined) return false
+    return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))
+  }
+
+  async #setTargets(targets: readonly string[]): Promise<readonly string[]> {
+    try {
+      return await this.#request(targets)
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (code !== 'ENOENT' && code !== 'ECONNREFUSED') throw error
+    }
+    this.#proxied = []
+    if (targets.length === 0) return []
+    await rm(join(this.#folder, controlSocket), { force: true })
+    await startDetached(this.#env, {
+      name: 'ipv6-proxy',
+      description: 'IPv6 proxy of Skep for published ports',
+      args: [program, controlSocket],
+      cwd: this.#folder,
+    })
+    this.#env.log.info({ targets }, 'ports: started the IPv6 proxy for containers that listen only for IPv4')
+    return this.#request(targets)
+  }
+
+  async #request(targets: readonly string[]): Promise<readonly string[]> {
+    const folder = await open(this.#folder)
+    try {
+      const socket = connect(pathThrough(folder.fd, controlSocket))
+      socket.setTimeout(timeoutMs, () => socket.destroy(new Error('it does not respond')))
+      const response = await text(socket.end(`${targets.join(' ')}\n`))
+      if (targets.length === 0) return []
+      const ports = response.split(' ')
+      if (ports.length === targets.length && ports.every((port) => /^\d+$/.test(port))) return ports
+      throw new Error(response || 'it closed the connection')
+    } finally {
+      await folder.close()
+    }
+  }
+}

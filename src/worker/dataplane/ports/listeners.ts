@@ -1,0 +1,128 @@
+import { isDeepStrictEqual } from 'node:util'
+import { chunksOf } from '../../../env/chunks.js'
+import type { Env } from '../../../env/env.js'
+import { ownTurn } from '../../../env/turns.js'
+import { errorText } from '../../../model/errors.js'
+import { ProgramError } from '../apply/programs.js'
+import type { ProxyCandidate } from '../plan/mesh.js'
+import type { ListeningSocket } from './listening-sockets.js'
+
+/** The pause between two checks of a container grows with its age, within these limits. */
+const minPauseMs = 500
+const maxPauseMs = 30_000
+/** Containers that are checked in one turn of the event loop. */
+const batchSize = 8
+
+/** As `listeningSockets`. */
+type ListSockets = (sandbox: string, withUdp: boolean) => Promise<readonly ListeningSocket[]>
+
+interface Watched {
+  readonly leg: ProxyCandidate['leg']
+  /** Whether the container has a published UDP port. */
+  readonly hasUdp: boolean
+  readonly sinceMs: number
+  dueMs: number
+  /** `tcp/80` */
+  ipv4Only: ReadonlySet<string>
+}
+
+/** Finds the published ports on which containers listen only for IPv4. A server may open its ports at any time. */
+export class ContainerListeners {
+  readonly #env: Env
+  readonly #list: ListSockets
+  readonly #onChange: () => void
+  /** By the device of the gateway endpoint. */
+  readonly #watched = new Map<string, Watched>()
+  #cancelTimer: () => void = () => undefined
+
+  /** @param onChange is called when `ipv4Only` would return something else. */
+  constructor(env: Env, list: ListSockets, onChange: () => void) {
+    this.#env = env
+    this.#list = list
+    this.#onChange = onChange
+  }
+
+  /** Makes the next call of `ipv4Only` check this task's container. @returns whether it has published ports. */
+  doubt(taskId: string): boolean {
+    const found = [...this.#watched.values()].find((one) => one.leg.taskId === taskId)
+    if (found !== undefined) found.dueMs = -Infinity
+    return found !== undefined
+  }
+
+  /** The containers, each with only those of its ports. Checks the containers that are due. */
+  async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
+    const devices = new Set(containers.map(({ leg }) => leg.device))
+    for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
+    const nowMs = this.#env.monotonicMs()
+    for (const { leg, ports } of containers) {
+      const hasUdp = ports.some(({ protocol }) => protocol === 'udp')
+      const known = this.#watched.get(leg.device)
+      if (known === undefined)
+        this.#watched.set(leg.device, { leg, hasUdp, sinceMs: nowMs, dueMs: nowMs, ipv4Only: new Set() })
+      else if (hasUdp && !known.hasUdp) this.#watched.set(leg.device, { ...known, hasUdp, dueMs: nowMs })
+    }
+    await this.#checkDue()
+    return containers.map(({ leg, ports }) => {
+      const found = this.#watched.get(leg.device)?.ipv4Only
+      return { leg, ports: ports.filter(({ protocol, port }) => found?.has(`${protocol}/${port}`)) }
+    })
+  }
+
+  close(): void {
+    this.#cancelTimer()
+    this.#watched.clear()
+  }
+
+  /** @returns whether a container's ports have changed. */
+  async #checkDue(): Promise<boolean> {
+    const nowMs = this.#env.monotonicMs()
+    const due = [...this.#watched.values()].filter(({ dueMs }) => dueMs <= nowMs)
+    for (const watched of due)
+      watched.dueMs = nowMs + Math.min(minPauseMs + (nowMs - watched.sinceMs) / 2, maxPauseMs)
+    this.#cancelTimer()
+    const pauseMs = Math.min(...[...this.#watched.values()].map(({ dueMs }) => dueMs)) - nowMs
+    if (this.#watched.size > 0)
+      this.#cancelTimer = this.#env.after(Math.max(pauseMs, minPauseMs), () => void this.#checkAlone())
+    let isChanged = false
+    for (const batch of chunksOf(due, batchSize)) {
+      if ((await Promise.all(batch.map((watched) => this.#check(watched)))).includes(true)) isChanged = true
+      if (batch.length === batchSize) await ownTurn()
+    }
+    return isChanged
+  }
+
+  async #checkAlone(): Promise<void> {
+    try {
+      if (await this.#checkDue()) this.#onChange()
+    } catch (error) {
+      this.#env.log.warn({ error: errorText(error) }, "ports: cannot list a container's sockets; retrying")
+    }
+  }
+
+  async #check(watched: Watched): Promise<boolean> {
+    try {
+      const sockets = await this.#list(watched.leg.sandbox, watched.hasUdp)
+      const before = watched.ipv4Only
+      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.leg.addresses, before)
+      return !isDeepStrictEqual(before, watched.ipv4Only)
+    } catch (error) {
+      // The engine has not made the namespace yet, or has just removed it.
+      if (!(error instanceof ProgramError)) throw error
+      this.#env.log.debug({ error: error.message }, "ports: cannot list a container's sockets; retrying")
+      return false
+    }
+  }
+}
+
+/** @param before a port stays in the set while its server restarts. */
+function ipv4OnlyPorts(
+  sockets: readonly ListeningSocket[],
+  [own4, own6]: readonly string[],
+  before: ReadonlySet<string>,
+): ReadonlySet<string> {
+  const at = (...addresses: readonly (string | undefined)[]) =>
+    sockets.filter(({ address }) => addresses.includes(address)).map(({ port }) => port)
+  const ipv6 = new Set(at('*', '[::]', `[${own6}]`))
+  const ipv4 = at('0.0.0.0', own4, '[::ffff:0.0.0.0]', `[::ffff:${own4}]`)
+  return new Set([...before, ...ipv4].filter((port) => !ipv6.has(port)))
+}

@@ -1,0 +1,283 @@
+import { existsSync } from 'node:fs'
+import type { Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { Iptables } from '../apply/iptables.js'
+import { namespacePath } from '../apply/kernel.js'
+import type { Applied, Namespace } from '../apply/namespace.js'
+import type { Programs } from '../apply/programs.js'
+import type { Libc } from '../netlink/libc.js'
+import { hostPart, type PartObserver, type Parts } from '../parts.js'
+import type { WantedNamespace } from '../plan/wanted.js'
+import { LegacyIptables } from './legacy-iptables.js'
+import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
+import { Paced, type Pace } from './paced.js'
+
+/** Time between two checks of what the kernel does not report, and between two retries. */
+const sweepMs = 5_000
+const legacyIptablesMs = 400
+/** One part is compared in full each time, in case a change has escaped the notifications. */
+const fullComparisonMs = 300_000
+/** Parts that one sweep compares because they have failed, or lack notifications or tables. More take turns. */
+const partsAtOnce = 20
+
+/** Costs no program, and only as much as has changed. */
+const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
+/** A fight with another program ends up at one round for each sweep. */
+const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
+/** Costs no program. On some hosts, udev changes the sysctls of each new container's interface. */
+const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
+const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
+const lookingAtHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
+
+/** The work that `DriftWatch` asks for. It logs failures. */
+export interface DriftTarget {
+  parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
+  /** IDs of the parts that should exist. */
+  partIds(): readonly string[]
+  /** Reads the host's addresses and firewalls again, and applies the plans that depend on them. */
+  refreshHost(): Promise<void>
+  /** Does what the data plane must do regularly besides repairs. */
+  tend(): Promise<void>
+}
+
+/**
+ * Rules and sysctls have repairs of their own, because a comparison of a large host takes longer than they may be wrong.
+ * Each kind has its own pace, so that a fight over one does not delay the others.
+ */
+type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
+
+interface WatchedPart {
+  readonly watch: NamespaceWatch
+  readonly judge: Paced
+  readonly repairs: Readonly<Record<Damage, Paced>>
+  /** These fields come from the latest plan. */
+  wanted: Pick<WantedNamespace, 'iptables' | 'isIncomplete'>
+}
+
+/** Decides when a part is compared with the kernel. See `DESIGN.md` in this folder. */
+export class DriftWatch implements PartObserver {
+  readonly #env: Env
+  readonly #libc: Libc | undefined
+  readonly #target: DriftTarget
+  readonly #iptables: Iptables
+  readonly #legacy: LegacyIptables | undefined
+  readonly #watched = new Map<string, WatchedPart>()
+  /** Parts for which the log has said why they have no notifications. */
+  readonly #unwatchable = new Set<string>()
+  readonly #iptablesCheck: Paced
+  readonly #hostLook: Paced
+  readonly #timers = new Map<string, () => void>()
+  #polledTurn = 0
+  #comparedTurn = 0
+  #isClosed = false
+
+  /** @param libc undefined: there are no notifications, and each sweep compares the parts. */
+  constructor(env: Env, programs: Programs, libc: Libc | undefined, target: DriftTarget) {
+    this.#env = env
+    this.#libc = libc
+    this.#target = target
+    this.#iptables = new Iptables(programs)
+    this.#legacy = libc && new LegacyIptables(libc)
+    this.#iptablesCheck = this.#paced(checkingIptables, () => this.#checkIptables())
+    this.#hostLook = this.#paced(lookingAtHost, () => target.refreshHost())
+  }
+
+  start(): void {
+    this.#repeat('sweep', 0, sweepMs, () => this.#sweep())
+    this.#repeat('comparison', fullComparisonMs, fullComparisonMs, () => this.#compareNext())
+  }
+
+  /** Something that the host's addresses depend on has changed. */
+  doubtHost(): void {
+    this.#hostLook.request()
+  }
+
+  observe(id: string, { name, iptables, isIncomplete }: WantedNamespace, { transactions }: Applied): void {
+    if (this.#libc === undefined || this.#isClosed) return
+    try {
+      if (this.#watched.get(id)?.watch.isCurrent === false) this.forget(id)
+      const path = name === undefined ? undefined : namespacePath(name)
+      if (!this.#watched.has(id) && (path === undefined || existsSync(path)))
+        this.#open(this.#libc, id, path, transactions)
+    } catch (error) {
+      if (!this.#unwatchable.has(id)) {
+        const fields = { networkId: id, error: errorText(error) }
+        this.#env.log.warn(fields, "dataplane: cannot get the kernel's notifications; polling instead")
+      }
+      this.#unwatchable.add(id)
+    }
+    const part = this.#watched.get(id)
+    if (part === undefined) return
+    part.wanted = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
+    // Also without notifications: a transaction of ours that changed nothing must not hide a later foreign one.
+    part.judge.request()
+  }
+
+  forget(id: string): void {
+    const part = this.#watched.get(id)
+    part?.watch.close()
+    part?.judge.stop()
+    for (const repair of Object.values(part?.repairs ?? {})) repair.stop()
+    this.#watched.delete(id)
+    this.#unwatchable.delete(id)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const cancel of this.#timers.values()) cancel()
+    this.#iptablesCheck.stop()
+    this.#hostLook.stop()
+    for (const id of this.#watched.keys()) this.forget(id)
+  }
+
+  #open(libc: Libc, id: string, path: string | undefined, transactions: number): void {
+    this.#watched.set(id, {
+      watch: new NamespaceWatch(libc, path, transactions, (topic) => this.#onChange(id, topic)),
+      judge: this.#paced(judging, () => this.#judge(id, 'notified')),
+      repairs: {
+        nftables: this.#paced(repairing, () => this.#reloadRules(id)),
+        iptables: this.#paced(repairing, () => this.#restore(id, () => this.#restoreIptables(id))),
+        sysctls: this.#paced(restoringSysctls, () =>
+          this.#restore(id, (namespace) => this.#restoreSysctls(id, namespace)),
+        ),
+        anything: this.#paced(repairing, () => this.#target.parts().repair([id])),
+      },
+      wanted: {},
+    })
+    if (id !== hostPart) return
+    this.doubtHost()
+    this.#findLegacyTables()
+  }
+
+  #onChange(id: string, topic: ChangeTopic): void {
+    if (topic === 'own') this.#watched.get(id)?.judge.request()
+    else if (topic === 'iptables') this.#iptablesCheck.request()
+    else this.doubtHost()
+  }
+
+  /** @param changes `silent`: also those that the kernel does not report. */
+  async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
+    await this.#target.parts().between(id, ({ applied }) => {
+      const watch = this.#watched.get(id)?.watch
+      if (watch === undefined) return
+      try {
+        if (changes === 'silent' && !watch.isCurrent) {
+          this.#doubt(id, 'anything', 'the name of the namespace')
+          return
+        }
+        if (watch.hasForeignRules(applied)) this.#doubt(id, 'nftables')
+        const reason = watch.findDrift(applied)
+        if (watch.hasForeignSysctls(applied, changes)) this.#doubt(id, 'sysctls')
+        if (reason !== undefined) this.#doubt(id, 'anything', reason)
+      } catch (error) {
+        this.#doubt(id, 'anything', errorText(error))
+      }
+    })
+  }
+
+  #doubt(id: string, damage: Damage, reason: string = damage): void {
+    this.#env.log.debug({ networkId: id, reason }, 'dataplane: suspecting drift')
+    this.#watched.get(id)?.repairs[damage].request()
+  }
+
+  async #reloadRules(id: string): Promise<void> {
+    const parts = this.#target.parts()
+    await parts.between(id, (namespace) => namespace.doubtRules())
+    await parts.apply([id])
+    parts.noteRepairs(id, ['changed nftables rules'])
+  }
+
+  /** @param work returns what it has repaired. */
+  async #restore(id: string, work: (namespace: Namespace) => Promise<readonly string[]>): Promise<void> {
+    const parts = this.#target.parts()
+    try {
+      parts.noteRepairs(id, (await parts.between(id, work)) ?? [])
+    } catch (error) {
+      // The comparison reports the failure, and the sweeps retry it.
+      this.#doubt(id, 'anything', errorText(error))
+    }
+  }
+
+  async #restoreIptables(id: string): Promise<readonly string[]> {
+    // The part may have been removed while this waited for its turn.
+    const wanted = this.#watched.get(id)?.wanted.iptables
+    if (wanted === undefined) return []
+    const found = await this.#iptables.repair(wanted)
+    // The same damage again would look like no change.
+    this.#legacy?.doubt()
+    return found
+  }
+
+  async #restoreSysctls(id: string, namespace: Namespace): Promise<readonly string[]> {
+    const changed = this.#watched.get(id)?.watch.changedSysctls(namespace.applied) ?? []
+    await namespace.setSysctls(changed)
+    return changed.map((setting) => `changed sysctl ${setting.replace('=', ' ')}`)
+  }
+
+  async #checkIptables(): Promise<void> {
+    const host = this.#watched.get(hostPart)
+    if (host?.wanted.iptables === undefined) return
+    // If iptables fails, the repair reports that and is retried.
+    const differences = await this.#iptables
+      .differences(host.wanted.iptables)
+      .catch((error: unknown) => [error])
+    if (differences.length > 0) this.#doubt(hostPart, 'iptables')
+  }
+
+  #findLegacyTables(): void {
+    const legacy = this.#legacy
+    legacy?.findTables()
+    if (legacy?.isUsed !== true || this.#timers.has('legacy')) return
+    this.#repeat('legacy', 0, legacyIptablesMs, async () => {
+      if (legacy.hasChanged()) this.#iptablesCheck.request()
+    })
+  }
+
+  async #sweep(): Promise<void> {
+    const parts = this.#target.parts()
+    const ids = this.#target.partIds()
+    const refusing = new Set(parts.refused.map(({ networkId }) => networkId))
+    // A part whose removal has failed is no longer among the IDs.
+    const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
+      (id) =>
+        this.#watched.get(id)?.wanted.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
+    )
+    if (this.#watched.has(hostPart)) this.#findLegacyTables()
+    else if (ids.length > 0) this.doubtHost()
+    for (const id of this.#watched.keys()) void this.#judge(id, 'silent')
+    const networks = polled.filter((id) => id !== hostPart)
+    const from = this.#polledTurn < networks.length ? this.#polledTurn : 0
+    this.#polledTurn = from + partsAtOnce
+    const due = [...networks.slice(from, this.#polledTurn), ...polled.filter((id) => id === hostPart)]
+    await Promise.all([parts.repair(due), this.#target.tend()])
+  }
+
+  /** The host's part has every second turn. */
+  async #compareNext(): Promise<void> {
+    const ids = this.#target.partIds()
+    if (ids.length === 0) return
+    const networks = ids.filter((id) => id !== hostPart)
+    const turn = this.#comparedTurn++
+    const id = (turn % 2 === 0 ? networks[(turn / 2) % networks.length] : undefined) ?? hostPart
+    if (id === hostPart) this.doubtHost()
+    await this.#target.parts().repair([id])
+  }
+
+  #paced(pace: Pace, work: () => Promise<unknown>): Paced {
+    return new Paced(this.#env, pace, () => this.#logFailure(work))
+  }
+
+  #repeat(name: string, delayMs: number, pauseMs: number, work: () => Promise<void>): void {
+    if (this.#isClosed) return
+    const run = () => void this.#logFailure(work).then(() => this.#repeat(name, pauseMs, pauseMs, work))
+    this.#timers.set(name, this.#env.after(delayMs, run))
+  }
+
+  async #logFailure(work: () => Promise<unknown>): Promise<void> {
+    try {
+      await work()
+    } catch (error) {
+      this.#env.log.warn({ error: errorText(error) }, 'dataplane: cannot repair the network; retrying')
+    }
+  }
+}

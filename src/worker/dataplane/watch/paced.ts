@@ -1,0 +1,51 @@
+import { Budget } from '../../../env/budget.js'
+import type { Env } from '../../../env/env.js'
+
+export interface Pace {
+  /** Requests within this time share one run. */
+  readonly delayMs: number
+  /** After `burst` runs in a row, only `perSecond` follow. */
+  readonly burst: number
+  readonly perSecond: number
+}
+
+/** Runs work on request, one run at a time, and slows down if requests never end. */
+export class Paced {
+  readonly #env: Env
+  readonly #delayMs: number
+  readonly #budget: Budget
+  readonly #work: () => Promise<void>
+  #state: 'idle' | 'waiting' | 'running' | 'requested again' | 'stopped' = 'idle'
+  #cancel: () => void = () => undefined
+
+  /** @param work must not reject. */
+  constructor(env: Env, pace: Pace, work: () => Promise<void>) {
+    this.#env = env
+    this.#delayMs = pace.delayMs
+    this.#budget = new Budget(env, pace)
+    this.#work = work
+  }
+
+  request(): void {
+    if (this.#state === 'running') this.#state = 'requested again'
+    if (this.#state !== 'idle') return
+    this.#state = 'waiting'
+    this.#budget.spend(1)
+    this.#cancel = this.#env.after(Math.max(this.#delayMs, this.#budget.waitMs), () => {
+      this.#state = 'running'
+      void this.#work().then(() => this.#finish())
+    })
+  }
+
+  stop(): void {
+    this.#state = 'stopped'
+    this.#cancel()
+  }
+
+  #finish(): void {
+    if (this.#state === 'stopped') return
+    const isRequested = this.#state === 'requested again'
+    this.#state = 'idle'
+    if (isRequested) this.request()
+  }
+}

@@ -1,0 +1,130 @@
+import { formatTime } from '../../../model/time.js'
+import type { ManagerLink } from '../facts.js'
+import { fail, ok, warn, type Verdict } from '../finding.js'
+import { check } from './check.js'
+
+const second = 1000
+const day = 24 * 3600 * second
+/** Beyond this, logs and events of several nodes are visibly out of order. Measured to about a second. */
+const clockWarnMs = 5 * second
+/** Managers date certificates back by an hour. Beyond this, a new one is not valid yet on a node that is behind. */
+const clockFailMs = 3600 * second
+/** Nodes renew theirs before 80 % of the lifetime. */
+const lateRenewal = 0.85
+const lagWarnEntries = 1000
+
+/** Checks of managers that answer. */
+const ofAnswers =
+  (judge: (links: readonly ManagerLink[]) => Verdict | readonly Verdict[]) =>
+  (links: readonly ManagerLink[]): Verdict | readonly Verdict[] => {
+    const answering = links.filter(({ error }) => error === undefined)
+    return answering.length === 0 ? [] : judge(answering)
+  }
+
+export const managerChecks = [
+  check('swarm', 'swarmError', (error) =>
+    error === ''
+      ? []
+      : fail(
+          `this node is not working in its swarm: ${error}`,
+          'Fix this, then run `systemctl restart skepd`. If the node never joined, run `docker swarm leave` and join again',
+        ),
+  ),
+  check('managers', 'managers', (links) => {
+    const silent = links.flatMap(({ addr, error }) => (error === undefined ? [] : [{ addr, error }]))
+    if (links.length === 0) return []
+    if (silent.length === 0) return ok(`${links.map(({ addr }) => addr).join(', ')} can be reached`)
+    return silent.map(({ addr, error }) => {
+      const port = addr.slice(addr.lastIndexOf(':') + 1)
+      const fix =
+        error === 'ECONNREFUSED'
+          ? 'Start skepd there: `systemctl start skepd`'
+          : `If that host runs, open the port there: \`iptables -I INPUT -p tcp --dport ${port} -j ACCEPT\``
+      return fail(`manager ${addr} cannot be reached: ${error}`, fix)
+    })
+  }),
+  check(
+    'path MTU',
+    'managers',
+    ofAnswers((links) => {
+      const narrow = links.filter(({ largestPacket, mtu }) => largestPacket < mtu)
+      return narrow.length === 0
+        ? ok(`packets of ${Math.min(...links.map(({ mtu }) => mtu))} bytes arrive`)
+        : narrow.map(({ addr, largestPacket, mtu, device }) =>
+            fail(
+              `packets of ${mtu} bytes to ${addr} are lost, those of ${largestPacket} arrive`,
+              `Send smaller packets. On every node, run \`ip link set dev ${device} mtu ${largestPacket}\``,
+            ),
+          )
+    }),
+  ),
+  check(
+    'clock',
+    'managers',
+    ofAnswers((links) => {
+      const clocks = links.flatMap(({ addr, aheadMs }) => (aheadMs === undefined ? [] : [{ addr, aheadMs }]))
+      const [worst] = clocks.toSorted((a, b) => Math.abs(b.aheadMs) - Math.abs(a.aheadMs))
+      if (worst === undefined) return []
+      const { addr, aheadMs } = worst
+      const offMs = Math.abs(aheadMs)
+      if (offMs < clockWarnMs)
+        return ok(`less than ${clockWarnMs / second} s from the clocks of the managers`)
+      const direction = aheadMs > 0 ? 'behind' : 'ahead of'
+      const measured = `${Math.round(offMs / second)} s ${direction} manager ${addr}`
+      return (offMs < clockFailMs ? warn : fail)(
+        measured,
+        'Synchronize both clocks by NTP: `timedatectl set-ntp true`',
+      )
+    }),
+  ),
+  check('certificate', 'certificate', (certificate) => {
+    if (certificate === undefined) return []
+    const { nowMs, issuedMs, expiresMs } = certificate
+    const ends = formatTime(expiresMs)
+    const fix = 'Fix the connection to the managers, then renew the certificate: `systemctl restart skepd`'
+    if (nowMs >= expiresMs) return fail(`expired at ${ends}`, fix)
+    const isLate = (nowMs - issuedMs) / (expiresMs - issuedMs) > lateRenewal
+    return isLate
+      ? warn(`not renewed yet, though it expires at ${ends}`, fix)
+      : ok(`valid until ${ends} (${Math.floor((expiresMs - nowMs) / day)} days)`)
+  }),
+  check('quorum', 'quorum', (quorum) => {
+    if (quorum === undefined) return []
+    const { hasLeader, total, reachable, spare, silent } = quorum
+    const measured = `${reachable} of ${total} managers answer`
+    const start = `Start skepd on ${silent.join(', ')}: \`systemctl start skepd\``
+    if (!hasLeader || spare < 0) {
+      return fail(
+        `${measured}, so the swarm accepts no changes`,
+        `${silent.length === 0 ? 'Wait for an election' : start}. If the others are gone for good, run \`skep recover\` here`,
+      )
+    }
+    if (total === 1 || spare > 0) return ok(`${measured}, the swarm can lose ${spare}`)
+    return warn(
+      `${measured}, and the swarm can lose none of them`,
+      silent.length === 0 ? 'Add a third manager: `docker node promote NODE`' : start,
+    )
+  }),
+  check('raft lag', 'quorum', (quorum) => {
+    if (quorum === undefined || quorum.lags.size === 0) return []
+    const late = [...quorum.lags].filter(([, entries]) => entries > lagWarnEntries)
+    return late.length === 0
+      ? ok(`at most ${Math.max(...quorum.lags.values())} entries`)
+      : late.map(([name, entries]) =>
+          warn(
+            `manager ${name} is ${entries} entries behind the leader`,
+            `Look for a slow disk or network there: \`skep doctor\` on ${name}`,
+          ),
+        )
+  }),
+  check('backup', 'backup', (times) => {
+    if (times === undefined) return []
+    const { nowMs, swarmCreatedMs, lastMs } = times
+    const days = Math.floor((nowMs - (lastMs ?? swarmCreatedMs)) / day)
+    const measured = lastMs === undefined ? 'none yet' : `the last one is from ${formatTime(lastMs)}`
+    if (days < 1)
+      return ok(lastMs === undefined ? `${measured}, but the swarm is less than a day old` : measured)
+    const age = lastMs === undefined ? `, though the swarm is ${days} days old` : ` (${days} days ago)`
+    return warn(measured + age, 'Back up the swarm every day: `skep backup --output FILE`')
+  }),
+]

@@ -1,0 +1,38 @@
+import { containersShape, infoShape, readAnswer } from '../../engine/answers.js'
+import type { HostEngine } from '../../engine/interface.js'
+import { errorText } from '../../../model/errors.js'
+import type { EngineState } from '../facts.js'
+
+/** @param url empty for the simulated engine. */
+export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
+  return { description: engine.description, url, answer: await infoOf(engine) }
+}
+
+async function infoOf(engine: HostEngine): Promise<EngineState['answer']> {
+  try {
+    const { status, body, isOld } = await engine.ask('/info')
+    if (status !== 200) return { problem: `status ${status} for GET /info` }
+    return isOld ? { problem: 'it is too slow' } : readAnswer(infoShape, 'GET /info', body)
+  } catch (error) {
+    return { problem: errorText(error) }
+  }
+}
+
+const nodeIdLabel = 'com.docker.swarm.node.id'
+
+/** Containers of swarm tasks that are not this node's, by the ID of their node. */
+export async function leftovers(engine: HostEngine, nodeId: string): Promise<ReadonlyMap<string, number>> {
+  const filters = encodeURIComponent(JSON.stringify({ label: [nodeIdLabel] }))
+  const { status, body } = await engine.call({
+    method: 'GET',
+    path: `/containers/json?all=1&filters=${filters}`,
+  })
+  if (status !== 200) throw new Error(`the engine does not list its containers: status ${status}`)
+  const containers = readAnswer(containersShape, 'GET /containers/json', body)
+  const counts = new Map<string, number>()
+  for (const { Labels } of containers) {
+    const owner = Labels?.[nodeIdLabel] ?? nodeId
+    if (owner !== nodeId) counts.set(owner, (counts.get(owner) ?? 0) + 1)
+  }
+  return counts
+}

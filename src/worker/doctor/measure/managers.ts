@@ -1,0 +1,117 @@
+import { readFile } from 'node:fs/promises'
+import { request } from 'node:https'
+import { connect, type Socket } from 'node:net'
+import { networkInterfaces } from 'node:os'
+import type { Env } from '../../../env/env.js'
+import { parseHttpDate } from '../../../model/time.js'
+import type { ManagerLink } from '../facts.js'
+
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+const timeoutMs = 2000
+
+/**
+ * Finds out whether a manager's cluster port answers, which packets get there, and what time it is there. In this order:
+ * where large packets are lost, TLS does not get through.
+ */
+export async function managerLink(env: Env, addr: string, address: Address): Promise<ManagerLink> {
+  const nowhere = { addr, largestPacket: 0, mtu: 0, device: '' }
+  try {
+    const device = deviceOf(await localAddress(env, address))
+    const mtu = await mtuOf(device)
+    const link = { addr, device, mtu }
+    if (await arrives(env, address, mtu)) {
+      return { ...link, largestPacket: mtu, aheadMs: await askTime(env, address) }
+    }
+    const sizes = smallerSizes.filter((size) => size < mtu)
+    const arrived = await Promise.all(sizes.map((size) => arrives(env, address, size)))
+    return { ...link, largestPacket: Math.max(0, ...sizes.filter((_, at) => arrived[at])) }
+  } catch (error) {
+    return { ...nowhere, error: codeOf(error) }
+  }
+}
+
+/** This host's address on the way to the manager. */
+function localAddress(env: Env, { host, port }: Address): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port })
+    const cancel = env.after(timeoutMs, () => socket.destroy(timedOut()))
+    socket.once('connect', () => {
+      resolve(socket.localAddress ?? '')
+      socket.destroy()
+    })
+    socket.once('error', reject)
+    socket.once('close', cancel)
+  })
+}
+
+/**
+ * How far the manager's clock is ahead, by the header of an answer. Its certificate does not matter: with a wrong clock,
+ * this node would refuse it.
+ */
+function askTime(env: Env, { host, port }: Address): Promise<number> {
+  return new Promise((resolve, reject) => {
+    const sentMs = env.nowMs()
+    const outgoing = request(
+      { host, port, path: '/', agent: false, rejectUnauthorized: false },
+      (incoming) => {
+        incoming.resume()
+        // The header has whole seconds: on average, half a second has passed since.
+        const theirMs = parseHttpDate(incoming.headers.date ?? '') + 500
+        resolve(theirMs - (sentMs + env.nowMs()) / 2)
+      },
+    )
+    const cancel = env.after(timeoutMs, () => outgoing.destroy(timedOut()))
+    outgoing.once('error', reject)
+    outgoing.once('close', cancel)
+    outgoing.end()
+  })
+}
+
+const timedOut = () => Object.assign(new Error('no answer'), { code: 'ETIMEDOUT' })
+const codeOf = (error: unknown) =>
+  error instanceof Error && 'code' in error ? String(error.code) : String(error)
+
+/** Tried where packets of full size are lost. IPv6 guarantees the last. */
+const smallerSizes = [1450, 1400, 1350, 1280]
+/** IP and TCP headers with timestamps. */
+const headerBytes = { IPv4: 52, IPv6: 72 }
+
+/**
+ * Whether one packet of that size reaches the manager. The packet is no TLS, so the manager closes the connection, but
+ * only after it has received the packet.
+ */
+function arrives(env: Env, { host, port }: Address, size: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket: Socket = connect({ host, port, noDelay: true })
+    const end = (hasArrived: boolean) => {
+      cancel()
+      socket.destroy()
+      resolve(hasArrived)
+    }
+    const cancel = env.after(timeoutMs, () => end(false))
+    socket.once('connect', () => {
+      const headers = socket.remoteFamily === 'IPv6' ? headerBytes.IPv6 : headerBytes.IPv4
+      socket.write(Buffer.alloc(size - headers, 'x'))
+    })
+    for (const event of ['data', 'end', 'error']) socket.once(event, () => end(true))
+  })
+}
+
+function deviceOf(address: string): string {
+  const found = Object.entries(networkInterfaces()).find(([, addresses = []]) =>
+    addresses.some((one) => one.address === address),
+  )
+  return found?.[0] ?? 'lo'
+}
+
+/** The loopback device's own is larger than an IP packet. */
+const usualMtu = 1500
+
+async function mtuOf(device: string): Promise<number> {
+  if (device === 'lo') return usualMtu
+  return Number(await readFile(`/sys/class/net/${device}/mtu`, 'utf8'))
+}

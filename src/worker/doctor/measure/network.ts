@@ -1,0 +1,80 @@
+import { findHostAddresses } from '../../dataplane/apply/host-addresses.js'
+import { Iptables } from '../../dataplane/apply/iptables.js'
+import type { Programs } from '../../dataplane/apply/programs.js'
+import type { NetworkTables } from '../../../model/data-path.js'
+import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
+import type { Clash, IptablesState, PortState } from '../facts.js'
+import type { Address } from './managers.js'
+
+const wildcards = ['0.0.0.0', '*', '[::]']
+
+/**
+ * The program that has a port of this host, unless it is skepd itself or the kernel.
+ * @param host the address at which the port is needed.
+ */
+export async function portHolder(
+  programs: Programs,
+  protocol: 'tcp' | 'udp',
+  { host, port }: Address,
+): Promise<PortState['holder']> {
+  const sockets = await programs.run('ss', ['-Hlnp', `--${protocol}`, `sport = :${port}`])
+  for (const line of sockets.split('\n')) {
+    const [, local = '', program = '', pid = ''] = / (\S+):\d+ .*\("([^"]*)",pid=(\d+)/.exec(line) ?? []
+    const isInTheWay = [local, host].some((address) => wildcards.includes(address)) || local === host
+    if (program !== '' && isInTheWay && Number(pid) !== process.pid) return { program, pid: Number(pid) }
+  }
+  return undefined
+}
+
+/** @param tables undefined if this node carries no overlay networks. */
+export async function iptablesState(
+  programs: Programs,
+  tables: NetworkTables | undefined,
+): Promise<IptablesState> {
+  if (tables === undefined) return { listings: {}, ports: [], isDockerGatewayFree: false }
+  const ports = [...tables.networks.values()]
+    .flatMap(({ services }) => [...services.values()].flatMap((service) => service.ports))
+    .map(({ Protocol = 'tcp', PublishedPort = 0, TargetPort = 0 }) => ({
+      protocol: Protocol,
+      published: PublishedPort,
+      target: TargetPort,
+    }))
+  const { isDockerGatewayFree } = await findHostAddresses(programs, '', undefined)
+  return { listings: await new Iptables(programs).listings(), ports, isDockerGatewayFree }
+}
+
+interface Route {
+  readonly dst: string
+  readonly dev?: string
+}
+
+/** Names of our own devices. */
+const ownDevice = /^sk/
+
+/** Networks whose containers cannot reach a part of what this host reaches. */
+export async function findClashes(
+  programs: Programs,
+  networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],
+): Promise<readonly Clash[]> {
+  if (networks.length === 0) return []
+  const answers = await Promise.all(
+    ['-4', '-6'].map((family) => programs.run('ip', [family, '-j', 'route', 'show'])),
+  )
+  const routes = answers
+    .flatMap((text) => (text.trim() === '' ? [] : (JSON.parse(text) as readonly Route[])))
+    .filter(({ dst, dev = '' }) => dst !== 'default' && !ownDevice.test(dev))
+  return networks.flatMap(({ name, subnets }) =>
+    subnets.flatMap((subnet) =>
+      routes
+        .filter(({ dst }) => overlap(subnet, dst))
+        .map(({ dst, dev = '' }) => ({ network: name, subnet, route: dst, device: dev })),
+    ),
+  )
+}
+
+/** @param route a subnet, or one address. */
+function overlap(subnet: string, route: string): boolean {
+  const a = parseIpSubnet(subnet)
+  const b = parseIpSubnet(route.includes('/') ? route : `${route}/${route.includes(':') ? 128 : 32}`)
+  return a !== undefined && b !== undefined && doSubnetsOverlap(a, b)
+}

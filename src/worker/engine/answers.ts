@@ -1,0 +1,225 @@
+import Type, { type TSchema } from 'typebox'
+import { SwarmError } from '../../model/errors.js'
+import { Shape } from '../../model/shape.js'
+import type { Spec } from '../../model/spec/schema.js'
+
+// The parts of an engine's answers that Skep reads, in Docker's spelling. Go writes null for an empty list or map.
+
+const orNull = <S extends TSchema>(schema: S) => Type.Optional(Type.Union([schema, Type.Null()]))
+const text = Type.Optional(Type.String())
+const number = Type.Optional(Type.Number())
+const flag = Type.Optional(Type.Boolean())
+const texts = orNull(Type.Array(Type.String()))
+const labels = orNull(Type.Record(Type.String(), Type.String()))
+const mounts = orNull(Type.Array(Type.Object({ Type: text, Name: text, Source: orNull(Type.String()) })))
+/** Keys matter, values do not. */
+const names = orNull(Type.Record(Type.String(), Type.Unknown()))
+
+/** `GET /info`. */
+export const infoShape = new Shape(
+  Type.Object({
+    NCPU: number,
+    MemTotal: number,
+    Architecture: text,
+    OSType: text,
+    ServerVersion: text,
+    Labels: texts,
+    Plugins: orNull(Type.Record(Type.String(), Type.Union([Type.Array(Type.String()), Type.Null()]))),
+    /** `name=rootless` and the like. */
+    SecurityOptions: texts,
+    DockerRootDir: text,
+    CgroupDriver: text,
+    CgroupVersion: text,
+    MemoryLimit: flag,
+    CpuCfsQuota: flag,
+    Swarm: orNull(Type.Object({ LocalNodeState: text })),
+  }),
+)
+export type EngineInfo = Spec<typeof infoShape.schema>
+
+/** `GET /version`. */
+export const versionShape = new Shape(
+  Type.Object({
+    ApiVersion: Type.String(),
+    Version: text,
+    MinAPIVersion: text,
+    Components: orNull(Type.Array(Type.Object({ Name: text }))),
+  }),
+)
+export type EngineVersion = Spec<typeof versionShape.schema>
+
+/** One of `GET /networks`, and `GET /networks/{id}`. */
+const NetworkSchema = Type.Object({
+  Id: Type.String(),
+  Name: Type.String(),
+  Driver: text,
+  Labels: labels,
+  Internal: flag,
+  EnableIPv6: flag,
+  /** The network only holds a configuration for other networks. */
+  ConfigOnly: flag,
+  Options: labels,
+  IPAM: orNull(
+    Type.Object({
+      Driver: text,
+      Config: orNull(Type.Array(Type.Object({ Subnet: text, Gateway: text, IPRange: text }))),
+    }),
+  ),
+})
+export const networkShape = new Shape(NetworkSchema)
+export const networksShape = new Shape(Type.Array(NetworkSchema))
+export type NetworkSummary = Spec<typeof NetworkSchema>
+
+/** `GET /containers/json`. */
+const ContainerSummarySchema = Type.Object({
+  Id: Type.String(),
+  /** Each with a leading slash. */
+  Names: texts,
+  Labels: labels,
+  /** `created`, `running`, `exited` … */
+  State: text,
+  Mounts: mounts,
+  /** By the name of the network. */
+  NetworkSettings: orNull(Type.Object({ Networks: names })),
+})
+export type ContainerSummary = Spec<typeof ContainerSummarySchema>
+export const containersShape = new Shape(Type.Array(ContainerSummarySchema))
+
+/** The settings of a container in one network. */
+export const EndpointSchema = Type.Object({
+  IPAMConfig: orNull(Type.Object({ IPv4Address: text, IPv6Address: text })),
+  Aliases: texts,
+  Links: texts,
+  DriverOpts: labels,
+  MacAddress: text,
+  GwPriority: number,
+})
+
+/** Body of `POST /networks/{id}/connect` and `disconnect`. */
+export const connectBodyShape = new Shape(
+  Type.Object({ Container: Type.String(), EndpointConfig: orNull(EndpointSchema) }),
+)
+
+/** By port and protocol of the container: `80/tcp`. */
+export const PortBindingsSchema = Type.Record(
+  Type.String(),
+  Type.Union([Type.Array(Type.Object({ HostIp: text, HostPort: text })), Type.Null()]),
+)
+
+/** `GET /containers/{id}/json`. */
+export const containerShape = new Shape(
+  Type.Object({
+    Id: Type.String(),
+    /** With a leading slash. */
+    Name: text,
+    State: Type.Object({
+      Status: Type.String(),
+      Running: Type.Boolean(),
+      Pid: Type.Number(),
+      ExitCode: Type.Number(),
+      Error: Type.String(),
+      StartedAt: Type.String(),
+      /** `Log` has the latest runs of the check, oldest first. */
+      Health: orNull(
+        Type.Object({ Status: Type.String(), Log: orNull(Type.Array(Type.Object({ End: text }))) }),
+      ),
+    }),
+    Config: Type.Object({
+      Image: Type.String(),
+      Hostname: text,
+      Tty: Type.Boolean(),
+      Labels: labels,
+      /** Times in nanoseconds. */
+      Healthcheck: orNull(
+        Type.Object({
+          Test: texts,
+          Interval: number,
+          Timeout: number,
+          Retries: number,
+          StartPeriod: number,
+          StartInterval: number,
+        }),
+      ),
+    }),
+    HostConfig: orNull(
+      Type.Object({
+        NetworkMode: text,
+        AutoRemove: flag,
+        Dns: texts,
+        RestartPolicy: orNull(Type.Object({ Name: text })),
+      }),
+    ),
+    NetworkSettings: Type.Object({
+      /** Path of the container's network namespace. */
+      SandboxKey: text,
+      Ports: orNull(PortBindingsSchema),
+      /** By the name of the network. */
+      Networks: orNull(
+        Type.Record(Type.String(), Type.Object({ ...EndpointSchema.properties, NetworkID: text })),
+      ),
+    }),
+  }),
+)
+export type ContainerInspect = Spec<typeof containerShape.schema>
+
+/** A `HostConfig` whose mounts are well-formed. */
+export const mountsShape = new Shape(Type.Object({ Binds: texts, Mounts: mounts }))
+
+/** A volume, as the engine lists, inspects or creates it. */
+const VolumeSchema = Type.Object({
+  Name: Type.String(),
+  Driver: Type.String(),
+  Mountpoint: Type.String(),
+  Labels: labels,
+  Options: labels,
+})
+export const volumeShape = new Shape(VolumeSchema)
+export const volumesShape = new Shape(Type.Object({ Volumes: orNull(Type.Array(VolumeSchema)) }))
+export type EngineVolume = Spec<typeof VolumeSchema>
+export type VolumeInspect = Pick<EngineVolume, 'Driver' | 'Options'>
+
+/** `POST /containers/create`. */
+export const createdShape = new Shape(Type.Object({ Id: Type.String() }))
+
+/** `POST /networks/prune`. */
+export const prunedShape = new Shape(Type.Object({ NetworksDeleted: texts }))
+
+/** One line of `GET /events`. */
+export const eventShape = new Shape(
+  Type.Object({
+    id: text,
+    Action: text,
+    Actor: orNull(Type.Object({ ID: text, Attributes: labels })),
+  }),
+)
+
+/** `GET /images/NAME/json`. */
+export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ Volumes: names })) }))
+
+/** One line of `POST /images/create`. */
+export const pullProgressShape = new Shape(Type.Object({ error: text }))
+
+/**
+ * Reads an answer that must have a certain shape.
+ * @param call for the error: `GET /info`.
+ * @throws {SwarmError} Unknown.
+ */
+export function readAnswer<S extends TSchema>(shape: Shape<S>, call: string, json: Buffer | string): Spec<S> {
+  const answer = parse(call, json.toString())
+  if (shape.fits(answer)) return answer as Spec<S>
+  throw unexpected(call, shape.misfit(answer))
+}
+
+function parse(call: string, json: string): unknown {
+  try {
+    return JSON.parse(json)
+  } catch (error) {
+    throw unexpected(call, ': it is not JSON', error)
+  }
+}
+
+function unexpected(call: string, why: string, cause?: unknown): SwarmError {
+  return new SwarmError('Unknown', `the container engine gave an unexpected response to ${call}${why}`, {
+    cause,
+  })
+}

@@ -1,0 +1,142 @@
+import Type, { type Static } from 'typebox'
+import { SwarmError } from '../../../model/errors.js'
+import { readAnswer, versionShape, type EngineInfo, type EngineVersion } from '../answers.js'
+import { compareApiVersions } from './api-version.js'
+import { readAll, type EngineConnection, type EngineStream } from './connection.js'
+
+/** The newest API that Skep's own calls were written for; newer engines are asked in this one. */
+const newestKnownApi = '1.56'
+/** The first one whose containers have mounts, which secrets need: Docker 1.13. */
+const oldestUsableApi = '1.25'
+
+const HostIdsSchema = Type.Object({ uid: Type.Integer(), gid: Type.Integer() })
+/** User and group on the host of the containers' root: 0 and 0 without dockerd's `--userns-remap`. */
+export type HostIds = Readonly<Static<typeof HostIdsSchema>>
+
+/** Facts from the engine's `/info`. */
+export const EngineFactsSchema = Type.Object({
+  kind: Type.Union([Type.Literal('docker'), Type.Literal('podman')]),
+  description: Type.String(),
+  apiVersion: Type.String(),
+  minApiVersion: Type.String(),
+  /** The version of Skep's own calls. */
+  ownApi: Type.String(),
+  /** `Api-Version` of its answers, which changes with the engine. */
+  headerVersion: Type.Optional(Type.String()),
+  /** `Builder-Version` of `/_ping`: 2 = BuildKit. */
+  builderVersion: Type.String(),
+  containerRoot: HostIdsSchema,
+})
+export type EngineFacts = Readonly<Static<typeof EngineFactsSchema>>
+
+/** An engine, and what it was when it answered last. */
+export const KnownEngineSchema = Type.Object({
+  socketPath: Type.String(),
+  facts: EngineFactsSchema,
+  /** Its last answer to `GET /info`. */
+  info: Type.Optional(Type.Record(Type.String(), Type.Unknown())),
+})
+export type KnownEngine = Readonly<Static<typeof KnownEngineSchema>>
+
+/** An engine that has never answered. Its facts are placeholders until the first request asks for the real ones. */
+export function unknownEngine(socketPath: string): KnownEngine {
+  const facts: EngineFacts = {
+    kind: 'docker',
+    description: `the container engine at unix://${socketPath}`,
+    apiVersion: '1.41',
+    minApiVersion: '1.24',
+    ownApi: '1.41',
+    builderVersion: '1',
+    containerRoot: { uid: 0, gid: 0 },
+  }
+  return { socketPath, facts }
+}
+
+/**
+ * Asks an engine for its versions. Does not need `/info`, which can take long.
+ * @throws {SwarmError} Unavailable when it cannot be reached; FailedPrecondition when Skep cannot work with it.
+ */
+export async function askVersions(
+  connection: EngineConnection,
+  signal: AbortSignal,
+): Promise<Omit<EngineFacts, 'containerRoot'>> {
+  const version = await readVersion(connection, signal)
+  const ping = await connection.send({ method: 'GET', path: '/_ping' }, signal)
+  ping.body.resume()
+  return factsOf(version, connection.socketPath, ping.headers)
+}
+
+/** Nothing in the API says it but the name of dockerd's root folder: `/var/lib/docker/165536.165536`. */
+export function containerRootOf(info: EngineInfo): HostIds {
+  const isMapped = info.SecurityOptions?.includes('name=userns') === true
+  const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []
+  return { uid: Number(uid), gid: Number(gid) }
+}
+
+function factsOf(
+  { ApiVersion: apiVersion, ...answer }: EngineVersion,
+  socketPath: string,
+  headers: EngineStream['headers'],
+): Omit<EngineFacts, 'containerRoot'> {
+  if (answer.Components?.some(({ Name }) => Name === 'Skep')) {
+    throw new SwarmError(
+      'FailedPrecondition',
+      `unix://${socketPath} is the socket of a skepd, not of a container engine: name the engine's own socket with --engine, or use --engine simulated`,
+    )
+  }
+  const isPodman = (answer.Components ?? []).some(({ Name = '' }) => /podman/i.test(Name))
+  const minApiVersion = answer.MinAPIVersion || '1.12'
+  const description = `${isPodman ? 'Podman' : 'Docker'} ${answer.Version ?? ''} at unix://${socketPath}`
+  if (compareApiVersions(apiVersion, oldestUsableApi) < 0) {
+    throw new SwarmError(
+      'FailedPrecondition',
+      `${description} is too old: it supports Docker's API up to version ${apiVersion}, and Skep needs ` +
+        `${oldestUsableApi} or newer (Docker 1.13): upgrade that engine, or start skepd with another --engine`,
+    )
+  }
+  if (compareApiVersions(minApiVersion, newestKnownApi) > 0) {
+    throw new SwarmError(
+      'FailedPrecondition',
+      `${description} is too new: it supports Docker's API from version ${minApiVersion}, and this ` +
+        `skepd up to version ${newestKnownApi}: upgrade skepd, or start it with another --engine`,
+    )
+  }
+  const headerVersion = textOf(headers['api-version'])
+  return {
+    kind: isPodman ? 'podman' : 'docker',
+    description,
+    apiVersion,
+    minApiVersion,
+    ownApi: compareApiVersions(apiVersion, newestKnownApi) > 0 ? newestKnownApi : apiVersion,
+    ...(headerVersion !== undefined && { headerVersion }),
+    builderVersion: textOf(headers['builder-version']) || '1',
+  }
+}
+
+const textOf = (header: string | string[] | undefined): string | undefined =>
+  typeof header === 'string' ? header : undefined
+
+/** @throws {SwarmError} FailedPrecondition for an engine in a swarm of its own. */
+export function refuseSwarm(info: EngineInfo, description: string): void {
+  const state = info.Swarm?.LocalNodeState ?? ''
+  if (state === '' || state === 'inactive') return
+  throw new SwarmError(
+    'FailedPrecondition',
+    `${description} is itself in swarm mode (${state}), and Skep replaces that mode: ` +
+      'save what you need (docs/migrate.md) and run "docker swarm leave" on that engine, or start skepd with --engine simulated',
+  )
+}
+
+async function readVersion(connection: EngineConnection, signal: AbortSignal): Promise<EngineVersion> {
+  const answer = await connection.send({ method: 'GET', path: '/version' }, signal)
+  const body = await readAll(answer.body)
+  try {
+    return readAnswer(versionShape, 'GET /version', body)
+  } catch (error) {
+    throw new SwarmError(
+      'FailedPrecondition',
+      `unix://${connection.socketPath} is not the socket of a container engine`,
+      { cause: error },
+    )
+  }
+}

@@ -1,0 +1,56 @@
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SwarmError } from '../../../model/errors.js'
+import type { EngineResponse, LatestAnswer } from '../interface.js'
+
+/** An engine under load needs about a second for a list. */
+const patienceMs = 2000
+/** Bounds the memory, because paths contain names. */
+const maxRemembered = 32
+
+/** Questions with a deadline. If the engine is too slow, the caller gets its previous answer. */
+export class LatestAnswers {
+  readonly #env: Env
+  readonly #get: (path: string) => Promise<EngineResponse>
+  readonly #last = new Map<string, EngineResponse>()
+  /** Paths with an overdue answer. The engine is not asked again before it answers. */
+  readonly #late = new Set<string>()
+
+  constructor(env: Env, get: (path: string) => Promise<EngineResponse>) {
+    this.#env = env
+    this.#get = get
+  }
+
+  /** @throws {SwarmError} DeadlineExceeded if there is no previous answer; any error that `get` throws in time. */
+  async ask(path: string): Promise<LatestAnswer> {
+    if (!this.#late.has(path)) {
+      const asked = this.#get(path).then((response) => {
+        if (response.status === 200) this.remember(path, response)
+        return response
+      })
+      const response = await inTime(this.#env, patienceMs, asked)
+      if (response !== undefined) return { ...response, isOld: false }
+      this.#late.add(path)
+      const answered = () => this.#late.delete(path)
+      asked.then(answered, answered)
+    }
+    const last = this.#last.get(path)
+    if (last !== undefined) return { ...last, isOld: true }
+    const [name] = path.split('?')
+    throw new SwarmError(
+      'DeadlineExceeded',
+      `the container engine has not answered GET ${name} within ${patienceMs / 1000} s`,
+    )
+  }
+
+  last(path: string): EngineResponse | undefined {
+    return this.#last.get(path)
+  }
+
+  remember(path: string, response: EngineResponse): void {
+    this.#last.delete(path)
+    this.#last.set(path, response)
+    const [oldest] = this.#last.keys()
+    if (this.#last.size > maxRemembered && oldest !== undefined) this.#last.delete(oldest)
+  }
+}

@@ -1,0 +1,96 @@
+import { existsSync } from 'node:fs'
+import { cpus, totalmem } from 'node:os'
+import { join } from 'node:path'
+import type { Env } from '../../env/env.js'
+import { errorText, SwarmError, hasCode } from '../../model/errors.js'
+import { dockerSocket, isDockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
+import { DockerEngine } from './docker/engine.js'
+import { unknownEngine, type KnownEngine } from './docker/facts.js'
+import type { HostEngine } from './interface.js'
+import { SimulatedEngine } from './sim/engine.js'
+import { SimJournal } from './sim/journal.js'
+import { SimWorld } from './sim/world.js'
+import { startingEngine } from './starting.js'
+
+export interface OpenEngineOptions {
+  /** `auto`, `simulated` or `unix:///path`. */
+  readonly engine: string
+  readonly hostname: string
+  /** `key=value` */
+  readonly labels: readonly string[]
+  /** The engine that has this node's tasks: it may start later than skepd, and `auto` takes no other. */
+  readonly known?: KnownEngine | undefined
+  /** The simulated engine keeps its world here. */
+  readonly dataRoot: string
+  readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
+}
+
+/**
+ * Finds the container engine of this host. An engine that is named, or runs this node's tasks, may start later.
+ * @throws {SwarmError} when the engine that was asked for cannot be used; when one that was found is in a
+ *   swarm of its own.
+ */
+export async function openEngine(env: Env, options: OpenEngineOptions): Promise<HostEngine> {
+  const { engine, known } = options
+  if (engine === 'simulated') return openSimulatedEngine(env, options)
+  if (engine === 'auto' && known !== undefined) return openNamed(env, known)
+  if (engine === 'auto') {
+    const found = await findEngine(env)
+    if (found !== undefined) return found
+    const starting = await startingEngine()
+    return starting === undefined
+      ? openSimulatedEngine(env, options)
+      : DockerEngine.expect(env, unknownEngine(starting))
+  }
+  if (engine.startsWith('unix://')) {
+    const socketPath = engine.slice('unix://'.length)
+    return openNamed(env, known?.socketPath === socketPath ? known : unknownEngine(socketPath))
+  }
+  throw new SwarmError('InvalidArgument', `unknown engine ${engine}: want auto, simulated or unix:///path`)
+}
+
+/** The engine may start later than skepd, especially when the host boots. */
+async function openNamed(env: Env, known: KnownEngine): Promise<HostEngine> {
+  // systemd accepts connections for dockerd, but starts it only once skepd is ready.
+  const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
+  if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
+  try {
+    return await DockerEngine.open(env, known.socketPath, known)
+  } catch (error) {
+    if (!hasCode(error, 'Unavailable')) throw error
+    env.log.warn({ err: error.message }, 'the container engine does not answer; waiting for it')
+    return DockerEngine.expect(env, known)
+  }
+}
+
+async function findEngine(env: Env): Promise<HostEngine | undefined> {
+  for (const path of usualSockets(process.env['XDG_RUNTIME_DIR'])) {
+    if (!existsSync(path)) continue
+    try {
+      return await DockerEngine.open(env, path)
+    } catch (error) {
+      if (hasCode(error, 'FailedPrecondition')) throw error
+      env.log.warn({ path, err: errorText(error) }, 'a container engine was found but cannot be used')
+    }
+  }
+  return undefined
+}
+
+/** Where engines listen, in the order in which they are tried. */
+export function usualSockets(runtimeDir: string | undefined): readonly string[] {
+  return [
+    dockerSocket,
+    '/run/podman/podman.sock',
+    ...(runtimeDir === undefined || runtimeDir === '' ? [] : [join(runtimeDir, 'podman/podman.sock')]),
+  ]
+}
+
+async function openSimulatedEngine(env: Env, options: OpenEngineOptions): Promise<SimulatedEngine> {
+  const world = new SimWorld(env, {
+    hostname: options.hostname,
+    cpus: options.simulated.cpus ?? cpus().length,
+    memoryBytes: options.simulated.memoryBytes ?? totalmem(),
+    labels: options.labels,
+  })
+  return new SimulatedEngine(env, world, await SimJournal.open(env, world, options.dataRoot))
+}

@@ -1,0 +1,39 @@
+import { SwarmError } from '../../../../model/errors.js'
+import { connectBodyShape } from '../../answers.js'
+import type { SimWorld } from '../world.js'
+import { noContent, type SimAnswer, type SimRequest } from './answer.js'
+import { mustFind } from './containers.js'
+
+/** `POST /networks/{id}/connect` */
+export function connect(world: SimWorld, request: SimRequest): SimAnswer {
+  const { container, name, endpoints, settings } = read(world, request)
+  if (!endpoints.has(name)) container.setEndpoints(Object.fromEntries(endpoints.set(name, settings)))
+  else if (container.state === 'running')
+    throw new SwarmError(
+      'PermissionDenied',
+      `endpoint with name ${container.make.name} already exists in network ${name}`,
+    )
+  return { ...noContent, status: 200 }
+}
+
+/** `POST /networks/{id}/disconnect` */
+export function disconnect(world: SimWorld, request: SimRequest): SimAnswer {
+  const { container, ref, name, endpoints } = read(world, request)
+  if (!endpoints.delete(name) && !endpoints.delete(ref))
+    throw new SwarmError('Unknown', `container ${container.id} is not connected to the network ${name}`)
+  container.setEndpoints(Object.fromEntries(endpoints))
+  return { ...noContent, status: 200 }
+}
+
+/** As in Docker, the networks of a stopped container need not exist. */
+function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
+  if (!connectBodyShape.fits(body))
+    throw new SwarmError('InvalidArgument', `invalid request${connectBodyShape.misfit(body)}`)
+  const container = mustFind(world, body.Container)
+  const network = world.networks.find(ref)
+  if (network === undefined && container.state === 'running')
+    throw new SwarmError('NotFound', `network ${ref} not found`)
+  const configured = container.make.body().NetworkingConfig?.EndpointsConfig
+  const endpoints = new Map(container.make.networks.map((name) => [name, configured?.[name] ?? {}]))
+  return { container, ref, name: network?.name ?? ref, endpoints, settings: body.EndpointConfig ?? {} }
+}

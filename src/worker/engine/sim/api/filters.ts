@@ -1,0 +1,93 @@
+import { parseDurationMs } from '../../../../model/duration.js'
+import { errorText, SwarmError } from '../../../../model/errors.js'
+import { parseTime } from '../../../../model/time.js'
+import { record } from './answer.js'
+
+const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
+
+/** The `filters` of a query. Several values of a key: any may match; several keys: all must. */
+export class EngineFilters {
+  readonly #values: ReadonlyMap<string, readonly string[]>
+
+  private constructor(values: ReadonlyMap<string, readonly string[]>) {
+    this.#values = values
+  }
+
+  /**
+   * @param known the keys that the endpoint understands.
+   * @throws {SwarmError} InvalidArgument with Docker's texts.
+   */
+  static parse(query: URLSearchParams, known: readonly string[]): EngineFilters {
+    const text = query.get('filters') ?? ''
+    if (text === '') return new EngineFilters(new Map())
+    let parsed: unknown
+    try {
+      parsed = JSON.parse(text)
+    } catch (error) {
+      throw new SwarmError('InvalidArgument', 'invalid filter', { cause: error })
+    }
+    const values = new Map<string, readonly string[]>()
+    for (const [key, value] of Object.entries(record(parsed))) {
+      if (!known.includes(key)) throw new SwarmError('InvalidArgument', `invalid filter '${key}'`)
+      values.set(key, Array.isArray(value) ? value.map(String) : Object.keys(record(value)))
+    }
+    return new EngineFilters(values)
+  }
+
+  values(key: string): readonly string[] {
+    return this.#values.get(key) ?? []
+  }
+
+  has(key: string): boolean {
+    return this.values(key).length > 0
+  }
+
+  /** True without such a filter, or when one of its values passes. */
+  any(key: string, passes: (value: string) => boolean): boolean {
+    return !this.has(key) || this.values(key).some(passes)
+  }
+
+  /** Labels, as `k` or `k=v`: all of `label` must match, and not all of `label!`. */
+  labels(labels: Readonly<Record<string, string>>): boolean {
+    const matches = (wanted: string) => {
+      const at = wanted.indexOf('=')
+      return at < 0 ? Object.hasOwn(labels, wanted) : labels[wanted.slice(0, at)] === wanted.slice(at + 1)
+    }
+    const unwanted = this.values('label!')
+    return this.values('label').every(matches) && (unwanted.length === 0 || !unwanted.every(matches))
+  }
+
+  /**
+   * The time of `until`, which can also be an age such as `24h`. Infinity without it.
+   * @throws {SwarmError} InvalidArgument.
+   */
+  untilMs(nowMs: number): number {
+    const [text] = this.values('until')
+    if (text === undefined) return Infinity
+    const time = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1000 : parseTime(text)
+    if (time !== undefined) return time
+    try {
+      return nowMs - parseDurationMs(text)
+    } catch (error) {
+      throw new SwarmError('InvalidArgument', errorText(error), { cause: error })
+    }
+  }
+
+  /** @throws {SwarmError} InvalidArgument, unless there is one boolean or none. */
+  flag(key: string): boolean | undefined {
+    const [value, another] = this.values(key)
+    if (value === undefined) return undefined
+    if (another === undefined && Object.hasOwn(booleans, value)) return booleans[value]
+    throw new SwarmError('InvalidArgument', `invalid filter '${key}=[${this.values(key).join(' ')}]'`)
+  }
+}
+
+/** A filter value of a name: a regular expression, or a part where it is none. */
+export function nameMatches(name: string, wanted: string): boolean {
+  try {
+    return new RegExp(wanted).test(name)
+  } catch {
+    // Searches for the plain text if it is not a regular expression.
+    return name.includes(wanted)
+  }
+}

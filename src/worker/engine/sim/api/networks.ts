@@ -1,0 +1,116 @@
+import { SwarmError } from '../../../../model/errors.js'
+import { formatTime } from '../../../../model/time.js'
+import type { SimNetwork } from '../networks.js'
+import type { SimWorld } from '../world.js'
+import { json, noContent, record, stringRecord, type SimAnswer, type SimRequest } from './answer.js'
+import { memberOf } from './endpoint-views.js'
+import { EngineFilters, nameMatches } from './filters.js'
+
+function users(world: SimWorld, network: SimNetwork) {
+  return world.usersOfNetwork(network).filter(({ state }) => state === 'running')
+}
+
+function isDangling(world: SimWorld, network: SimNetwork): boolean {
+  return !network.builtin && users(world, network).length === 0
+}
+
+function view(network: SimNetwork, containers: object): object {
+  return {
+    Name: network.name,
+    Id: network.id,
+    Created: formatTime(network.createdAtMs),
+    Scope: 'local',
+    Driver: network.driver,
+    EnableIPv6: false,
+    IPAM: network.ipam,
+    Internal: network.internal,
+    Attachable: network.attachable,
+    Ingress: false,
+    ConfigFrom: { Network: '' },
+    ConfigOnly: false,
+    Containers: containers,
+    Options: network.options,
+    Labels: network.labels,
+  }
+}
+
+function mustFind(world: SimWorld, text: string): SimNetwork {
+  const network = world.networks.find(text)
+  if (network === undefined) throw new SwarmError('NotFound', `network ${text} not found`)
+  return network
+}
+
+export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
+  const filters = EngineFilters.parse(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
+  const dangling = filters.flag('dangling')
+  const networks = world.networks
+    .list()
+    .filter(
+      (network) =>
+        (dangling === undefined || isDangling(world, network) === dangling) &&
+        filters.any('id', (id) => network.id.includes(id)) &&
+        filters.any('name', (name) => nameMatches(network.name, name)) &&
+        filters.any('driver', (driver) => network.driver === driver) &&
+        filters.any('scope', (scope) => scope === 'local') &&
+        filters.any('type', (type) => (type === 'builtin') === network.builtin) &&
+        filters.labels(network.labels),
+    )
+  return json(networks.map((network) => view(network, {})))
+}
+
+export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
+  const network = mustFind(world, params['id'] ?? '')
+  const containers = Object.fromEntries(
+    users(world, network).map((container) => [container.id, memberOf(network, container)]),
+  )
+  return json(view(network, containers))
+}
+
+export function create(world: SimWorld, { body }: SimRequest): SimAnswer {
+  const { Name, Driver, Internal, Attachable, Labels, Options, IPAM } = record(body)
+  if (typeof Name !== 'string' || Name === '') {
+    throw new SwarmError('InvalidArgument', 'invalid network name: name is empty')
+  }
+  const { Config: configs, ...ipam } = record(IPAM)
+  const network = world.networks.create({
+    name: Name,
+    driver: typeof Driver === 'string' && Driver !== '' ? Driver : 'bridge',
+    internal: Internal === true,
+    attachable: Attachable === true,
+    labels: stringRecord(Labels),
+    options: stringRecord(Options),
+    ipam: {
+      Driver: 'default',
+      Options: {},
+      ...ipam,
+      Config: Array.isArray(configs) ? configs.map(record) : [],
+    },
+  })
+  return json({ Id: network.id, Warning: '' }, 201)
+}
+
+export function remove(world: SimWorld, { params }: SimRequest): SimAnswer {
+  const network = mustFind(world, params['id'] ?? '')
+  const active = users(world, network)
+  if (!network.builtin && active.length > 0) {
+    throw new SwarmError(
+      'PermissionDenied',
+      `error while removing network: network ${network.name} id ${network.id} has active endpoints`,
+    )
+  }
+  world.networks.remove(network)
+  return noContent
+}
+
+export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
+  const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
+  const untilMs = filters.untilMs(world.env.nowMs())
+  const gone = world.networks
+    .list()
+    .filter(
+      (network) =>
+        isDangling(world, network) && network.createdAtMs <= untilMs && filters.labels(network.labels),
+    )
+  for (const network of gone) world.networks.remove(network)
+  return json({ NetworksDeleted: gone.length === 0 ? null : gone.map(({ name }) => name) })
+}

@@ -1,0 +1,121 @@
+import { closeSync, fstatSync, ftruncateSync, openSync, readSync, watch, type FSWatcher } from 'node:fs'
+import type { Logger } from '../../../env/log.js'
+
+/** The file starts again beyond this size, once all of it was passed on. */
+const longestBytes = 8 << 20
+/** Lines kept for `lastWords`. */
+const keptLines = 20
+
+/**
+ * The engine's log. The engine writes to a file and not to a pipe, so that it lives on when the daemon is
+ * killed; the daemon reads along and passes each line on with its level.
+ */
+export class EngineLog {
+  readonly #log: Logger
+  readonly #fd: number
+  readonly #watcher: FSWatcher
+  readonly #last: string[] = []
+  #position: number
+  #partial = Buffer.alloc(0)
+
+  constructor(log: Logger, path: string) {
+    this.#log = log
+    this.#fd = openSync(path, 'a+', 0o600)
+    this.#position = fstatSync(this.#fd).size
+    this.#watcher = watch(path, { persistent: false }, () => this.read())
+    this.#watcher.on('error', (error) => log.warn({ err: error.message }, "cannot follow the engine's log"))
+  }
+
+  /** Where the engine writes: appends, also after the file was cut. */
+  get fd(): number {
+    return this.#fd
+  }
+
+  /** Forgets what was written before: a new engine starts. */
+  reset(): void {
+    this.read()
+    this.#last.length = 0
+  }
+
+  /** Passes on what is new in the file. */
+  read(): void {
+    const chunk = Buffer.alloc(64 << 10)
+    for (;;) {
+      const length = readSync(this.#fd, chunk, 0, chunk.length, this.#position)
+      if (length === 0) break
+      this.#position += length
+      const lines = Buffer.concat([this.#partial, chunk.subarray(0, length)])
+        .toString('utf8')
+        .split('\n')
+      this.#partial = Buffer.from(lines.pop() ?? '')
+      for (const line of lines.filter((text) => text !== '')) this.#pass(line)
+    }
+    if (this.#position > longestBytes) {
+      ftruncateSync(this.#fd)
+      this.#position = 0
+    }
+  }
+
+  /** Why the engine ended: what it wrote outside of its log's form at the end, or else its last line. */
+  lastWords(): string {
+    this.read()
+    const after = this.#last.findLastIndex((line) => parseLine(line) !== undefined)
+    const words = after === this.#last.length - 1 ? this.#last.slice(-1) : this.#last.slice(after + 1)
+    const text = words
+      .map((line) => parseLine(line)?.message ?? line)
+      .filter((line) => !line.startsWith("See 'dockerd --help'"))
+      .join(' ')
+    return text === '' ? 'it wrote nothing' : text.replace(/^Status: (.*)$/, '$1')
+  }
+
+  close(): void {
+    this.#watcher.close()
+    this.read()
+    closeSync(this.#fd)
+  }
+
+  #pass(line: string): void {
+    this.#last.push(line)
+    if (this.#last.length > keptLines) this.#last.shift()
+    const { level, message, fields } = parseLine(line) ?? { level: 'info', message: line, fields: {} }
+    this.#log[level]({ from: 'dockerd', ...fields }, message)
+  }
+}
+
+interface LogLine {
+  readonly level: 'debug' | 'info' | 'warn' | 'error'
+  readonly message: string
+  readonly fields: Readonly<Record<string, string>>
+}
+
+const levels: Readonly<Record<string, LogLine['level']>> = {
+  trace: 'debug',
+  debug: 'debug',
+  info: 'info',
+  warning: 'warn',
+  error: 'error',
+  fatal: 'error',
+  panic: 'error',
+}
+
+/** A line of logrus's text form: `time="…" level=info msg="…" key=value`. */
+export function parseLine(line: string): LogLine | undefined {
+  const pairs: Record<string, string> = {}
+  for (const [, key = '', value = ''] of line.matchAll(/([\w.-]+)=("(?:[^"\\]|\\.)*"|\S*)/g)) {
+    pairs[key] ??= value.startsWith('"') ? unquote(value) : value
+  }
+  const { time, level = '', msg, ...fields } = pairs
+  const known = levels[level]
+  if (!line.startsWith('time=') || time === undefined || known === undefined || msg === undefined)
+    return undefined
+  return { level: known, message: msg, fields }
+}
+
+/** Go's quoting is JSON's, but for rare escapes such as `\x1b`: these stay as they are. */
+function unquote(text: string): string {
+  try {
+    return JSON.parse(text) as string
+  } catch {
+    return text.slice(1, -1)
+  }
+}

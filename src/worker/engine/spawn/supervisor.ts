@@ -1,0 +1,162 @@
+import { sleep, type Env } from '../../../env/env.js'
+import { errorText, SwarmError } from '../../../model/errors.js'
+import type { EngineCommand } from './command.js'
+
+/** The machine, as far as the supervisor needs it. */
+export interface EngineHost {
+  /** The engine of this data root that an earlier daemon has left running. */
+  running(): { readonly pid: number; readonly command: EngineCommand } | undefined
+  /**
+   * Starts the engine and notes it down for `running`.
+   * @returns its process ID.
+   * @throws when there is no such program.
+   */
+  start(command: EngineCommand): number
+  /** Gives the running engine another configuration file, and notes that down. */
+  reconfigure(pid: number, command: EngineCommand): void
+  /** Whether the process is there, and is the engine. */
+  isAlive(pid: number): boolean
+  signal(pid: number, signal: 'SIGTERM' | 'SIGHUP'): void
+  /** Whether the engine's API answers. */
+  answers(signal: AbortSignal): Promise<boolean>
+  /** The engine's last line of output. */
+  lastWords(): string
+  close(): void
+}
+
+const pollMs = 50
+const watchMs = 250
+const firstDelayMs = 500
+const longestDelayMs = 30_000
+/** An engine that ran this long did not die of its start. */
+const steadyMs = 60_000
+
+/**
+ * Keeps an engine running: takes over the one that a killed daemon left, starts it again when it dies,
+ * stops it with the daemon.
+ */
+export class EngineSupervisor {
+  readonly #env: Env
+  readonly #host: EngineHost
+  #command: EngineCommand
+  #pid: number | undefined
+  readonly #stopping = new AbortController()
+  #supervision: Promise<void> | undefined
+
+  constructor(env: Env, host: EngineHost, command: EngineCommand) {
+    this.#env = env
+    this.#host = host
+    this.#command = command
+  }
+
+  get pid(): number | undefined {
+    return this.#pid
+  }
+
+  /**
+   * Resolves once the engine answers. From then on it is watched.
+   * @throws {SwarmError} Unavailable with the engine's last words when it ends before; the signal's reason.
+   */
+  async start(signal: AbortSignal): Promise<void> {
+    const left = this.#host.running()
+    if (left === undefined) {
+      this.#start()
+    } else if (isSame(left.command, this.#command)) {
+      this.#pid = left.pid
+      this.#env.log.info({ pid: left.pid }, 'the engine is still running; taking it over')
+    } else {
+      this.#env.log.info({ pid: left.pid }, 'the settings of the engine have changed; restarting it')
+      await this.#end(left.pid)
+      this.#start()
+    }
+    await this.#untilAnswers(signal)
+    this.#supervision = this.#supervise()
+  }
+
+  /** Other settings in the configuration file; the engine reads it again on SIGHUP, as dockerd does. */
+  reload(config: string): void {
+    this.#command = { ...this.#command, config }
+    if (this.#pid === undefined || !this.#host.isAlive(this.#pid)) return
+    this.#host.reconfigure(this.#pid, this.#command)
+    this.#host.signal(this.#pid, 'SIGHUP')
+  }
+
+  /** Ends the engine and, unless it is told to restore them, its containers. How long that takes is dockerd's to say. */
+  async stop(): Promise<void> {
+    this.#stopping.abort(new SwarmError('Unavailable', 'the engine is stopping'))
+    await this.#supervision
+    if (this.#pid !== undefined) await this.#end(this.#pid)
+    this.#host.close()
+  }
+
+  #start(): void {
+    const { binary } = this.#command
+    try {
+      this.#pid = this.#host.start(this.#command)
+    } catch (error) {
+      throw new SwarmError('Unavailable', `the engine ${binary} cannot be started: ${errorText(error)}`, {
+        cause: error,
+      })
+    }
+    this.#env.log.info({ pid: this.#pid, binary }, 'the engine is starting')
+  }
+
+  async #untilAnswers(signal: AbortSignal): Promise<void> {
+    while (!(await this.#host.answers(signal))) {
+      if (!this.#isUp()) {
+        throw new SwarmError(
+          'Unavailable',
+          `the engine ${this.#command.binary} did not start: ${this.#host.lastWords()}`,
+        )
+      }
+      await sleep(this.#env, pollMs, signal)
+    }
+  }
+
+  async #supervise(): Promise<void> {
+    const { signal } = this.#stopping
+    let deaths = 0
+    try {
+      for (;;) {
+        const sinceMs = this.#env.monotonicMs()
+        while (this.#isUp()) await sleep(this.#env, watchMs, signal)
+        if (this.#env.monotonicMs() - sinceMs >= steadyMs) deaths = 0
+        const retryInMs = Math.min(firstDelayMs * 2 ** deaths, longestDelayMs)
+        deaths += 1
+        this.#env.log.error(
+          { retryInMs, lastWords: this.#host.lastWords() },
+          'the engine ended; starting it again',
+        )
+        await sleep(this.#env, retryInMs, signal)
+        await this.#startAgain(signal)
+      }
+    } catch (error) {
+      if (error !== signal.reason) throw error
+    }
+  }
+
+  async #startAgain(signal: AbortSignal): Promise<void> {
+    try {
+      this.#start()
+      await this.#untilAnswers(signal)
+      this.#env.log.info({ pid: this.#pid }, 'the engine runs again')
+    } catch (error) {
+      if (error === signal.reason) throw error
+      this.#env.log.error({ err: errorText(error) }, 'the engine did not start again')
+    }
+  }
+
+  #isUp(): boolean {
+    return this.#pid !== undefined && this.#host.isAlive(this.#pid)
+  }
+
+  async #end(pid: number): Promise<void> {
+    if (!this.#host.isAlive(pid)) return
+    this.#host.signal(pid, 'SIGTERM')
+    while (this.#host.isAlive(pid)) await sleep(this.#env, pollMs)
+  }
+}
+
+function isSame(a: EngineCommand, b: EngineCommand): boolean {
+  return a.binary === b.binary && a.config === b.config && JSON.stringify(a.args) === JSON.stringify(b.args)
+}

@@ -1,0 +1,309 @@
+import type { ContainerCreateBody, EngineMount, HostConfig, PortBinding } from '../engine/types.js'
+import { parseContainerOptions } from '../../model/container-options.js'
+import { localDigestOfTask, localImageTag } from '../../model/local-images.js'
+import { parseImageReference } from '../../model/image-reference.js'
+import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
+import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
+import { expandContainerSpec, taskTemplateContext, type TemplateContext } from '../../model/template.js'
+import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
+import { asTaskError, imageRequiredText } from './task-errors.js'
+
+/**
+ * Builds the body of `POST /containers/create` for a task.
+ * Behaviour: moby daemon/cluster/executor/container/container.go.
+ */
+
+export const taskIdLabel = 'com.docker.swarm.task.id'
+export const nodeIdLabel = 'com.docker.swarm.node.id'
+
+/** A file of the host that shows up in the container, read-only: a secret or a config. */
+export interface FileMount {
+  readonly source: string
+  readonly target: string
+}
+
+/** Network settings for the creation of a container. */
+export type NetworkPlan = Pick<ContainerCreateBody, 'NetworkingConfig'> &
+  Pick<HostConfig, 'NetworkMode' | 'Dns' | 'ExtraHosts' | 'PortBindings'>
+
+/** @throws {TaskError} where the task has no container spec, as with plugins. */
+export function containerSpecOf(task: Pick<AssignedTask, 'spec'>): ContainerSpec {
+  const spec = task.spec.ContainerSpec
+  if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
+  if (spec.Image === undefined || spec.Image === '') throw new TaskError(imageRequiredText)
+  return spec
+}
+
+export function templateContext(task: AssignedTask, { node }: Dependencies): TemplateContext {
+  return taskTemplateContext(task, node)
+}
+
+/**
+ * The body for a task's container.
+ * @throws {TaskError} for what no engine could make of the spec.
+ */
+export function containerConfig(
+  task: AssignedTask,
+  dependencies: Dependencies,
+  files: readonly FileMount[] = [],
+  network: NetworkPlan = {},
+): ContainerCreateBody {
+  const written = containerSpecOf(task)
+  const spec = asTaskError(() => expandContainerSpec(written, templateContext(task, dependencies)))
+  const ports = hostPorts(task)
+  const hasCommand = (spec.Command ?? []).length > 0
+  const host = hostConfig(task, spec, ports, files)
+  const { NetworkingConfig, ExtraHosts, ...hostPart } = network
+  const ownHosts = ExtraHosts ?? []
+  return {
+    Image: engineImageOf(task),
+    ...(hasCommand && { Entrypoint: entrypoint(spec) }),
+    Cmd: spec.Args ?? null,
+    Env: [...(spec.Env ?? []), ...genericResourceEnv(task.assignedGenericResources ?? [])],
+    Labels: { ...spec.Labels, ...systemLabels(task) },
+    Hostname: spec.Hostname ?? '',
+    User: spec.User ?? '',
+    WorkingDir: spec.Dir ?? '',
+    Tty: spec.TTY ?? false,
+    OpenStdin: spec.OpenStdin ?? false,
+    ...(spec.StopSignal !== undefined && { StopSignal: spec.StopSignal }),
+    ...(spec.Healthcheck !== undefined && { Healthcheck: spec.Healthcheck }),
+    ExposedPorts: Object.fromEntries(ports.map((port) => [portKey(port), {}])),
+    HostConfig: {
+      ...host,
+      ...networkMode(task),
+      ...hostPart,
+      ...(ownHosts.length > 0 && { ExtraHosts: [...(host.ExtraHosts ?? []), ...ownHosts] }),
+    },
+    ...(NetworkingConfig !== undefined && { NetworkingConfig }),
+  }
+}
+
+/** `['']` clears the entrypoint, but also the image's command. `[]` keeps that command. */
+function entrypoint({ Command = [], Args = [] }: ContainerSpec): readonly string[] {
+  return Command.length === 1 && Command[0] === '' && Args.length === 0 ? [] : Command
+}
+
+function hostConfig(
+  task: AssignedTask,
+  spec: ContainerSpec,
+  ports: readonly PortConfig[],
+  files: readonly FileMount[],
+): HostConfig {
+  const log = task.logDriver ?? task.spec.LogDriver
+  const { SecurityOpt = [], ...options } = asTaskError(() =>
+    parseContainerOptions(task.serviceAnnotations.labels),
+  )
+  const { Mounts: all = [] } = spec
+  for (const { Type = 'bind', Source = '', Target = '' } of all) checkMount(Type, Source, Target)
+  const tmpfs = all.filter(({ Type, TmpfsOptions }) => Type === 'tmpfs' && TmpfsOptions?.Options?.length)
+  return {
+    ...options,
+    ...resources(task, spec),
+    Mounts: [...mounts(all.filter((mount) => !tmpfs.includes(mount))), ...files.map(fileMount)],
+    ...(tmpfs.length > 0 && { Tmpfs: Object.fromEntries(tmpfs.map(tmpfsEntry)) }),
+    PortBindings: portBindings(ports),
+    GroupAdd: orNull(spec.Groups),
+    ReadonlyRootfs: spec.ReadOnly ?? false,
+    ...(spec.Init !== undefined && { Init: spec.Init }),
+    Isolation: spec.Isolation ?? '',
+    Sysctls: spec.Sysctls ?? {},
+    CapAdd: orNull(spec.CapabilityAdd),
+    CapDrop: orNull(spec.CapabilityDrop),
+    Dns: orNull(spec.DNSConfig?.Nameservers),
+    DnsSearch: orNull(spec.DNSConfig?.Search),
+    DnsOptions: orNull(spec.DNSConfig?.Options),
+    ExtraHosts: orNull(extraHosts(spec.Hosts ?? [])),
+    SecurityOpt: orNull([...securityOptions(spec.Privileges), ...SecurityOpt]),
+    ...(spec.OomScoreAdj !== undefined && { OomScoreAdj: spec.OomScoreAdj }),
+    // Options without a driver are for the engine's default driver, which it takes where the type is empty.
+    ...(log !== undefined && { LogConfig: { Type: log.Name ?? '', Config: log.Options ?? {} } }),
+  }
+}
+
+/** The engine shows an empty list as it came, and one that nobody asked for as null. */
+function orNull(list: readonly string[] | undefined): readonly string[] | null {
+  return list === undefined || list.length === 0 ? null : list
+}
+
+function systemLabels(task: AssignedTask): Record<string, string> {
+  return {
+    'com.docker.swarm.task': '',
+    [taskIdLabel]: task.id,
+    'com.docker.swarm.task.name': taskName(task),
+    [nodeIdLabel]: task.nodeId ?? '',
+    'com.docker.swarm.service.id': task.serviceId ?? '',
+    'com.docker.swarm.service.name': task.serviceAnnotations.name,
+  }
+}
+
+/** The name of the task's image on its node's engine. */
+export function engineImageOf(task: AssignedTask): string {
+  const digest = localDigestOfTask(task)
+  return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
+}
+
+/** As Docker's CLI shows an image: without `docker.io/library/`, with `:latest` where no tag is given. */
+export function familiarImage(image: string): string {
+  const reference = parseImageReference(image)
+  if (reference === undefined) return image
+  const { domain, path, tag, digest } = reference
+  const name =
+    domain !== 'docker.io' ? `${domain}/${path}` : path.startsWith('library/') ? path.slice(8) : path
+  const withTag = tag === undefined ? (digest === undefined ? `${name}:latest` : name) : `${name}:${tag}`
+  return digest === undefined ? withTag : `${withTag}@${digest}`
+}
+
+/** `DOCKER_RESOURCE_GPU=uuid1,uuid2`. Behaviour: moby/swarmkit api/genericresource/helpers.go. */
+function genericResourceEnv(assigned: readonly GenericResource[]): readonly string[] {
+  const values = new Map<string, string[]>()
+  for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of assigned) {
+    const kind = named?.Kind ?? discrete?.Kind ?? ''
+    values.set(kind, [...(values.get(kind) ?? []), named?.Value ?? String(discrete?.Value ?? 0)])
+  }
+  return [...values]
+    .map(([kind, list]) => `DOCKER_RESOURCE_${kind}`.toUpperCase() + `=${list.join(',')}`)
+    .sort()
+}
+
+/** The ports that the task publishes on its own node. */
+export function hostPorts(task: Pick<AssignedTask, 'endpoint'>): readonly PortConfig[] {
+  return (task.endpoint?.ports ?? []).filter(({ PublishMode }) => PublishMode === 'host')
+}
+
+function portKey({ TargetPort, Protocol }: PortConfig): string {
+  return `${TargetPort ?? 0}/${Protocol === undefined || Protocol === '' ? 'tcp' : Protocol}`
+}
+
+function portBindings(ports: readonly PortConfig[]): Readonly<Record<string, readonly PortBinding[]>> {
+  const bindings: Record<string, PortBinding[]> = {}
+  for (const port of ports) {
+    const published = port.PublishedPort ?? 0
+    ;(bindings[portKey(port)] ??= []).push({ HostPort: published === 0 ? '' : String(published) })
+  }
+  return bindings
+}
+
+function resources(task: AssignedTask, spec: ContainerSpec): HostConfig {
+  const { Limits: limits, SwapBytes: swap, MemorySwappiness } = task.spec.Resources ?? {}
+  const memory = limits?.MemoryBytes ?? 0
+  return {
+    ...(memory > 0 && { Memory: memory }),
+    ...(swap !== undefined && { MemorySwap: swap === -1 ? -1 : memory + swap }),
+    ...(MemorySwappiness !== undefined && { MemorySwappiness }),
+    ...((limits?.Pids ?? 0) > 0 && { PidsLimit: limits?.Pids ?? 0 }),
+    ...((limits?.NanoCPUs ?? 0) > 0 && {
+      NanoCpus: limits?.NanoCPUs ?? 0,
+    }),
+    Ulimits: (spec.Ulimits ?? []).map(({ Name = '', Soft = 0, Hard = 0 }) => ({ Name, Soft, Hard })),
+  }
+}
+
+function mounts(all: readonly Mount[]): readonly EngineMount[] {
+  return all.map((mount) => {
+    const { Type = 'bind', Source = '', Target = '' } = mount
+    const { VolumeOptions: volume, BindOptions, TmpfsOptions, ImageOptions } = mount
+    return {
+      Type,
+      ...(Source !== '' && { Source }),
+      Target,
+      ReadOnly: mount.ReadOnly ?? false,
+      ...(mount.Consistency !== undefined && { Consistency: mount.Consistency }),
+      ...(BindOptions !== undefined && { BindOptions }),
+      ...(TmpfsOptions !== undefined && { TmpfsOptions }),
+      ...(ImageOptions !== undefined && { ImageOptions }),
+      ...(volume !== undefined && { VolumeOptions: volume }),
+    }
+  })
+}
+
+/**
+ * `Tmpfs` takes all mount options, on every engine. `Mounts` takes only `exec` and `noexec`, and only since API 1.46.
+ * Behaviour: moby volume/mounts/linux_parser.go.
+ */
+function tmpfsEntry({ Target = '', ReadOnly, TmpfsOptions = {} }: Mount): readonly [string, string] {
+  const { SizeBytes = 0, Mode = 0, Options = [] } = TmpfsOptions
+  const options = [
+    ...(ReadOnly === true ? ['ro'] : []),
+    ...(SizeBytes > 0 ? [`size=${SizeBytes}`] : []),
+    ...(Mode > 0 ? [`mode=${Mode.toString(8)}`] : []),
+    ...Options.map((option) => option.join('=')),
+  ]
+  return [Target, options.join()]
+}
+
+/** Behaviour: moby daemon/cluster/executor/container/validate.go. */
+function checkMount(type: string, source: string, target: string): void {
+  if (!target.startsWith('/') && type !== 'npipe') {
+    throw new TaskError(`invalid mount target, must be an absolute path: ${target}`)
+  }
+  switch (type) {
+    case 'bind':
+      if (!source.startsWith('/')) {
+        throw new TaskError(`invalid bind mount source, must be an absolute path: ${source}`)
+      }
+      return
+    case 'volume':
+      if (source.startsWith('/')) {
+        throw new TaskError(`invalid volume mount source, must not be an absolute path: ${source}`)
+      }
+      return
+    case 'tmpfs':
+      if (source !== '') throw new TaskError('invalid tmpfs source, source must be empty')
+      return
+    case 'npipe':
+      if (source === '') throw new TaskError('invalid npipe source, source must not be empty')
+      return
+    case 'image':
+      return
+    default:
+      throw new TaskError(`invalid mount type: ${type}`)
+  }
+}
+
+function fileMount({ source, target }: FileMount): EngineMount {
+  return { Type: 'bind', Source: source, Target: target, ReadOnly: true }
+}
+
+/** `IP name alias` as in `/etc/hosts` becomes `name:IP`, `alias:IP`. */
+function extraHosts(hosts: readonly string[]): readonly string[] {
+  return hosts.flatMap((line) => {
+    const [ip = '', ...names] = line.trim().split(/\s+/)
+    return names.map((name) => `${name}:${ip}`)
+  })
+}
+
+function networkMode(task: AssignedTask): HostConfig {
+  const spec = task.networks[0]?.network.spec
+  return spec?.Labels?.[predefinedNetworkLabel] === 'true' ? { NetworkMode: spec.Name ?? '' } : {}
+}
+
+function securityOptions(privileges: Privileges | undefined): readonly string[] {
+  if (privileges === undefined) return []
+  const { SELinuxContext: selinux, Seccomp, AppArmor, CredentialSpec: credentials } = privileges
+  const options: string[] = []
+  if (credentials?.Config) options.push(`credentialspec=config://${credentials.Config}`)
+  else if (credentials?.File) options.push(`credentialspec=file://${credentials.File}`)
+  else if (credentials?.Registry) options.push(`credentialspec=registry://${credentials.Registry}`)
+  if (selinux?.Disable === true) options.push('label=disable')
+  if (selinux?.User) options.push(`label=user:${selinux.User}`)
+  if (selinux?.Role) options.push(`label=role:${selinux.Role}`)
+  if (selinux?.Level) options.push(`label=level:${selinux.Level}`)
+  if (selinux?.Type) options.push(`label=type:${selinux.Type}`)
+  if (Seccomp?.Mode === 'unconfined') options.push('seccomp=unconfined')
+  if (Seccomp?.Mode === 'custom') {
+    options.push(`seccomp=${Buffer.from(Seccomp.Profile ?? '', 'base64').toString('utf8')}`)
+  }
+  if (AppArmor?.Mode === 'disabled') options.push('apparmor=unconfined')
+  if (privileges.NoNewPrivileges === true) options.push('no-new-privileges=true')
+  return options
+}
+
+/** Docker's default grace period. Podman's API would kill at once. */
+const defaultStopSeconds = 10
+
+/** Whole seconds for the engine's stop call. */
+export function stopTimeoutSeconds(task: Pick<AssignedTask, 'spec'>): number {
+  const graceNs = task.spec.ContainerSpec?.StopGracePeriod
+  return graceNs === undefined ? defaultStopSeconds : Math.ceil(graceNs / 1e9)
+}

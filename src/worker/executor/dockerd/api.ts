@@ -1,0 +1,283 @@
+import type { TSchema } from 'typebox'
+import type { DockerEngine } from '../../engine/index.js'
+import type { EngineRequest } from '../../engine/interface.js'
+import { readAll, type EngineStream } from '../../engine/docker/connection.js'
+import { readLines } from '../../engine/docker/multiplexed.js'
+import {
+  containerShape,
+  containersShape,
+  createdShape,
+  imageShape,
+  infoShape,
+  networksShape,
+  pullProgressShape,
+  readAnswer,
+  volumeShape,
+  type ContainerInspect,
+  type ContainerSummary,
+  type EngineInfo,
+  type NetworkSummary,
+  type VolumeInspect,
+} from '../../engine/answers.js'
+import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
+import type { Shape } from '../../../model/shape.js'
+import type { Spec } from '../../../model/spec/schema.js'
+import { errorText, SwarmError, type ErrorCode, hasCode } from '../../../model/errors.js'
+import { forPodman } from './podman.js'
+
+const codes: Readonly<Record<number, ErrorCode>> = {
+  400: 'InvalidArgument',
+  401: 'Unauthenticated',
+  403: 'PermissionDenied',
+  404: 'NotFound',
+  409: 'AlreadyExists',
+  501: 'Unimplemented',
+  503: 'Unavailable',
+}
+
+/**
+ * The engine calls that tasks need. All throw `SwarmError` with the engine's text: Unavailable when it
+ * cannot be reached, NotFound, AlreadyExists (a conflict) and so on by its status.
+ */
+export class EngineApi {
+  readonly engine: DockerEngine
+
+  constructor(engine: DockerEngine) {
+    this.engine = engine
+  }
+
+  async ping(signal: AbortSignal): Promise<void> {
+    await this.#done({ method: 'GET', path: '/_ping' }, signal)
+  }
+
+  /** Returns the previous answer if the engine is slow. */
+  async info(): Promise<EngineInfo> {
+    const { status, body } = await this.engine.lastingInfo()
+    if (status >= 400) throw refusal(status, body)
+    return readAnswer(infoShape, 'GET /info', body)
+  }
+
+  inspectContainer(id: string, signal?: AbortSignal): Promise<ContainerInspect> {
+    return this.#json(
+      containerShape,
+      { method: 'GET', path: `/containers/${encodeURIComponent(id)}/json` },
+      signal,
+    )
+  }
+
+  /** Containers in every state. @param label those that carry it, `key` or `key=value`; else all. */
+  listContainers(label?: string): Promise<readonly ContainerSummary[]> {
+    return this.#json(containersShape, {
+      method: 'GET',
+      path: `/containers/json?all=1&${labelFilter(label)}`,
+    })
+  }
+
+  /** @returns the container's ID. */
+  async createContainer(name: string, body: ContainerCreateBody, signal: AbortSignal): Promise<string> {
+    const request: EngineRequest = {
+      method: 'POST',
+      path: `/containers/create?name=${encodeURIComponent(name)}`,
+      body: this.engine.kind === 'podman' ? forPodman(body) : body,
+    }
+    const { Id } = await this.#json(createdShape, request, signal)
+    return Id
+  }
+
+  async startContainer(id: string, signal: AbortSignal): Promise<void> {
+    await this.#done({ method: 'POST', path: `/containers/${id}/start` }, signal)
+  }
+
+  /** @param timeout seconds until the kill. */
+  async stopContainer(id: string, timeout: number, signal: AbortSignal): Promise<void> {
+    await this.#done({ method: 'POST', path: `/containers/${id}/stop?t=${timeout}` }, signal)
+  }
+
+  /** Runs a container's health check now, which only Podman has a call for. Answers when the check is over. */
+  async runHealthCheck(id: string, signal: AbortSignal): Promise<void> {
+    await this.#done({ method: 'GET', path: `/libpod/containers/${id}/healthcheck` }, signal)
+  }
+
+  /** Kills it and takes its anonymous volumes along. */
+  async removeContainer(id: string, signal?: AbortSignal): Promise<void> {
+    await this.#done({ method: 'DELETE', path: `/containers/${id}?force=1&v=1` }, signal)
+  }
+
+  async hasImage(image: string, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#done({ method: 'GET', path: `/images/${image}/json` }, signal)
+      return true
+    } catch (error) {
+      if (hasCode(error, 'NotFound')) return false
+      throw error
+    }
+  }
+
+  /** The paths in the image's `VOLUME`, as the Dockerfile has them. */
+  async imageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]> {
+    const { Config } = await this.#json(imageShape, { method: 'GET', path: `/images/${image}/json` }, signal)
+    return Object.keys(Config?.Volumes ?? {})
+  }
+
+  /** @param registryAuth base64url JSON as clients send it in `X-Registry-Auth`. */
+  async pullImage(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
+    const at = image.indexOf('@')
+    const colon = at < 0 ? image.lastIndexOf(':') : -1
+    const isTagged = colon > image.lastIndexOf('/')
+    const query = new URLSearchParams(
+      at >= 0
+        ? { fromImage: untagged(image.slice(0, at)), tag: image.slice(at + 1) }
+        : isTagged
+          ? { fromImage: image.slice(0, colon), tag: image.slice(colon + 1) }
+          : { fromImage: image, tag: 'latest' },
+    )
+    const { body } = await this.#open(
+      {
+        method: 'POST',
+        path: `/images/create?${query.toString()}`,
+        ...(registryAuth !== undefined &&
+          registryAuth !== '' && { headers: { 'X-Registry-Auth': registryAuth } }),
+      },
+      signal,
+    )
+    for await (const line of readLines(body)) {
+      const text = line.toString('utf8').trim()
+      if (text === '') continue
+      const { error } = readAnswer(pullProgressShape, 'POST /images/create', text)
+      if (error !== undefined) throw new SwarmError('Unknown', error)
+    }
+  }
+
+  /** Makes a volume, unless one of that name and driver is there. */
+  async createVolume(
+    body: {
+      readonly Name: string
+      readonly Driver?: string
+      readonly DriverOpts?: Readonly<Record<string, string>>
+      readonly Labels: Readonly<Record<string, string>>
+    },
+    signal: AbortSignal,
+  ): Promise<void> {
+    await this.#done({ method: 'POST', path: '/volumes/create', body }, signal)
+  }
+
+  inspectVolume(name: string, signal: AbortSignal): Promise<VolumeInspect> {
+    return this.#json(volumeShape, { method: 'GET', path: `/volumes/${encodeURIComponent(name)}` }, signal)
+  }
+
+  /** @param label those that carry it; else all. */
+  listNetworks(label?: string): Promise<readonly NetworkSummary[]> {
+    return this.#json(networksShape, { method: 'GET', path: `/networks?${labelFilter(label)}` })
+  }
+
+  async createNetwork(body: NetworkCreateBody, signal: AbortSignal): Promise<void> {
+    await this.#done({ method: 'POST', path: '/networks/create', body }, signal)
+  }
+
+  /** @throws {SwarmError} PermissionDenied while a running container is in it. */
+  async removeNetwork(id: string): Promise<void> {
+    await this.#done({ method: 'DELETE', path: `/networks/${id}` })
+  }
+
+  async connectNetwork(
+    network: string,
+    container: string,
+    endpoint: EndpointSettings,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const body = { Container: container, EndpointConfig: endpoint }
+    await this.#done(
+      { method: 'POST', path: `/networks/${encodeURIComponent(network)}/connect`, body },
+      signal,
+    )
+  }
+
+  async disconnectNetwork(id: string, container: string): Promise<void> {
+    await this.#done({
+      method: 'POST',
+      path: `/networks/${id}/disconnect`,
+      body: { Container: container, Force: true },
+    })
+  }
+
+  /** The body of a container's log, as a stream. */
+  async logs(id: string, query: URLSearchParams, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
+    const { body } = await this.#open(
+      { method: 'GET', path: `/containers/${id}/logs?${query.toString()}` },
+      signal,
+    )
+    return body
+  }
+
+  /** The engine's container events from `sinceMs` on, one JSON text each, until it ends or `signal` does. */
+  async events(sinceMs: number | undefined, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
+    const filters = encodeURIComponent(JSON.stringify({ type: ['container'] }))
+    const since = sinceMs === undefined ? '' : `&since=${(sinceMs / 1000).toFixed(3)}`
+    const { body } = await this.#open({ method: 'GET', path: `/events?filters=${filters}${since}` }, signal)
+    return readLines(body)
+  }
+
+  /** Whether the engine's recent events, which it keeps in memory, include the end of the container. */
+  async remembersEnd(id: string, nowMs: number, signal: AbortSignal): Promise<boolean> {
+    const filters = encodeURIComponent(JSON.stringify({ container: [id], event: ['die'] }))
+    const path = `/events?filters=${filters}&since=1&until=${(nowMs / 1000).toFixed(3)}`
+    const { body } = await this.#open({ method: 'GET', path }, signal)
+    return (await readBody(body, signal)).includes(id)
+  }
+
+  async #json<S extends TSchema>(
+    shape: Shape<S>,
+    request: EngineRequest,
+    signal?: AbortSignal,
+  ): Promise<Spec<S>> {
+    const { body } = await this.#open(request, signal)
+    return readAnswer(shape, `${request.method} ${request.path}`, await readBody(body, signal))
+  }
+
+  async #done(request: EngineRequest, signal?: AbortSignal): Promise<void> {
+    const { body } = await this.#open(request, signal)
+    await readBody(body, signal)
+  }
+
+  /** @throws {SwarmError} for every status from 400 on. */
+  async #open(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
+    const answer = await this.engine.stream(request, signal)
+    if (answer.status < 400) return answer
+    throw refusal(answer.status, await readBody(answer.body, signal))
+  }
+}
+
+/** The error for an engine's response with a status from 400 on. */
+export const refusal = (status: number, body: Buffer): SwarmError =>
+  new SwarmError(codes[status] ?? 'Unknown', messageOf(body.toString()))
+
+const labelFilter = (label: string | undefined): string =>
+  label === undefined ? '' : `filters=${encodeURIComponent(JSON.stringify({ label: [label] }))}`
+
+async function readBody(body: AsyncIterable<Buffer>, signal: AbortSignal | undefined): Promise<Buffer> {
+  try {
+    return await readAll(body)
+  } catch (error) {
+    if (signal?.aborted === true) throw signal.reason
+    const reason = errorText(error)
+    throw new SwarmError('Unavailable', `the container engine did not finish its response: ${reason}`, {
+      cause: error,
+    })
+  }
+}
+
+function messageOf(text: string): string {
+  try {
+    const { message } = JSON.parse(text) as { message?: unknown }
+    return typeof message === 'string' ? message : text.trim()
+  } catch {
+    // Some refusals are plain text.
+    return text.trim()
+  }
+}
+
+/** `localhost:5000/a:1` without `:1`. */
+function untagged(name: string): string {
+  const colon = name.lastIndexOf(':')
+  return colon > name.lastIndexOf('/') ? name.slice(0, colon) : name
+}

@@ -1,0 +1,117 @@
+import { eventShape, readAnswer } from '../../engine/answers.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { taskIdLabel } from '../container-config.js'
+import type { EngineApi } from './api.js'
+
+const firstRetryMs = 100
+const lastRetryMs = 5000
+
+/** @param diedWith the exit code, where the event was the container's end. */
+export type ContainerListener = (diedWith?: number) => void
+
+/**
+ * One stream of the engine's events for all tasks of the node. A listener is told that its container may
+ * have changed and looks itself: so an event that is lost, doubled or from another time does no harm.
+ */
+export class ContainerEvents {
+  readonly #env: Env
+  readonly #api: EngineApi
+  readonly #listeners = new Map<string, Set<ContainerListener>>()
+  readonly #onRunning = new Set<(taskId: string) => void>()
+  readonly #closed = new AbortController()
+  #running = false
+  #received = 0
+
+  constructor(env: Env, api: EngineApi) {
+    this.#env = env
+    this.#api = api
+  }
+
+  /** Number of events so far, of any container. */
+  get received(): number {
+    return this.#received
+  }
+
+  /** Calls `listener` after events of the container, and each time that events may have been missed. */
+  listen(containerId: string, listener: ContainerListener): () => void {
+    let listeners = this.#listeners.get(containerId)
+    if (listeners === undefined) {
+      listeners = new Set()
+      this.#listeners.set(containerId, listeners)
+    }
+    listeners.add(listener)
+    this.#start()
+    return () => {
+      listeners.delete(listener)
+      if (listeners.size === 0 && this.#listeners.get(containerId) === listeners) {
+        this.#listeners.delete(containerId)
+      }
+    }
+  }
+
+  /** As `Executor.onRunning`. */
+  onRunning(listener: (taskId: string) => void): () => void {
+    this.#onRunning.add(listener)
+    this.#start()
+    return () => this.#onRunning.delete(listener)
+  }
+
+  close(): void {
+    this.#closed.abort(new Error('the executor is closed'))
+  }
+
+  #start(): void {
+    if (this.#running || this.#closed.signal.aborted) return
+    this.#running = true
+    this.#run().catch((error: unknown) => {
+      this.#running = false
+      if (!this.#closed.signal.aborted) {
+        this.#env.log.error({ err: errorText(error) }, 'stopped following the events of the engine')
+      }
+    })
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#closed
+    let retryMs = firstRetryMs
+    for (;;) {
+      try {
+        const events = await this.#api.events(undefined, signal)
+        retryMs = firstRetryMs
+        // The stream is open from here on; what came before it has to be looked for.
+        this.#notifyAll()
+        for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
+          if (State === 'running') this.#tellOfRunning(Labels)
+        for await (const line of events) this.#onEvent(line.toString('utf8'))
+      } catch (error) {
+        if (signal.aborted) throw error
+        this.#env.log.debug({ err: errorText(error) }, 'lost the event stream of the engine; reconnecting')
+      }
+      this.#notifyAll()
+      await sleep(this.#env, retryMs, signal)
+      retryMs = Math.min(2 * retryMs, lastRetryMs)
+    }
+  }
+
+  #onEvent(text: string): void {
+    if (text.trim() === '') return
+    this.#received++
+    const { id, Action, Actor } = readAnswer(eventShape, 'GET /events', text)
+    // Each health check causes three of these, and none changes the container's state.
+    if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
+    const exitCode = Number(Actor?.Attributes?.['exitCode'])
+    if (Action === 'start') this.#tellOfRunning(Actor?.Attributes)
+    const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined
+    for (const listener of this.#listeners.get(Actor?.ID ?? id ?? '') ?? []) listener(diedWith)
+  }
+
+  #tellOfRunning(labels: Readonly<Record<string, string>> | null | undefined): void {
+    const taskId = labels?.[taskIdLabel]
+    if (taskId !== undefined) for (const listener of this.#onRunning) listener(taskId)
+  }
+
+  #notifyAll(): void {
+    for (const listeners of this.#listeners.values()) for (const listener of listeners) listener()
+  }
+}

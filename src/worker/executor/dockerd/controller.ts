@@ -1,0 +1,403 @@
+import type { ContainerInspect } from '../../engine/answers.js'
+import { sleep, type Env } from '../../../env/env.js'
+import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
+import type { LogMessage, LogOptions } from '../../../model/logs.js'
+import { taskName, type ContainerStatus } from '../../../model/objects.js'
+import type { PortConfig } from '../../../model/spec/index.js'
+import { expandContainerSpec } from '../../../model/template.js'
+import { abortable } from '../abort.js'
+import {
+  containerConfig,
+  containerSpecOf,
+  engineImageOf,
+  stopTimeoutSeconds,
+  taskIdLabel,
+  templateContext,
+  type FileMount,
+} from '../container-config.js'
+import { TaskError, type AssignedTask, type Controller, type Dependencies } from '../interface.js'
+import { planFiles, type PlannedFile } from '../secret-files.js'
+import {
+  destroyedText,
+  exitError,
+  interruptedText,
+  noSuchImage,
+  startError,
+  unhealthyText,
+} from '../task-errors.js'
+import type { SocketMounts } from '../socket-mounts/index.js'
+import type { EngineApi } from './api.js'
+import type { Attacher } from './attacher.js'
+import type { ContainerEvents } from './container-events.js'
+import { hasEnded, hasHealthCheck, isCreated, isHealthStarting, isUnhealthy } from './container-states.js'
+import { ContainerWatch } from './container-watch.js'
+import { isDestroyed, isNotFound, isUnavailable, isUnreadable } from './engine-errors.js'
+import type { FileStore } from './file-store.js'
+import type { HealthRunner } from './health-runner.js'
+import type { Images } from './images.js'
+import { untilListening } from './listening.js'
+import { findLocalMounts } from './local-mounts.js'
+import { logQuery, readLog } from './log-reader.js'
+import { fileBindTargets } from './mount-points.js'
+import { checkMountOptions, withCreatedSources } from './old-engines.js'
+
+/** Shared by all controllers of one executor. */
+export interface ControllerHost {
+  readonly env: Env
+  readonly api: EngineApi
+  readonly events: ContainerEvents
+  readonly health: HealthRunner
+  readonly files: FileStore
+  readonly images: Images
+  readonly networks: Attacher
+  readonly socketMounts: SocketMounts | undefined
+}
+
+const removalRetryMs = 100
+const conflictRetryMs = 100
+const conflictAttempts = 50
+
+/** Steps one container of a Docker engine. */
+export class DockerController implements Controller {
+  readonly #host: ControllerHost
+  readonly #dependencies: Dependencies
+  readonly #watch: ContainerWatch
+  #task: AssignedTask
+  /** The container as the last step left it, for the status after that step. Undefined: ask the engine. */
+  #outcome: ContainerInspect | undefined
+
+  constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
+    this.#host = host
+    this.#watch = new ContainerWatch(host, (signal) => this.#mustInspect(signal))
+    this.#task = task
+    this.#dependencies = dependencies
+  }
+
+  update(task: AssignedTask): Promise<void> {
+    this.#task = task
+    return Promise.resolve()
+  }
+
+  async prepare(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    const task = this.#task
+    const { Mounts = [] } = containerSpecOf(task)
+    const image = engineImageOf(task)
+    // Checks first, so that a task that cannot work leaves nothing behind.
+    checkMountOptions(Mounts, this.#host.api.engine.apiVersion)
+    const files = planFiles(task, this.#dependencies)
+    containerConfig(task, this.#dependencies)
+    await this.#engineStep(signal, async () => {
+      if ((await this.#inspectNamed(signal)) !== undefined) return
+      await this.#host.images.ensure(image, task, signal)
+      await this.#createVolumes(signal)
+      const network = await this.#host.networks.plan(task, signal)
+      const mounts = await this.#writeFiles(files, signal)
+      const config = withCreatedSources(
+        containerConfig(task, this.#dependencies, mounts, network),
+        this.#host.api.engine.apiVersion,
+      )
+      const body = (await this.#host.socketMounts?.redirect(config)) ?? config
+      try {
+        await this.#host.api.createContainer(taskName(task), body, signal)
+      } catch (error) {
+        await this.#afterCreateFailed(error, image, signal)
+      }
+    })
+  }
+
+  async #writeFiles(files: readonly PlannedFile[], signal: AbortSignal): Promise<readonly FileMount[]> {
+    const { api, files: store } = this.#host
+    const mountPoints = files.some(({ isArchive }) => isArchive)
+      ? {
+          folders: await api.imageVolumes(engineImageOf(this.#task), signal),
+          files: await fileBindTargets(this.#task.spec.ContainerSpec?.Mounts ?? []),
+        }
+      : undefined
+    return store.write(this.#task.id, files, api.engine.containerRoot, mountPoints)
+  }
+
+  /** Volumes with a driver or labels of their own. Others the engine makes along with the container. */
+  async #createVolumes(signal: AbortSignal): Promise<void> {
+    const { HostConfig } = containerConfig(this.#task, this.#dependencies)
+    for (const { Type, Source = '', VolumeOptions: options } of HostConfig?.Mounts ?? []) {
+      if (Type !== 'volume' || Source === '' || options === undefined) continue
+      const { Labels, DriverConfig: driver } = options
+      if (Object.keys(Labels ?? {}).length === 0 && !driver) continue
+      await this.#host.api.createVolume(
+        {
+          Name: Source,
+          ...(driver && { Driver: driver.Name ?? '', DriverOpts: driver.Options ?? {} }),
+          Labels: Labels ?? {},
+        },
+        signal,
+      )
+    }
+  }
+
+  async #afterCreateFailed(error: unknown, image: string, signal: AbortSignal): Promise<void> {
+    if (!(error instanceof SwarmError)) throw error
+    const isConflict = error.code === 'AlreadyExists' || /name .* is already in use/.test(error.message)
+    if (isConflict && (await this.#isMade(signal))) return
+    if (error.code === 'NotFound' && /no such image/i.test(error.message)) {
+      throw noSuchImage(image, undefined, error)
+    }
+    throw error
+  }
+
+  /**
+   * Whether a call whose answer never came has made the container, or one that is still at it: the engine
+   * takes the name before others can see the container.
+   */
+  async #isMade(signal: AbortSignal): Promise<boolean> {
+    for (let attempt = 0; attempt < conflictAttempts; attempt++) {
+      if ((await this.#inspectNamed(signal)) !== undefined) return true
+      await sleep(this.#host.env, conflictRetryMs, signal)
+    }
+    return false
+  }
+
+  async start(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    this.#outcome = undefined
+    const container = await this.#engineStep(signal, () => this.#mustInspect(signal))
+    if (isCreated(container)) await this.#startCreated(container, signal)
+    const hasCheck = (state: ContainerInspect) => !['none', ''].includes(state.State.Health?.Status ?? 'none')
+    const started = await this.#watch.until(
+      signal,
+      (state) => hasEnded(state) || (state.State.Running && !isHealthStarting(state)),
+    )
+    this.#outcome = started
+    if (started.State.Running && !isUnhealthy(started)) return
+    // One that ended at once, without a check: it has started all the same, and `wait` tells how it ended.
+    if (!started.State.Running && !hasCheck(started)) return
+    await this.#reportEnd(started, signal)
+  }
+
+  async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {
+    // A host that went down between the steps has lost its tmpfs.
+    const { api, networks } = this.#host
+    await this.#engineStep(signal, () => networks.join(this.#task, container, signal))
+    await this.#engineStep(signal, () => this.#writeFiles(planFiles(this.#task, this.#dependencies), signal))
+    try {
+      await api.startContainer(container.Id, signal)
+      this.#watch.noteStart()
+    } catch (error) {
+      if (signal.aborted) throw error
+      const temporary = hasCode(error, 'Unavailable')
+      throw startError(errorText(error), { cause: error, temporary })
+    }
+  }
+
+  async listening(signal: AbortSignal): Promise<void> {
+    const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
+    // Podman names none for a container that began in a namespace of ours.
+    const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
+    const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
+    if (sandbox !== '' && !hasHealthCheck(container))
+      await untilListening(this.#host.env, sandbox, this.#task.endpoint?.ports ?? [], signal)
+    await this.#host.networks.noteListening(this.#task.id)
+  }
+
+  isIsolated(): boolean {
+    return this.#host.networks.isIsolated(this.#task)
+  }
+
+  async wait(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted()
+    const id = this.#outcome?.Id
+    this.#outcome = undefined
+    await this.#reportEnd(
+      await this.#watch.until(signal, (state) => hasEnded(state) || isUnhealthy(state), id),
+      signal,
+    )
+  }
+
+  /** @throws {TaskError} how the container ended; one that runs unhealthily is stopped first. */
+  async #reportEnd(container: ContainerInspect, signal: AbortSignal): Promise<void> {
+    let ended = container
+    const unhealthy = isUnhealthy(container)
+    if (unhealthy) {
+      await this.shutdown(signal)
+      ended = await this.#watch.until(signal, hasEnded)
+    }
+    this.#outcome = ended
+    const { ExitCode, Error: text } = ended.State
+    const error = exitError(ExitCode, unhealthy ? unhealthyText : text)
+    if (error !== undefined) throw error
+    if (await this.#wasInterrupted(ended, signal)) throw new TaskError(interruptedText, { exitCode: 0 })
+  }
+
+  /**
+   * Many servers exit with 0 when a reboot or a restart of the engine stops them. With `on-failure`, they would then
+   * stay down. An engine that still has the event of the end has not restarted since.
+   */
+  async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
+    if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false
+    const { api, env } = this.#host
+    // Podman keeps its events across reboots.
+    if (api.engine.kind === 'podman') return true
+    return !(await this.#engineStep(signal, () => api.remembersEnd(Id, env.nowMs(), signal)))
+  }
+
+  async shutdown(signal: AbortSignal): Promise<void> {
+    await this.#ended(signal)
+    await this.#host.networks.release(this.#task, signal)
+  }
+
+  /** Sees to it that the container does not run. @returns its ID, if it exists. */
+  async #ended(signal: AbortSignal): Promise<string | undefined> {
+    signal.throwIfAborted()
+    this.#outcome = undefined
+    return this.#engineStep(signal, async () => {
+      const container = await this.#inspect(signal)
+      if (container === undefined) return undefined
+      const { Running, Status } = container.State
+      if (Running || Status === 'restarting') await this.#stop(container.Id, signal)
+      return container.Id
+    })
+  }
+
+  async #stop(id: string, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#host.api.stopContainer(id, stopTimeoutSeconds(this.#task), signal)
+    } catch (error) {
+      if (!isNotFound(error)) throw error
+    }
+  }
+
+  async remove(signal: AbortSignal): Promise<void> {
+    let id = await this.#ended(signal)
+    await this.#engineStep(signal, async () => {
+      while (id !== undefined) {
+        try {
+          await this.#host.api.removeContainer(id, signal)
+          break
+        } catch (error) {
+          // A removal that another call began is waited for by looking again.
+          const inProgress = hasCode(error, 'AlreadyExists')
+          if (!isNotFound(error) && !inProgress) throw error
+          await sleep(this.#host.env, removalRetryMs, signal)
+          id = (await this.#inspect(signal))?.Id
+        }
+      }
+      await this.#host.files.remove(this.#task.id)
+    })
+    await this.#host.networks.release(this.#task, signal)
+  }
+
+  async containerStatus(): Promise<ContainerStatus | undefined> {
+    const container = this.#outcome ?? (await this.#inspect())
+    if (container === undefined) return undefined
+    const { Pid, ExitCode } = container.State
+    return { containerId: container.Id, pid: Pid, exitCode: ExitCode }
+  }
+
+  localMounts(signal: AbortSignal): Promise<readonly number[]> {
+    const spec = expandContainerSpec(
+      containerSpecOf(this.#task),
+      templateContext(this.#task, this.#dependencies),
+    )
+    // A path on a dead file server can block forever.
+    return abortable(
+      signal,
+      findLocalMounts(spec, (name) => this.#host.api.inspectVolume(name, signal)),
+    )
+  }
+
+  async portStatus(): Promise<readonly PortConfig[]> {
+    const container = this.#outcome ?? (await this.#inspect())
+    const ports = new Map<string, PortConfig>()
+    for (const [key, bindings] of Object.entries(container?.NetworkSettings.Ports ?? {})) {
+      const [target, protocol = 'tcp'] = key.split('/')
+      for (const { HostPort = '' } of bindings ?? []) {
+        // Engines list a port once for each address family.
+        ports.set(`${key} ${HostPort}`, {
+          Protocol: protocol,
+          TargetPort: Number(target),
+          PublishedPort: Number(HostPort),
+          PublishMode: 'host',
+        })
+      }
+    }
+    // The engine lists only those that it publishes itself.
+    const endpoints = this.#host.networks.endpoints(this.#task.id)
+    for (const { protocol, hostPort, containerPort } of endpoints.flatMap(
+      ({ hostPorts = [] }) => hostPorts,
+    )) {
+      ports.set(`${containerPort}/${protocol} ${hostPort}`, {
+        Protocol: protocol,
+        TargetPort: containerPort,
+        PublishedPort: hostPort,
+        PublishMode: 'host',
+      })
+    }
+    return [...ports.values()]
+  }
+
+  async *logs(
+    options: LogOptions,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly LogMessage[], void, undefined> {
+    try {
+      const container = options.follow
+        ? await this.#watch.until(signal, (state) => !isCreated(state))
+        : await this.#inspect(signal)
+      if (container === undefined || (!options.stdout && !options.stderr)) return
+      const { api } = this.#host
+      // Podman has no details, and what it makes of the option is no space either; its times are cut to
+      // whole seconds, of which no line may be lost.
+      const details = api.engine.kind === 'docker'
+      const body = await api.logs(container.Id, logQuery(options, details), signal)
+      const sinceMs = details ? options.sinceMs : wholeSeconds(options.sinceMs)
+      yield* readLog(body, { engine: api.engine.kind, tty: container.Config.Tty, details, sinceMs })
+    } catch (error) {
+      if (signal.aborted || isNotFound(error) || isDestroyed(error) || isUnreadable(error)) return
+      throw error
+    }
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  /** The task's container, or undefined. Somebody may have renamed it since it was made. */
+  async #inspect(signal?: AbortSignal): Promise<ContainerInspect | undefined> {
+    const named = await this.#inspectNamed(signal)
+    if (named !== undefined) return named
+    const [renamed] = await this.#host.api.listContainers(`${taskIdLabel}=${this.#task.id}`)
+    return renamed === undefined ? undefined : this.#inspectNamed(signal, renamed.Id)
+  }
+
+  async #inspectNamed(
+    signal?: AbortSignal,
+    name = taskName(this.#task),
+  ): Promise<ContainerInspect | undefined> {
+    try {
+      const container = await this.#host.api.inspectContainer(name, signal)
+      if (container.Config.Labels?.[taskIdLabel] !== this.#task.id) return undefined
+      return this.#host.health.judge(container)
+    } catch (error) {
+      if (isNotFound(error)) return undefined
+      throw error
+    }
+  }
+
+  async #mustInspect(signal: AbortSignal): Promise<ContainerInspect> {
+    const container = await this.#inspect(signal)
+    if (container === undefined) throw new TaskError(destroyedText)
+    return container
+  }
+
+  /** Runs a step; whatever the engine has against it becomes the task's error. */
+  async #engineStep<T>(signal: AbortSignal, step: () => Promise<T>): Promise<T> {
+    try {
+      return await step()
+    } catch (error) {
+      if (signal.aborted || error instanceof TaskError) throw error
+      throw new TaskError(errorText(error), { cause: error, temporary: isUnavailable(error) })
+    }
+  }
+}
+
+const wholeSeconds = (ms: number | undefined): number | undefined => ms && Math.floor(ms / 1000) * 1000

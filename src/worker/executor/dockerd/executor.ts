@@ -1,0 +1,181 @@
+import type { EngineInfo } from '../../engine/answers.js'
+import type { DataPath } from '../../dataplane/interface.js'
+import type { DockerEngine } from '../../engine/index.js'
+import type { Env } from '../../../env/env.js'
+import { hasCode } from '../../../model/errors.js'
+import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
+import { nodeIdLabel, taskIdLabel } from '../container-config.js'
+import { parseLabels } from '../generic-resources.js'
+import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
+import type { SocketMounts } from '../socket-mounts/index.js'
+import { EngineApi } from './api.js'
+import type { Attacher } from './attacher.js'
+import { ContainerEvents } from './container-events.js'
+import { DockerController, type ControllerHost } from './controller.js'
+import { FileStore } from './file-store.js'
+import { HealthRunner } from './health-runner.js'
+import { Images, type ImagesOptions } from './images.js'
+import { EngineNetworks } from './networks.js'
+import { TaskNamespaces } from './task-namespaces.js'
+
+export interface DockerExecutorOptions extends ImagesOptions {
+  readonly hostname: string
+  /** `key=value`; they take precedence over the engine's own labels. */
+  readonly labels: readonly string[]
+  readonly genericResources: readonly GenericResource[]
+  readonly dataRoot: string
+  /** The network between the nodes. Absent: this node is not part of it. */
+  readonly dataPath?: DataPath
+  /** Absent: tasks that mount the engine's socket reach the engine. */
+  readonly socketMounts?: SocketMounts | undefined
+}
+
+/** Runs tasks as containers of a Docker engine, or of Podman's Docker-compatible service. */
+export class DockerExecutor implements Executor {
+  readonly #options: DockerExecutorOptions
+  readonly #host: ControllerHost
+  #swept = false
+
+  constructor(env: Env, engine: DockerEngine, options: DockerExecutorOptions) {
+    this.#options = options
+    const api = new EngineApi(engine)
+    const attachers = new Map<DockerEngine['kind'], Attacher>()
+    this.#host = {
+      env,
+      api,
+      events: new ContainerEvents(env, api),
+      health: new HealthRunner(env, api),
+      files: new FileStore(env, options.dataRoot),
+      // An engine that starts late turns out to be Docker or Podman only then.
+      get networks() {
+        const attacher = attachers.get(engine.kind) ?? openAttacher(env, api, options.dataPath)
+        attachers.set(engine.kind, attacher)
+        return attacher
+      },
+      images: new Images(env, api, options),
+      socketMounts: options.socketMounts,
+    }
+  }
+
+  async describe(): Promise<NodeDescription> {
+    const { hostname, labels, genericResources } = this.#options
+    const info = await this.#host.api.info()
+    return {
+      Hostname: hostname,
+      Platform: { Architecture: info.Architecture ?? '', OS: info.OSType ?? 'linux' },
+      Resources: {
+        NanoCPUs: (info.NCPU ?? 0) * 1e9,
+        MemoryBytes: info.MemTotal ?? 0,
+        ...(genericResources.length > 0 && { GenericResources: genericResources }),
+      },
+      Engine: {
+        EngineVersion: info.ServerVersion ?? '',
+        Labels: parseLabels([...(info.Labels ?? []), ...labels]),
+        Plugins: plugins(info),
+      },
+    }
+  }
+
+  controller(task: AssignedTask, dependencies: Dependencies): Controller {
+    return new DockerController(this.#host, task, dependencies)
+  }
+
+  async listTaskContainers(nodeId: string): Promise<readonly { taskId: string; containerId: string }[]> {
+    const all = await this.#host.api.listContainers(taskIdLabel)
+    const tasks = all.map(({ Id, Labels }) => ({
+      taskId: Labels?.[taskIdLabel] ?? '',
+      containerId: Id,
+      nodeId: Labels?.[nodeIdLabel] ?? '',
+    }))
+    if (!this.#swept) {
+      this.#swept = true
+      await this.#host.files.keepOnly(new Set(tasks.map(({ taskId }) => taskId)))
+      await this.#host.networks.tidy()
+      this.#tellOfOthers(new Set(tasks.map((task) => task.nodeId).filter((id) => id !== nodeId)))
+    }
+    return tasks
+      .filter((task) => task.nodeId === nodeId)
+      .map(({ taskId, containerId }) => ({ taskId, containerId }))
+  }
+
+  /** They may be what a former swarm left, or another daemon's: only people know. */
+  #tellOfOthers(nodeIds: ReadonlySet<string>): void {
+    for (const id of nodeIds) {
+      this.#host.env.log.warn(
+        { remove: `docker rm -f $(docker ps -aqf label=${nodeIdLabel}=${id})` },
+        'the engine has containers of another swarm node; remove them if that node no longer exists',
+      )
+    }
+  }
+
+  async removeTaskContainer(containerId: string): Promise<void> {
+    const { api, files, networks } = this.#host
+    try {
+      const { Config } = await api.inspectContainer(containerId)
+      await api.removeContainer(containerId)
+      const taskId = Config.Labels?.[taskIdLabel]
+      if (taskId !== undefined && taskId !== '') await files.remove(taskId)
+      await networks.tidy()
+    } catch (error) {
+      if (!hasCode(error, 'NotFound')) throw error
+    }
+  }
+
+  onRunning(listener: (taskId: string) => void): () => void {
+    return this.#host.events.onRunning(listener)
+  }
+
+  ping(signal: AbortSignal): Promise<void> {
+    return this.#host.api.ping(signal)
+  }
+
+  removeNetworks(): Promise<void> {
+    return this.#host.networks.clear()
+  }
+
+  async dataPathProblem(signal: AbortSignal): Promise<string | undefined> {
+    try {
+      // An engine that was slow at the start is known to be Docker or Podman only when it has answered.
+      await this.#host.api.ping(signal)
+      return await this.#host.networks.problem(signal)
+    } catch (error) {
+      // The engine is slow, but containers from before skepd's restart show that it can use the data path.
+      if (signal.aborted && (this.#options.dataPath?.endpoints().length ?? 0) > 0) return undefined
+      throw error
+    }
+  }
+
+  planNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
+    return this.#host.networks.plan(attachment, signal)
+  }
+
+  releaseNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<void> {
+    return this.#host.networks.release(attachment, signal)
+  }
+
+  close(): Promise<void> {
+    this.#host.events.close()
+    return Promise.resolve()
+  }
+}
+
+/** Podman has no plugins for networks, but starts containers in namespaces that others have made. */
+function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined): Attacher {
+  if (dataPath === undefined || dataPath.description.problem !== undefined)
+    return new EngineNetworks(env, api)
+  return api.engine.kind === 'podman'
+    ? new TaskNamespaces(env, api, dataPath)
+    : new EngineNetworks(env, api, { dataPath })
+}
+
+/** Sorted by type and name. `overlay` is there whatever the engine says: it is Skep's own. */
+function plugins(info: EngineInfo): { Type: string; Name: string }[] {
+  const names = (type: string, more: readonly string[] = []) =>
+    [...new Set([...(info.Plugins?.[type] ?? []), ...more])].sort().map((Name) => ({ Type: type, Name }))
+  return [
+    ...names('Authorization'),
+    ...names('Log'),
+    ...names('Network', ['overlay']),
+    ...names('Volume', ['local']),
+  ]
+}

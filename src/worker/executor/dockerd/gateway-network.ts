@@ -1,0 +1,109 @@
+import { readFile, realpath } from 'node:fs/promises'
+import { legGateway, legGateway6, legSubnet, legSubnet6 } from '../../dataplane/addresses.js'
+import { driverName, driverOptions, hostHasIpv6 } from '../../dataplane/attach/index.js'
+import type { NetworkSummary } from '../../engine/answers.js'
+import type { Env } from '../../../env/env.js'
+import { errorText } from '../../../model/errors.js'
+import { gatewayNetworkName } from '../data-path-driver.js'
+import type { EngineApi } from './api.js'
+import { isUnavailable } from './engine-errors.js'
+
+/** An engine that finds no driver looks for it for 15 seconds each time: so long it is not asked again. */
+const refusalMs = 300_000
+
+/** The engine's network of gateway legs. With it, Docker's containers can be on the data path. */
+export class GatewayNetwork {
+  readonly #env: Env
+  readonly #api: EngineApi
+  readonly #isLocal: () => Promise<boolean>
+  /** One of an earlier process may have other options, or be unknown to the driver since its files were lost. */
+  #isOurs = false
+  #refusal: { readonly problem: string; readonly untilMs: number } | undefined
+
+  /** @param isLocal whether the engine is in this process's network namespace. */
+  constructor(env: Env, api: EngineApi, isLocal = () => listensHere(api.engine.known.socketPath)) {
+    this.#env = env
+    this.#api = api
+    this.#isLocal = isLocal
+  }
+
+  /** Whether `ensure` has nothing to do. */
+  isAmong(networks: readonly NetworkSummary[]): boolean {
+    return (
+      this.#isOurs &&
+      networks.some(({ Name, Driver }) => Name === gatewayNetworkName && Driver === driverName)
+    )
+  }
+
+  /**
+   * Makes the network where it is missing.
+   * @returns why the engine's containers cannot be on the data path, if they cannot.
+   * @throws {SwarmError} Unavailable when the engine is away.
+   */
+  async ensure(networks: readonly NetworkSummary[]): Promise<string | undefined> {
+    if (this.isAmong(networks)) return undefined
+    const made = networks.find(({ Name }) => Name === gatewayNetworkName)
+    if (this.#refusal !== undefined && this.#env.monotonicMs() < this.#refusal.untilMs) {
+      return this.#refusal.problem
+    }
+    if (!(await this.#isLocal())) {
+      return 'the container engine is in another network namespace: run skepd and the engine on the same host, without a container around either'
+    }
+    if (made !== undefined) {
+      try {
+        await this.#api.removeNetwork(made.Id)
+      } catch (error) {
+        if (isUnavailable(error)) throw error
+        if (made.Driver === driverName) return undefined
+        return `containers still use ${gatewayNetworkName} of Docker's swarm mode (${errorText(error)}): remove them, and skepd replaces the network`
+      }
+    }
+    try {
+      // To its end, whoever has stopped waiting: the answer is for the next one, too.
+      await this.#api.createNetwork(gatewayNetwork(hostHasIpv6()), new AbortController().signal)
+      this.#isOurs = true
+      return undefined
+    } catch (error) {
+      if (isUnavailable(error)) throw error
+      const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
+      this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
+      return problem
+    }
+  }
+}
+
+const gatewayNetwork = (ipv6: boolean) => ({
+  Name: gatewayNetworkName,
+  CheckDuplicate: true as const,
+  Driver: driverName,
+  Internal: false,
+  EnableIPv6: ipv6,
+  IPAM: {
+    Driver: 'default' as const,
+    Config: [
+      { Subnet: legSubnet, Gateway: legGateway },
+      ...(ipv6 ? [{ Subnet: legSubnet6, Gateway: legGateway6 }] : []),
+    ],
+  },
+  Options: driverOptions({ kind: 'gateway' }),
+  Labels: {},
+})
+
+const listening = 0x10000
+
+/**
+ * Whether the process that listens at this path is in our network namespace: the kernel lists only sockets of the
+ * namespace of whoever reads.
+ */
+export async function listensHere(socketPath: string): Promise<boolean> {
+  const wanted = await realpath(socketPath)
+  // Num RefCount Protocol Flags Type St Inode Path
+  const lines = (await readFile('/proc/thread-self/net/unix', 'utf8'))
+    .split('\n')
+    .map((line) => line.split(/\s+/))
+  for (const [, , , flags = '', , , , path = ''] of lines) {
+    if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
+    if (path === wanted || (await realpath(path).catch(() => path)) === wanted) return true
+  }
+  return false
+}

@@ -1,0 +1,55 @@
+import { readFile, realpath, stat } from 'node:fs/promises'
+import type { VolumeInspect } from '../../engine/answers.js'
+import { declaredDataMounts, keepsLocalData, type DataMount } from '../../../model/local-volumes.js'
+import type { ContainerSpec } from '../../../model/spec/index.js'
+
+/**
+ * The positions in `Mounts` of those that keep data on this node's own disks.
+ * @param spec with its templates expanded.
+ * @param inspectVolume a volume that existed before the task keeps its driver and options, whatever the spec says.
+ */
+export async function findLocalMounts(
+  spec: ContainerSpec,
+  inspectVolume: (name: string) => Promise<VolumeInspect>,
+): Promise<readonly number[]> {
+  const mountInfo = await readFile('/proc/self/mountinfo', 'utf8')
+  const isLocal = async ({ type, source }: DataMount) =>
+    type === 'bind' ? isLocalPath(source, mountInfo) : isLocalVolume(await inspectVolume(source), mountInfo)
+  const local: number[] = []
+  for (const mount of declaredDataMounts({ ContainerSpec: spec }))
+    if (await isLocal(mount)) local.push(mount.index)
+  return local
+}
+
+async function isLocalVolume({ Driver, Options }: VolumeInspect, mountInfo: string): Promise<boolean> {
+  const { type = '', o: flags = '', device = '' } = Options ?? {}
+  if (Driver !== 'local' || !keepsLocalData(type)) return false
+  const isBind = flags.split(',').some((flag) => flag === 'bind' || flag === 'rbind')
+  return !isBind || (await isLocalPath(device, mountInfo))
+}
+
+async function isLocalPath(path: string, mountInfo: string): Promise<boolean> {
+  try {
+    const target = await realpath(path)
+    if (!keepsLocalData(fileSystemOf(target, mountInfo))) return false
+    const file = await stat(target)
+    return file.isDirectory() || file.isFile()
+  } catch {
+    // The engine may see paths that skepd cannot. The mount table is then all that is known.
+    return keepsLocalData(fileSystemOf(path, mountInfo))
+  }
+}
+
+/** The type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
+export function fileSystemOf(path: string, mountInfo: string): string {
+  let best = { mountPoint: '', type: '' }
+  for (const [, escaped = '', type = ''] of mountInfo.matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+)/gm)) {
+    const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, code: string) =>
+      String.fromCodePoint(Number.parseInt(code, 8)),
+    )
+    const contains = mountPoint === '/' || `${path}/`.startsWith(`${mountPoint}/`)
+    // A later mount hides an earlier one at the same place.
+    if (contains && mountPoint.length >= best.mountPoint.length) best = { mountPoint, type }
+  }
+  return best.type
+}

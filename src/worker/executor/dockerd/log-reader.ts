@@ -1,0 +1,186 @@
+import { readFrames } from '../../engine/docker/multiplexed.js'
+import { SwarmError } from '../../../model/errors.js'
+import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs.js'
+
+/** The query of `GET /containers/{id}/logs` for what is wanted. Time and details come with each line. */
+export function logQuery(options: LogOptions, withDetails: boolean): URLSearchParams {
+  const query = new URLSearchParams({
+    follow: options.follow ? '1' : '0',
+    stdout: options.stdout ? '1' : '0',
+    stderr: options.stderr ? '1' : '0',
+    timestamps: '1',
+  })
+  if (withDetails) query.set('details', '1')
+  if (options.tail !== undefined) query.set('tail', String(options.tail))
+  // Whole seconds, which every engine understands; `readLog` leaves out the rest.
+  if (options.sinceMs !== undefined) query.set('since', String(Math.floor(options.sinceMs / 1000)))
+  return query
+}
+
+interface LogFormat {
+  readonly engine: 'docker' | 'podman'
+  readonly tty: boolean
+  readonly details: boolean
+  readonly sinceMs: number | undefined
+}
+
+/**
+ * Reads the body of such an answer, as many messages at a time as come together.
+ * @throws {SwarmError} for an error that the engine put into it.
+ */
+export async function* readLog(
+  body: AsyncIterable<Buffer>,
+  { engine, tty, details, sinceMs }: LogFormat,
+): AsyncGenerator<readonly LogMessage[], void, undefined> {
+  const fromNs = sinceNs(sinceMs === undefined ? {} : { sinceMs })
+  const heads = new HeadReader(details)
+  const read = tty ? terminalMessages(body, heads, longLines[engine]) : framedMessages(body, heads)
+  for await (const messages of read) {
+    const wanted = sinceMs === undefined ? messages : messages.filter((each) => each.timestampNs >= fromNs)
+    if (wanted.length > 0) yield wanted
+  }
+}
+
+async function* framedMessages(
+  body: AsyncIterable<Buffer>,
+  heads: HeadReader,
+): AsyncGenerator<LogMessage[], void, undefined> {
+  for await (const frames of readFrames(body)) {
+    const messages: LogMessage[] = []
+    for (const { stream, data } of frames) {
+      if (stream === 3) {
+        if (messages.length > 0) yield messages
+        throw new SwarmError('Unknown', data.toString('utf8').trim())
+      }
+      const { bytes, ...head } = heads.read(data)
+      messages.push({ stream: stream === 2 ? 'stderr' : 'stdout', ...head, data: data.subarray(bytes) })
+    }
+    yield messages
+  }
+}
+
+/** Engines cut longer lines into messages of that size, each with its own time, and a space behind that. */
+const longLines = {
+  docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
+  podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
+}
+const newline = 10
+const space = 32
+
+/** A terminal's log has no frames: each line counts as a message of stdout, and so does each part of a long one. */
+async function* terminalMessages(
+  body: AsyncIterable<Buffer>,
+  heads: HeadReader,
+  { partBytes, timeBytes }: { readonly partBytes: number; readonly timeBytes: number },
+): AsyncGenerator<LogMessage[], void, undefined> {
+  let rest: Buffer = Buffer.alloc(0)
+  /** Of a line of which the beginning was handed on. */
+  let lineHead: MessageHead | undefined
+  const take = (isEnd: boolean): LogMessage[] => {
+    const messages: LogMessage[] = []
+    while (rest.length > 0) {
+      const lineEnd = rest.indexOf(newline) + 1
+      const isComplete = lineEnd > 0 || isEnd
+      if (!isComplete && rest.length < partBytes + timeBytes) break
+      const { bytes, ...head } = lineHead ?? heads.read(rest)
+      const partEnd = bytes + partBytes
+      if (!isComplete && rest.length < partEnd + timeBytes) break
+      const end = lineEnd > 0 ? Math.min(lineEnd, partEnd) : partEnd
+      messages.push({ stream: 'stdout', ...head, data: rest.subarray(bytes, end) })
+      rest = rest.subarray(end)
+      lineHead = end === lineEnd || heads.isHead(rest, timeBytes) ? undefined : { ...head, bytes: 0 }
+    }
+    return messages
+  }
+  for await (const chunk of body) {
+    rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
+    const messages = take(false)
+    if (messages.length > 0) yield messages
+  }
+  const last = take(true)
+  if (last.length > 0) yield last
+}
+
+interface MessageHead extends Pick<LogMessage, 'timestampNs' | 'attrs'> {
+  /** How long it is. */
+  readonly bytes: number
+}
+
+const secondChars = 19
+const noAttrs: LogMessage['attrs'] = {}
+
+/**
+ * Reads the engine's prefix of each message: its time, then its details. Reuses the parts that equal those of the
+ * message before.
+ */
+class HeadReader {
+  readonly #withDetails: boolean
+  #second = ''
+  #secondNs = 0n
+  #details = ''
+  #attrs = noAttrs
+
+  constructor(withDetails: boolean) {
+    this.#withDetails = withDetails
+  }
+
+  read(line: Buffer): MessageHead {
+    const timeEnd = line.indexOf(space)
+    const timestampNs = timeEnd < 0 ? undefined : this.#time(line.toString('latin1', 0, timeEnd))
+    // Without its time the line is handed on as it is rather than lost.
+    if (timestampNs === undefined) return { timestampNs: 0n, attrs: noAttrs, bytes: 0 }
+    const detailsEnd = this.#withDetails ? line.indexOf(space, timeEnd + 1) : -1
+    if (detailsEnd < 0) return { timestampNs, attrs: noAttrs, bytes: timeEnd + 1 }
+    const details = line.toString('utf8', timeEnd + 1, detailsEnd)
+    if (details !== this.#details) {
+      this.#details = details
+      this.#attrs = details === '' ? noAttrs : readAttrs(details)
+    }
+    return { timestampNs, attrs: this.#attrs, bytes: detailsEnd + 1 }
+  }
+
+  /** Whether the text begins with a time that is so long, with its space. */
+  isHead(text: Buffer, timeBytes: number): boolean {
+    return (
+      text[timeBytes - 1] === space && this.#time(text.toString('latin1', 0, timeBytes - 1)) !== undefined
+    )
+  }
+
+  #time(text: string): bigint | undefined {
+    const second = text.slice(0, secondChars)
+    const fraction = text.slice(secondChars + 1, -1)
+    if (second !== this.#second || text[secondChars] !== '.' || !text.endsWith('Z') || fraction.length !== 9)
+      return this.#otherSecond(text)
+    return this.#secondNs + BigInt(Number(fraction))
+  }
+
+  #otherSecond(text: string): bigint | undefined {
+    const timestampNs = parseRfc3339Nano(text)
+    if (timestampNs !== undefined && text.endsWith('Z')) {
+      this.#second = text.slice(0, secondChars)
+      this.#secondNs = timestampNs - (timestampNs % 1_000_000_000n)
+    }
+    return timestampNs
+  }
+}
+
+/** `k=v,k2=v2`, each part escaped as in a query. */
+function readAttrs(text: string): Record<string, string> {
+  const unescape = (part: string) => decodeURIComponent(part.replaceAll('+', ' '))
+  return Object.fromEntries(
+    text.split(',').map((pair) => {
+      const at = pair.indexOf('=')
+      return at < 0 ? [unescape(pair), ''] : [unescape(pair.slice(0, at)), unescape(pair.slice(at + 1))]
+    }),
+  )
+}
+
+/** Reads a time with up to nine digits of fraction. @returns Unix nanoseconds, or undefined. */
+function parseRfc3339Nano(text: string): bigint | undefined {
+  const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text)
+  if (match === null) return undefined
+  const [, seconds = '', fraction = '', zone = ''] = match
+  // oxlint-disable-next-line no-restricted-globals -- reads a text, no clock
+  const ms = Date.parse(seconds + zone)
+  return Number.isNaN(ms) ? undefined : BigInt(ms) * 1_000_000n + BigInt(fraction.padEnd(9, '0'))
+}

@@ -1,0 +1,19 @@
+import { stat } from 'node:fs/promises'
+import type { Mount } from '../../../model/spec/index.js'
+
+/** Paths in a container at which the engine mounts something. Only the node knows them. */
+export interface MountPoints {
+  readonly folders: readonly string[]
+  readonly files: readonly string[]
+}
+
+/** The targets of bind mounts whose source on this node is a file or a socket. */
+export async function fileBindTargets(mounts: readonly Mount[]): Promise<readonly string[]> {
+  const targets = []
+  for (const { Type = 'bind', Source = '', Target = '' } of mounts) {
+    // The engine reports or creates a missing source.
+    const source = Type === 'bind' ? await stat(Source).catch(() => undefined) : undefined
+    if (source?.isDirectory() === false) targets.push(Target)
+  }
+  return targets
+}

@@ -1,0 +1,439 @@
+import { compareApiVersions } from '../../engine/docker/api-version.js'
+import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
+import type { ContainerInspect, NetworkSummary } from '../../engine/answers.js'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { errorText, hasCode } from '../../../model/errors.js'
+import type { DataPath } from '../../dataplane/interface.js'
+import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endpoint.js'
+import { abortable } from '../abort.js'
+import { taskIdLabel, type NetworkPlan } from '../container-config.js'
+import { dataPathDriver, isIsolated, successorDriver } from '../data-path-driver.js'
+import { TaskError, type AssignedTask } from '../interface.js'
+import {
+  bridgeDriver,
+  endpointSettings,
+  engineNetwork,
+  isNodeLocal,
+  isPublished,
+  nodeLocalNetwork,
+  overlayNetworks,
+  type OverlayDriver,
+  type AssignedNetwork,
+} from '../task-networks.js'
+import type { EngineApi } from './api.js'
+import type { Attacher } from './attacher.js'
+import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
+import { GatewayNetwork } from './gateway-network.js'
+import { doOverlap, subnetsOfHost, type SubnetHolder } from './host-subnets.js'
+import { NetworkCreations } from './network-creations.js'
+import { NetworkUsers } from './network-users.js'
+import { SharedCall } from './shared-call.js'
+
+/** From this version on a container can be created into several networks. */
+const severalEndpointsApi = '1.44'
+
+/** The engine's network for one of the swarm, and which driver it has. */
+interface Carrier {
+  readonly name: string
+  readonly driver: OverlayDriver
+}
+
+/** How the engine carries the networks of a task. */
+interface Carriage {
+  /** In the order of the task's networks. */
+  readonly carriers: readonly Carrier[]
+  readonly driver: OverlayDriver
+  /** Names of bridge networks from before the data path. */
+  readonly earlier: readonly string[]
+}
+
+export interface EngineNetworksOptions {
+  /** Absent: overlay networks end at this node. */
+  readonly dataPath?: DataPath
+  readonly gateway?: GatewayNetwork
+  readonly hostSubnets?: () => readonly SubnetHolder[]
+}
+
+/**
+ * Creates a network in the engine for each network of the swarm that a task here needs, for as long as containers use
+ * it. The engine knows which networks exist, so nothing is lost with this process.
+ */
+export class EngineNetworks implements Attacher {
+  readonly #env: Env
+  readonly #api: EngineApi
+  readonly #dataPath: DataPath | undefined
+  readonly #gateway: GatewayNetwork
+  readonly #hostSubnets: () => readonly SubnetHolder[]
+  #problem: string | undefined
+  /** By task, the IDs of the swarm's networks that it asked for. */
+  readonly #planned = new NetworkUsers()
+  /** By task, the names of its container's networks at the last `tidy`. This includes tasks of an earlier process. */
+  readonly #seen = new NetworkUsers()
+  /** The engine may have a network that no task uses, so the end of any task is a reason to look. */
+  #hasStrays = true
+  readonly #listing: SharedCall<readonly NetworkSummary[]>
+  #lastListed: readonly NetworkSummary[] = []
+  #removal: Promise<void> | undefined
+  /** Decisions to create or remove networks, one after the other. */
+  readonly #changes = new SerialQueue()
+  readonly #creations = new NetworkCreations()
+  /** The `tidy` that has not begun yet. */
+  #tidying: Promise<void> | undefined
+  #isTidying = false
+
+  constructor(env: Env, api: EngineApi, options: EngineNetworksOptions = {}) {
+    this.#env = env
+    this.#api = api
+    this.#listing = new SharedCall(env, async () => (this.#lastListed = await api.listNetworks()))
+    this.#dataPath = options.dataPath
+    this.#gateway = options.gateway ?? new GatewayNetwork(env, api)
+    this.#hostSubnets = options.hostSubnets ?? subnetsOfHost
+  }
+
+  async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
+    const { endpoints } = await this.#endpoints(task, signal)
+    const [first] = endpoints
+    // In a network of the host, such as `host` itself, a container begins there.
+    const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
+    if (first === undefined || begins) return {}
+    const takesAll = compareApiVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
+    return {
+      NetworkMode: first[0],
+      NetworkingConfig: { EndpointsConfig: Object.fromEntries(takesAll ? endpoints : [first]) },
+    }
+  }
+
+  async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
+    const joined = container.NetworkSettings.Networks ?? {}
+    const { endpoints, earlier } = await this.#endpoints(task, signal)
+    // The container is older than the data path: it would have the same subnet twice.
+    if (earlier.some((name) => Object.hasOwn(joined, name))) return
+    if (!hasHealthCheck(container)) await this.#dataPath?.announce(task.id)
+    for (const [name, endpoint] of endpoints) {
+      if (!Object.hasOwn(joined, name)) await this.#api.connectNetwork(name, container.Id, endpoint, signal)
+    }
+  }
+
+  endpoints(taskId: string): readonly LocalEndpoint[] {
+    return (this.#dataPath?.endpoints() ?? []).filter((endpoint) => endpoint.taskId === taskId)
+  }
+
+  async noteListening(taskId: string): Promise<void> {
+    await this.#dataPath?.noteListening(taskId)
+  }
+
+  isIsolated(task: AssignedTask): boolean {
+    return this.#dataPath !== undefined && isIsolated(task, this.#dataPath)
+  }
+
+  async problem(signal: AbortSignal): Promise<string | undefined> {
+    await abortable(
+      signal,
+      this.#changes.run(async () => this.#chooseDriver(await this.#api.listNetworks())),
+    )
+    return this.#problem
+  }
+
+  /** The task's networks may have gone from it before. */
+  async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
+    this.#dataPath?.withdraw(task.id)
+    // A `tidy` in progress may have seen the container before it ended.
+    if (wasLast || this.#hasStrays || this.#isTidying) await abortable(signal, this.tidy())
+  }
+
+  tidy(): Promise<void> {
+    this.#tidying ??= this.#changes.run(async () => {
+      this.#tidying = undefined
+      this.#isTidying = true
+      try {
+        await this.#removeUnused()
+      } catch (error) {
+        this.#hasStrays = true
+        this.#env.log.warn({ err: errorText(error) }, 'could not remove unused networks; retrying later')
+      }
+      this.#isTidying = false
+    })
+    return this.#tidying
+  }
+
+  clear(): Promise<void> {
+    this.#planned.clear()
+    return this.#changes.run(async () => {
+      await this.#creations.idle()
+      const networks = await this.#api.listNetworks()
+      await this.#disconnectAll(networks.filter(isCarrier))
+      for (const network of networks.filter(
+        (other) => isCarrier(other) || other.Driver === dataPathDriver.name,
+      )) {
+        await this.#remove(network)
+      }
+    })
+  }
+
+  /** Standalone containers keep running without these networks. Behaviour: moby daemon/network.go, clearAttachableNetworks. */
+  async #disconnectAll(networks: readonly NetworkSummary[]): Promise<void> {
+    if (networks.length === 0) return
+    for (const { Id, State = '', NetworkSettings } of await this.#api.listContainers()) {
+      if (!activeStates.has(State)) continue
+      for (const network of networks.filter(({ Name }) =>
+        Object.hasOwn(NetworkSettings?.Networks ?? {}, Name),
+      )) {
+        await this.#api.disconnectNetwork(network.Id, Id).catch((error: unknown) => {
+          this.#env.log.warn(
+            { container: Id, network: network.Name, err: errorText(error) },
+            'could not disconnect a container',
+          )
+        })
+      }
+    }
+  }
+
+  /** The engine's networks that the task's container joins, by name. */
+  async #endpoints(task: AssignedTask, signal: AbortSignal) {
+    const networks = carriedNetworks(task)
+    const isGatewayOnly = networks.length === 0 && isPublished(task) && this.#dataPath !== undefined
+    if (networks.length === 0 && !isGatewayOnly) return { endpoints: [], earlier: [] }
+    this.#planned.set(
+      task.id,
+      networks.map(({ network }) => network.id),
+    )
+    const { carriers, driver, earlier } = await abortable(signal, this.#ensure(networks, signal))
+    if (isGatewayOnly) {
+      const { gatewayNetwork } = driver
+      const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]
+      return { endpoints, earlier }
+    }
+    const endpoints = networks.flatMap((place, index) => {
+      const carrier = carriers[index]
+      return carrier === undefined
+        ? []
+        : [[carrier.name, endpointSettings(task, place, carrier.driver)] as const]
+    })
+    return { endpoints, earlier }
+  }
+
+  /** Tasks whose networks exist do not wait while the engine creates those of others. */
+  async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
+    // It began before this task was planned. Later ones spare the task's networks.
+    await this.#removal
+    const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
+    const found = known ?? this.#find(networks, await this.#listing.run(signal))
+    return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
+  }
+
+  /** Whether these networks and the gateway network have running containers. Then nobody can have removed them. */
+  #areOccupied(networks: readonly AssignedNetwork[]): boolean {
+    const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
+    return occupied.has(gatewayNetworkId) && networks.every(({ network }) => occupied.has(network.id))
+  }
+
+  /** Undefined if the engine lacks something. */
+  #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): Carriage | undefined {
+    if (this.#dataPath !== undefined && !this.#gateway.isAmong(all)) return undefined
+    const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
+    const found = networks.map((place) => carrierOf(place, driver, all))
+    const carriers = found.flatMap(({ current }) => current ?? [])
+    if (carriers.length < networks.length) return undefined
+    return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
+  }
+
+  /** Begins to create the missing networks. The queue does not wait for `outcome`, so the engine creates many at once. */
+  async #beginCreation(
+    networks: readonly AssignedNetwork[],
+    signal: AbortSignal,
+  ): Promise<{ readonly outcome: Promise<Carriage> }> {
+    signal.throwIfAborted()
+    const rival = this.#creations.rivalOf(networks.map(({ network }) => network))
+    if (rival !== undefined) return { outcome: rival.then(() => this.#ensure(networks, signal)) }
+    const all = await this.#listing.run(signal)
+    const driver = await this.#chooseDriver(all)
+    const missing = networks.filter((place) => carrierOf(place, driver, all).current === undefined)
+    const outcome = this.#create(networks, driver, all, signal)
+    this.#creations.add(
+      missing.map(({ network }) => network),
+      outcome,
+    )
+    return { outcome }
+  }
+
+  async #create(
+    networks: readonly AssignedNetwork[],
+    driver: OverlayDriver,
+    all: readonly NetworkSummary[],
+    signal: AbortSignal,
+  ): Promise<Carriage> {
+    const carriers: Carrier[] = []
+    const earlier: string[] = []
+    for (const place of networks) {
+      const { current, earlier: names } = carrierOf(place, driver, all)
+      const next = names.length > 0 ? successorDriver : isNodeLocal(place) ? bridgeDriver : driver
+      this.#hasStrays ||= names.length > 0
+      earlier.push(...names)
+      carriers.push(current ?? { name: await this.#make(place, next, all, signal), driver: next })
+    }
+    return { carriers, driver, earlier }
+  }
+
+  /** Makes the gateway network on the way, which `docker network prune` removes. */
+  async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
+    if (this.#dataPath === undefined) return bridgeDriver
+    const problem = await this.#gateway.ensure(all)
+    if (problem !== this.#problem && problem !== undefined) {
+      this.#env.log.warn({ problem }, 'containers of this node cannot reach those of other nodes')
+    }
+    this.#problem = problem
+    return problem === undefined ? dataPathDriver : bridgeDriver
+  }
+
+  /** @returns the name that the network has on the engine. */
+  async #make(
+    place: AssignedNetwork,
+    driver: OverlayDriver,
+    all: readonly NetworkSummary[],
+    signal: AbortSignal,
+  ): Promise<string> {
+    const { network } = place
+    const name = network.spec.Name ?? ''
+    const namesake = all.find(({ Name }) => Name === name)
+    const carried = namesake?.Labels?.[swarmNetworkIdLabel]
+    if (carried !== undefined && carried !== network.id) {
+      throw new TaskError(`an earlier network ${name} is still in use on this node`, { temporary: true })
+    }
+    this.#checkSubnets(network, driver, all)
+    const ownName = namesake === undefined ? name : `${name}.${network.id}`
+    const body = isNodeLocal(place)
+      ? nodeLocalNetwork(network, configurationOf(network, all), ownName)
+      : engineNetwork(network, driver, ownName)
+    try {
+      await this.#api.createNetwork(body, signal)
+    } catch (error) {
+      if (signal.aborted || hasCode(error, 'Unavailable')) throw error
+      throw new TaskError(`cannot create network ${name} on this node: ${errorText(error)}`, {
+        cause: error,
+      })
+    }
+    return body.Name
+  }
+
+  /**
+   * The engine would say no more than that a subnet overlaps with another one, and nothing at all where the host
+   * would lose the way to its neighbours.
+   * @throws {TaskError} temporary where only a network that is about to go is in the way.
+   */
+  #checkSubnets(
+    { id, spec, ipam }: AssignedNetwork['network'],
+    driver: OverlayDriver,
+    all: readonly NetworkSummary[],
+  ): void {
+    const others = all.filter(
+      (other) => other.Labels?.[swarmNetworkIdLabel] !== id && other.IPAM?.Driver !== 'null',
+    )
+    const ofEngine = others.flatMap((other) =>
+      (other.IPAM?.Config ?? []).map(({ Subnet: subnet = '' }) => ({
+        subnet,
+        what: `network ${other.Name}`,
+        passes: isCarrier(other),
+      })),
+    )
+    const ofHost = (driver.sharesRoutes ? this.#hostSubnets() : []).map((holder) => ({
+      ...holder,
+      passes: false,
+    }))
+    for (const { subnet } of ipam?.configs ?? []) {
+      const holder = [...ofEngine, ...ofHost].find((other) => doOverlap(subnet, other.subnet))
+      if (holder === undefined) continue
+      throw new TaskError(
+        `cannot create network ${spec.Name ?? ''} on this node: its subnet ${subnet} overlaps with ` +
+          `${holder.subnet} of ${holder.what}`,
+        { temporary: holder.passes },
+      )
+    }
+  }
+
+  async #removeUnused(): Promise<void> {
+    await this.#creations.idle()
+    const networks = await this.#api.listNetworks(swarmNetworkIdLabel)
+    const containers = networks.length === 0 ? [] : await this.#api.listContainers()
+    const standalone = new Set<string>()
+    this.#seen.clear()
+    for (const { State = '', Labels, NetworkSettings } of containers) {
+      const names = Object.keys(NetworkSettings?.Networks ?? {})
+      const taskId = Labels?.[taskIdLabel]
+      if (taskId !== undefined && !finishedStates.has(State)) this.#seen.set(taskId, names)
+      if (taskId === undefined && activeStates.has(State)) for (const name of names) standalone.add(name)
+    }
+    this.#hasStrays = false
+    const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
+    const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
+    for (const network of networks) {
+      // New tasks use the successor of a bridge network.
+      const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
+      if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
+      if (standalone.has(network.Name)) this.#hasStrays = true
+      else await (this.#removal = this.#remove(network))
+    }
+  }
+
+  async #remove({ Id, Name }: NetworkSummary): Promise<void> {
+    try {
+      await this.#api.removeNetwork(Id)
+    } catch (error) {
+      this.#hasStrays = true
+      // Somebody may have put a container of their own into it.
+      this.#env.log.debug(
+        { network: Name, err: errorText(error) },
+        'could not remove a network; retrying later',
+      )
+    }
+  }
+}
+
+/**
+ * The engine's networks for one of the swarm.
+ * @param driver of overlay networks.
+ */
+function carrierOf(
+  place: AssignedNetwork,
+  driver: OverlayDriver,
+  all: readonly NetworkSummary[],
+): { readonly current: Carrier | undefined; readonly earlier: readonly string[] } {
+  const made = all.filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === place.network.id)
+  const isCurrent = ({ Driver }: NetworkSummary) =>
+    isNodeLocal(place) || driver === bridgeDriver || Driver === driver.name
+  const current = made.find(isCurrent)
+  return {
+    current: current && { name: current.Name, driver: driverOf(current) },
+    earlier: made.filter((network) => !isCurrent(network)).map(({ Name }) => Name),
+  }
+}
+
+/** The networks of a task that the engine has to have made. */
+const carriedNetworks = (task: AssignedTask): readonly AssignedNetwork[] => [
+  ...overlayNetworks(task),
+  ...task.networks.filter(isNodeLocal),
+]
+
+/** @throws {TaskError} where this node does not have it. */
+function configurationOf(
+  { spec }: AssignedNetwork['network'],
+  all: readonly NetworkSummary[],
+): NetworkSummary | undefined {
+  const { Network: name = '' } = spec.ConfigFrom ?? {}
+  if (name === '') return undefined
+  const found = all.find(({ Name, ConfigOnly }) => Name === name && ConfigOnly === true)
+  if (found !== undefined) return found
+  throw new TaskError(
+    `cannot create network ${spec.Name ?? ''} on this node: create its configuration network ${name} there first (docker network create --config-only)`,
+  )
+}
+
+function driverOf({ Driver, IPAM }: NetworkSummary): OverlayDriver {
+  if (Driver !== dataPathDriver.name) return bridgeDriver
+  return IPAM?.Driver === 'null' ? successorDriver : dataPathDriver
+}
+
+const isCarrier = ({ Labels }: NetworkSummary): boolean => Labels?.[swarmNetworkIdLabel] !== undefined
+
+const isNotIngress = ({ network }: AssignedNetwork): boolean => network.spec.Ingress !== true

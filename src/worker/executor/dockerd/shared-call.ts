@@ -1,0 +1,62 @@
+import { inTime } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { abortable } from '../abort.js'
+
+/** A call may hang forever, as a pull from a stalled registry does. The next one waits only this long for it. */
+const patienceMs = 10_000
+
+interface Round<T> {
+  readonly result: Promise<T>
+  readonly abort: AbortController
+  callers: number
+}
+
+/**
+ * A call to the engine that many tasks need at the same time. Callers that arrive during a call share the
+ * next one. So no result is older than the request for it.
+ */
+export class SharedCall<T> {
+  readonly #env: Env
+  readonly #call: (signal: AbortSignal) => Promise<T>
+  /** Resolves when the call that began last has ended. */
+  #running: Promise<unknown> = Promise.resolve()
+  #next: Round<T> | undefined
+  #callers = 0
+
+  /** @param call its signal aborts when all its callers have given up. */
+  constructor(env: Env, call: (signal: AbortSignal) => Promise<T>) {
+    this.#env = env
+    this.#call = call
+  }
+
+  get hasCallers(): boolean {
+    return this.#callers > 0
+  }
+
+  /** Rejects with the error of the call, or with the signal's reason. */
+  async run(signal: AbortSignal): Promise<T> {
+    signal.throwIfAborted()
+    if (this.#next === undefined || this.#next.abort.signal.aborted) this.#next = this.#newRound()
+    const round = this.#next
+    round.callers++
+    this.#callers++
+    try {
+      return await abortable(signal, round.result)
+    } finally {
+      this.#callers--
+      if (--round.callers === 0 && signal.aborted) round.abort.abort(signal.reason)
+    }
+  }
+
+  #newRound(): Round<T> {
+    const abort = new AbortController()
+    const result = inTime(this.#env, patienceMs, this.#running).then(() => {
+      abort.signal.throwIfAborted()
+      this.#next = undefined
+      const call = abortable(abort.signal, this.#call(abort.signal))
+      this.#running = Promise.allSettled([call])
+      return call
+    })
+    return { result, abort, callers: 0 }
+  }
+}

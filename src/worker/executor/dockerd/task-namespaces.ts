@@ -1,0 +1,184 @@
+import { resolverAddress } from '../../dataplane/addresses.js'
+import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
+import { NamedNamespaces, namespacePath, type WantedHostPort } from '../../dataplane/attach/index.js'
+import type { DataPath } from '../../dataplane/interface.js'
+import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
+import type { ContainerInspect, ContainerSummary } from '../../engine/answers.js'
+import type { Env } from '../../../env/env.js'
+import { dataPathNetwork } from '../../../model/data-path-network.js'
+import { errorText } from '../../../model/errors.js'
+import { taskName } from '../../../model/objects.js'
+import { abortable } from '../abort.js'
+import { hostPorts, taskIdLabel, type NetworkPlan } from '../container-config.js'
+import { isIsolated, userDnsServers } from '../data-path-driver.js'
+import { TaskError, type AssignedTask } from '../interface.js'
+import { isPublished, overlayNetworks } from '../task-networks.js'
+import type { EngineApi } from './api.js'
+import type { Attacher } from './attacher.js'
+import { activeStates, finishedStates, hasHealthCheck } from './container-states.js'
+import { EngineNetworks } from './networks.js'
+
+const rootlessProblem =
+  'Podman runs without root, so its containers cannot join networks between nodes: use its socket /run/podman/podman.sock'
+
+/** Gives each task with overlay networks or published ports a network namespace, which its container starts in. */
+export class TaskNamespaces implements Attacher {
+  readonly #env: Env
+  readonly #api: EngineApi
+  readonly #dataPath: DataPath
+  readonly #namespaces: NamedNamespaces
+  /** For an engine without root, and for containers that are older than the data path. */
+  readonly #onNode: EngineNetworks
+  /** Tasks whose container is still to be made. */
+  readonly #planned = new Set<string>()
+  #isRootless: Promise<boolean> | undefined
+
+  constructor(env: Env, api: EngineApi, dataPath: DataPath) {
+    this.#env = env
+    this.#api = api
+    this.#dataPath = dataPath
+    this.#namespaces = new NamedNamespaces(env, dataPath, new DirectPrograms())
+    this.#onNode = new EngineNetworks(env, api)
+  }
+
+  async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
+    if (!isAttached(task)) return {}
+    if ((await this.problem(signal)) !== undefined) return this.#onNode.plan(task, signal)
+    await this.#build(task, signal)
+    const name = taskName(task)
+    const { Hostname = '' } = task.spec.ContainerSpec ?? {}
+    const [address] = (task.networks.find(({ addresses }) => addresses.length > 0)?.addresses ?? []).map(
+      (cidr) => cidr.split('/')[0] ?? '',
+    )
+    return {
+      NetworkMode: `ns:${namespacePath(task.id)}`,
+      Dns: [resolverAddress],
+      // Published by the data path.
+      PortBindings: {},
+      // Podman writes no line for a container whose addresses it does not know.
+      ...(address !== undefined && {
+        ExtraHosts: [name, Hostname].filter((host) => host !== '').map((host) => `${host}:${address}`),
+      }),
+    }
+  }
+
+  /** A reboot ends the namespaces of containers that were not started yet. */
+  async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
+    if (!isAttached(task)) return
+    // Without a data path, or without root, containers were created in networks of the engine.
+    const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
+    if (isInNamespace) await this.#build(task, signal)
+    else await this.#onNode.join(task, container, signal)
+    if (isInNamespace) await this.#linkShortId(task, container)
+    if (!hasHealthCheck(container)) await this.#dataPath.announce(task.id)
+  }
+
+  /**
+   * The short ID is the default host name. `/etc/hosts` cannot have it, because `plan` does not know it yet, and the
+   * managers' tables may get it only after the container has started.
+   */
+  async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
+    const [endpoint] = this.endpoints(task.id)
+    if (endpoint === undefined) return
+    await this.#dataPath.attach({ ...endpoint, links: [`${taskName(task)}:${Id.slice(0, 12)}`] })
+  }
+
+  async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    this.#planned.delete(task.id)
+    this.#dataPath.withdraw(task.id)
+    await abortable(signal, this.#namespaces.remove(task.id))
+    await this.#onNode.release(task, signal)
+  }
+
+  async tidy(): Promise<void> {
+    await this.#onNode.tidy()
+    try {
+      const containers = await this.#api.listContainers()
+      const running = containers.filter(({ State = '' }) => !finishedStates.has(State))
+      const ofTasks = new Set(running.map(({ Labels }) => Labels?.[taskIdLabel]))
+      const unused = (await this.#namespaces.taskIds()).filter((id) => !ofTasks.has(id))
+      if (unused.length === 0) return
+      const ofUsers = await this.#namespacesOf(
+        containers.filter(({ Labels, State = '' }) => !Labels?.[taskIdLabel] && activeStates.has(State)),
+      )
+      for (const id of unused) {
+        if (!ofUsers.has(namespacePath(id)) && !this.#planned.has(id)) await this.#namespaces.remove(id)
+      }
+    } catch (error) {
+      this.#env.log.warn({ err: errorText(error) }, 'cannot remove unused network namespaces; retrying later')
+    }
+  }
+
+  /** Paths of the namespaces that containers begin in. */
+  async #namespacesOf(containers: readonly ContainerSummary[]): Promise<ReadonlySet<string>> {
+    const paths = new Set<string>()
+    for (const { Id } of containers) {
+      const { HostConfig } = await this.#api.inspectContainer(Id)
+      paths.add((HostConfig?.NetworkMode ?? '').replace(/^ns:/, ''))
+    }
+    return paths
+  }
+
+  async clear(): Promise<void> {
+    this.#planned.clear()
+    for (const id of await this.#namespaces.taskIds()) await this.#namespaces.remove(id)
+    await this.#onNode.clear()
+  }
+
+  endpoints(taskId: string): readonly LocalEndpoint[] {
+    return this.#dataPath.endpoints().filter((endpoint) => endpoint.taskId === taskId)
+  }
+
+  async noteListening(taskId: string): Promise<void> {
+    await this.#dataPath.noteListening(taskId)
+  }
+
+  isIsolated(task: AssignedTask): boolean {
+    return isIsolated(task, this.#dataPath)
+  }
+
+  async problem(signal: AbortSignal): Promise<string | undefined> {
+    this.#isRootless ??= this.#api.info().then(
+      ({ SecurityOptions }) => SecurityOptions?.includes('name=rootless') === true,
+      (error: unknown) => {
+        this.#isRootless = undefined
+        throw error
+      },
+    )
+    return (await abortable(signal, this.#isRootless)) ? rootlessProblem : undefined
+  }
+
+  async #build(task: AssignedTask, signal: AbortSignal): Promise<void> {
+    this.#planned.add(task.id)
+    const dnsServers = userDnsServers(task)
+    const built = this.#namespaces.build({
+      taskId: task.id,
+      networks: overlayNetworks(task).map(({ network, addresses }) => ({
+        network: dataPathNetwork(network),
+        addresses,
+      })),
+      isPublished: isPublished(task),
+      hostPorts: hostPorts(task).map(wantedPort),
+      ...(dnsServers.length > 0 && { dnsServers }),
+    })
+    try {
+      await abortable(signal, built)
+    } catch (error) {
+      if (signal.aborted) throw error
+      throw new TaskError(`cannot create the network of task ${task.id}: ${errorText(error)}`, {
+        cause: error,
+      })
+    }
+  }
+}
+
+const isAttached = (task: AssignedTask): boolean => overlayNetworks(task).length > 0 || isPublished(task)
+
+function wantedPort({
+  Protocol = 'tcp',
+  TargetPort = 0,
+  PublishedPort = 0,
+}: ReturnType<typeof hostPorts>[number]): WantedHostPort {
+  const protocol = Protocol === 'udp' || Protocol === 'sctp' ? Protocol : 'tcp'
+  return { protocol, containerPort: TargetPort, from: PublishedPort, to: PublishedPort }
+}

@@ -1,0 +1,42 @@
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import type { DataPath } from '../dataplane/interface.js'
+import { DockerEngine, SimulatedEngine, type HostEngine } from '../engine/index.js'
+import type { Env } from '../../env/env.js'
+import { SwarmError } from '../../model/errors.js'
+import { DockerExecutor } from './dockerd/executor.js'
+import { parseGenericResources } from './generic-resources.js'
+import type { Executor } from './interface.js'
+import { DockerConfigCredentials } from './registry/docker-config.js'
+import { SimExecutor } from './sim/executor.js'
+import type { SocketMounts } from './socket-mounts/index.js'
+
+export * from './interface.js'
+export { DockerExecutor, type DockerExecutorOptions } from './dockerd/executor.js'
+export { SimExecutor } from './sim/executor.js'
+
+export interface ExecutorOptions {
+  readonly hostname: string
+  /** Engine labels, `key=value`. */
+  readonly labels: readonly string[]
+  /** `KIND=VALUE` */
+  readonly genericResources: readonly string[]
+  readonly dataRoot: string
+  /** The network between the nodes. Absent: this node is not part of it. */
+  readonly dataPath?: DataPath
+  /** Absent: tasks that mount the engine's socket reach the engine. */
+  readonly socketMounts?: SocketMounts | undefined
+}
+
+/** The executor that runs tasks on `engine`. */
+export function createExecutor(env: Env, engine: HostEngine, options: ExecutorOptions): Executor {
+  const genericResources = parseGenericResources(options.genericResources)
+  if (engine instanceof SimulatedEngine) return new SimExecutor(engine.world, { genericResources })
+  if (engine instanceof DockerEngine) {
+    const preferOfflineImage = process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] === '1'
+    const configFolder = process.env['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
+    const credentials = new DockerConfigCredentials(env, join(configFolder, 'config.json'))
+    return new DockerExecutor(env, engine, { ...options, genericResources, preferOfflineImage, credentials })
+  }
+  throw new SwarmError('Unimplemented', `no executor for ${engine.description}`)
+}

@@ -1,0 +1,85 @@
+import { simEngineVersion, type SimWorld } from '../../engine/sim/world.js'
+import type { GenericResource, NodeDescription } from '../../../model/spec/index.js'
+import { nodeIdLabel, taskIdLabel } from '../container-config.js'
+import { parseLabels } from '../generic-resources.js'
+import type { AssignedTask, Controller, Dependencies, Executor, NetworkPlan } from '../interface.js'
+import { SimController } from './controller.js'
+import { joinNetworks, leaveNetworks } from './networks.js'
+
+const plugins = [
+  ...['awslogs', 'fluentd', 'gcplogs', 'gelf', 'journald', 'json-file', 'local', 'splunk', 'syslog'].map(
+    (Name) => ({ Type: 'Log', Name }),
+  ),
+  ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((Name) => ({ Type: 'Network', Name })),
+  { Type: 'Volume', Name: 'local' },
+]
+
+/** Runs tasks in a simulated world. Closing it leaves the world as it is. */
+export class SimExecutor implements Executor {
+  readonly #world: SimWorld
+  readonly #genericResources: readonly GenericResource[]
+
+  constructor(world: SimWorld, options: { readonly genericResources?: readonly GenericResource[] } = {}) {
+    this.#world = world
+    this.#genericResources = options.genericResources ?? []
+  }
+
+  describe(): Promise<NodeDescription> {
+    const { hostname, cpus, memoryBytes, labels = [] } = this.#world.options
+    return Promise.resolve({
+      Hostname: hostname,
+      Platform: { Architecture: 'x86_64', OS: 'linux' },
+      Resources: {
+        NanoCPUs: Math.round(cpus * 1e9),
+        MemoryBytes: memoryBytes,
+        ...(this.#genericResources.length > 0 && { GenericResources: this.#genericResources }),
+      },
+      Engine: { EngineVersion: simEngineVersion, Labels: parseLabels(labels), Plugins: plugins },
+    })
+  }
+
+  controller(task: AssignedTask, dependencies: Dependencies): Controller {
+    return new SimController(this.#world, task, dependencies)
+  }
+
+  listTaskContainers(nodeId: string): Promise<readonly { taskId: string; containerId: string }[]> {
+    return Promise.resolve(
+      this.#world
+        .containers()
+        .filter(({ make }) => make.labels[nodeIdLabel] === nodeId && make.labels[taskIdLabel] !== undefined)
+        .map(({ id, make }) => ({ taskId: make.labels[taskIdLabel] ?? '', containerId: id })),
+    )
+  }
+
+  removeTaskContainer(containerId: string): Promise<void> {
+    const container = this.#world.find(containerId)
+    if (container !== undefined) {
+      this.#world.remove(container, { force: true, volumes: true })
+      leaveNetworks(this.#world, container.make.networks)
+    }
+    return Promise.resolve()
+  }
+
+  onRunning(listener: (taskId: string) => void): () => void {
+    return this.#world.onStart(({ make }) => {
+      const taskId = make.labels[taskIdLabel]
+      if (taskId !== undefined) listener(taskId)
+    })
+  }
+
+  planNetworks(attachment: AssignedTask): Promise<NetworkPlan> {
+    return Promise.resolve(joinNetworks(this.#world, attachment))
+  }
+
+  releaseNetworks(attachment: AssignedTask): Promise<void> {
+    leaveNetworks(
+      this.#world,
+      attachment.networks.map(({ network }) => network.spec.Name ?? ''),
+    )
+    return Promise.resolve()
+  }
+
+  close(): Promise<void> {
+    return Promise.resolve()
+  }
+}

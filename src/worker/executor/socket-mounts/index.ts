@@ -1,0 +1,173 @@
+import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs'
+import { chmod, chown, mkdir, realpath, rmdir, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { mountsShape } from '../../engine/answers.js'
+import { dockerSocket } from '../../../model/docker-socket.js'
+import type { DockerEngine } from '../../engine/index.js'
+import type { ContainerCreateBody } from '../../engine/types.js'
+import { isListening, pathThrough } from '../../../env/detached.js'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { errorText, isPassing, SwarmError } from '../../../model/errors.js'
+import { renewDeadMounts } from './dead-mounts.js'
+import { startRelay } from './relay.js'
+import {
+  bindSources,
+  mapBindSources,
+  mountsFolder,
+  relaySocket,
+  relaySource,
+  upstreamSocket,
+  userSource,
+} from './sources.js'
+
+const checkIntervalMs = 2000
+
+/**
+ * Gives Skep's API to containers that mount the socket of the engine or of skepd. They get the socket of a relay
+ * instead: a process that outlives skepd, because a mounted socket file dies with its listener.
+ */
+export class SocketMounts {
+  readonly #env: Env
+  readonly #dataRoot: string
+  readonly #folder: string
+  readonly #folderFd: number
+  readonly #apiSockets: readonly string[]
+  /** The paths that have a relay, as users gave them. */
+  readonly #sources = new Set<string>()
+  readonly #queue = new SerialQueue()
+  #engine: DockerEngine | undefined
+  #mayHaveDeadMounts = true
+  #isClosed = false
+
+  private constructor(env: Env, dataRoot: string, apiSockets: readonly string[]) {
+    this.#env = env
+    this.#dataRoot = dataRoot
+    this.#apiSockets = apiSockets
+    this.#folder = join(dataRoot, mountsFolder)
+    mkdirSync(this.#folder, { recursive: true, mode: 0o710 })
+    this.#folderFd = openSync(this.#folder, 'r')
+    for (const entry of readdirSync(this.#folder, { withFileTypes: true }))
+      if (entry.isDirectory()) this.#sources.add(userSource(join(this.#folder, entry.name, relaySocket)))
+  }
+
+  /**
+   * Starts the relays that ran before a reboot, and supervises all relays. Call it before the engine starts.
+   * @param apiSockets the paths on which skepd serves its API.
+   */
+  static async open(env: Env, dataRoot: string, apiSockets: readonly string[]): Promise<SocketMounts> {
+    const mounts = new SocketMounts(env, dataRoot, apiSockets)
+    await mounts.#supervise()
+    return mounts
+  }
+
+  /** skepd must serve its API here. The path is valid only in this process. */
+  get upstreamPath(): string {
+    return pathThrough(this.#folderFd, upstreamSocket)
+  }
+
+  /** Whether a container of this node has ever mounted a relay. */
+  get isUsed(): boolean {
+    return this.#sources.size > 0
+  }
+
+  /** Until this call, `redirect` changes nothing. */
+  useEngine(engine: DockerEngine): void {
+    this.#engine = engine
+  }
+
+  /**
+   * Points a new container's mounts of an API socket at relays, and starts these.
+   * @returns `body` itself if it has no such mount.
+   * @throws {SwarmError} Unknown if a relay cannot start.
+   */
+  async redirect<T extends Pick<ContainerCreateBody, 'HostConfig'>>(body: T): Promise<T> {
+    const engine = this.#engine
+    const hostConfig = body.HostConfig ?? {}
+    // The engine refuses malformed mounts, in its own words.
+    const sources = mountsShape.fits(hostConfig) ? bindSources(hostConfig) : []
+    if (engine === undefined || sources.length === 0) return body
+    const sockets = [engine.socketPath, ...this.#apiSockets]
+    // Stack files name Docker's path also on a host with Podman. If another engine listens there, they mean that one.
+    if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
+    const known = await Promise.all(sockets.map(resolveLinks))
+    const relays = new Map<string, string>()
+    for (const source of sources) {
+      if (!known.includes(await resolveLinks(source))) continue
+      await this.#ensureRelay(source)
+      // With `--userns-remap`, the container's root must reach the socket.
+      await chownIfAllowed(this.#folder, { uid: -1, gid: engine.containerRoot.gid })
+      relays.set(source, relaySource(this.#dataRoot, source))
+    }
+    if (relays.size === 0) return body
+    return { ...body, HostConfig: mapBindSources(hostConfig, (source) => relays.get(source) ?? source) }
+  }
+
+  /** The relays keep running. */
+  close(): void {
+    this.#isClosed = true
+    closeSync(this.#folderFd)
+  }
+
+  async #supervise(): Promise<void> {
+    if (this.#isClosed) return
+    try {
+      for (const source of this.#sources) await this.#ensureRelay(source)
+      if (this.#mayHaveDeadMounts && this.isUsed && this.#engine !== undefined) {
+        this.#mayHaveDeadMounts = false
+        await renewDeadMounts(this.#env, this.#engine)
+      }
+    } catch (error) {
+      this.#mayHaveDeadMounts = true
+      const level = isPassing(error) ? 'debug' : 'warn'
+      this.#env.log[level]({ err: errorText(error) }, "could not check the containers' API sockets; retrying")
+    }
+    this.#env.after(checkIntervalMs, () => void this.#supervise())
+  }
+
+  async #ensureRelay(source: string): Promise<void> {
+    try {
+      await this.#queue.run(() => this.#reconcile(source))
+    } catch (error) {
+      const text = `cannot serve the API to containers that mount ${source}: ${errorText(error)}`
+      throw new SwarmError('Unknown', text, { cause: error })
+    }
+  }
+
+  /** Starts the relay of `source` unless it runs, and gives its socket the owner and mode of the original. */
+  async #reconcile(source: string): Promise<void> {
+    const path = relaySource(this.#dataRoot, source)
+    // At boot the original may not exist yet. Then the previous relay's socket has the right values.
+    const desired = (await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 }
+    if (!(await isListening(path))) {
+      await mkdir(dirname(path), { recursive: true })
+      // An engine creates a folder if the source of a mount is missing.
+      if ((await statIfPresent(path))?.isDirectory()) await rmdir(path)
+      await startRelay(this.#env, dirname(path))
+      this.#env.log.info({ source }, 'started the relay for containers that mount this socket')
+      this.#sources.add(source)
+      this.#mayHaveDeadMounts = true
+    }
+    const { uid, gid, mode } = await stat(path)
+    if (uid !== desired.uid || gid !== desired.gid) await chownIfAllowed(path, desired)
+    if (mode !== desired.mode) await chmod(path, desired.mode)
+  }
+}
+
+const statIfPresent = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined)
+
+async function statSocket(path: string): Promise<Stats | undefined> {
+  const found = await statIfPresent(path)
+  return found?.isSocket() ? found : undefined
+}
+
+/** As `realpath`, but the end of the path need not exist. */
+function resolveLinks(path: string): Promise<string> {
+  return realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)))
+}
+
+/** A user other than root cannot give a file away, and can choose only among their own groups. */
+async function chownIfAllowed(path: string, { uid, gid }: Pick<Stats, 'uid' | 'gid'>): Promise<void> {
+  if (process.getuid?.() === 0) await chown(path, uid, gid)
+  else if (process.getgroups?.().includes(gid)) await chown(path, -1, gid)
+}

@@ -1,0 +1,19 @@
+import { fileURLToPath } from 'node:url'
+import { startDetached } from '../../../env/detached.js'
+import type { Env } from '../../../env/env.js'
+
+/** Beside this file, and beside the bundled program. */
+const program = fileURLToPath(new URL('./relay-main.js', import.meta.url))
+
+/**
+ * Starts a relay in `folder`, and waits until it listens. It ends when its socket is deleted or replaced.
+ * @throws {Error} with the relay's output if it cannot start.
+ */
+export function startRelay(env: Env, folder: string): Promise<void> {
+  return startDetached(env, {
+    name: 'relay',
+    description: 'API socket of Skep for containers',
+    args: [program],
+    cwd: folder,
+  })
+}

@@ -1,0 +1,37 @@
+import { readFileSync } from 'node:fs'
+import { errorText, isPassing } from '../../../model/errors.js'
+import { writeFully } from './format.js'
+import { temporaryFailure } from './limits.js'
+import { pack } from './pack.js'
+import { unpack } from './unpack.js'
+import { measure } from './walk.js'
+
+// The process that reads and writes trees of files for skepd: `pack DIR`, `unpack DIR` or `measure`. See `process.ts`.
+// It avoids `process.stdin` and `process.stdout`, which would make the descriptors non-blocking.
+
+const [stdin, stdout] = [0, 1]
+const [command, directory = ''] = process.argv.slice(2)
+const root = Buffer.from(directory).toString('latin1')
+
+function printSizes(): void {
+  for (const path of readFileSync(stdin, 'latin1').split('\0')) {
+    let size = ''
+    try {
+      size = String(measure(path))
+    } catch {
+      // An empty line tells skepd that this size is unknown.
+    }
+    writeFully(stdout, Buffer.from(`${size}\n`))
+  }
+}
+
+// Without a handler, SIGUSR1 opens the debugger of Node.js.
+process.on('SIGUSR1', () => undefined)
+try {
+  if (command === 'pack') pack(root, stdout)
+  else if (command === 'unpack') unpack(stdin, root)
+  else printSizes()
+} catch (error) {
+  console.error(errorText(error))
+  process.exitCode = isPassing(error) ? temporaryFailure : 1
+}

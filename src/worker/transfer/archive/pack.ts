@@ -1,0 +1,122 @@
+import { createCipheriv, createHash } from 'node:crypto'
+import { closeSync, constants, openSync, readlinkSync, readSync } from 'node:fs'
+import { errorText } from '../../../model/errors.js'
+import { blockBytes, writeRecord, type ArchiveRecord, type ArchiveEntry } from './format.js'
+import { bytesOf, dataRanges, readAttributes } from './syscalls.js'
+import { sharedInode, walk, type Visit } from './walk.js'
+
+/** `data` is valid only during the call. */
+type Emit = (record: ArchiveRecord, data?: Buffer) => void
+
+/** Writes the archive of a tree. If the tree is unreadable or changes meanwhile, the archive ends with an error. */
+export function pack(root: string, fd: number): void {
+  try {
+    const before = changeTimes(root)
+    const checksum = scan(root, (record, data) => writeRecord(fd, record, data))
+    if (changeTimes(root) !== before) {
+      throw new Error('files changed during the copy: stop the program that writes to the volume')
+    }
+    writeRecord(fd, { type: 'end', checksum })
+  } catch (error) {
+    writeRecord(fd, { type: 'error', message: errorText(error) })
+  }
+}
+
+function changeTimes(root: string): string {
+  const hash = createHash('sha256')
+  for (const { stats } of walk(root)) hash.update(`${stats.ino} ${stats.ctimeNs} ${stats.size}\n`)
+  return hash.digest('hex')
+}
+
+/** Reads a whole tree, and returns the checksum of its names, metadata, hard links and contents. */
+export function scan(root: string, emit: Emit = () => undefined): string {
+  const checksum = new Checksum()
+  const linkIds = new Map<string, number>()
+  let count = 0
+  for (const visit of walk(root)) {
+    const inode = sharedInode(visit.stats)
+    const linkId = inode === undefined ? undefined : linkIds.get(inode)
+    if (linkId !== undefined) {
+      const link = { type: 'link', depth: visit.depth, name: visit.name, linkId } as const
+      checksum.add(link)
+      emit(link)
+      continue
+    }
+    const entry = entryOf(visit)
+    // The checksum leaves out `linkId`, because a file's other names may be outside the tree.
+    checksum.add(entry)
+    emit(inode === undefined ? entry : { ...entry, linkId: count })
+    if (inode !== undefined) linkIds.set(inode, count)
+    if (entry.size > 0) scanContent(visit.path, checksum, emit)
+    count++
+  }
+  return checksum.digest()
+}
+
+function entryOf({ path, name, depth, stats }: Visit): ArchiveEntry {
+  return {
+    type: 'entry',
+    depth,
+    name,
+    mode: Number(stats.mode),
+    uid: Number(stats.uid),
+    gid: Number(stats.gid),
+    mtimeNs: String(stats.mtimeNs),
+    // Each host labels its own files.
+    attributes: readAttributes(path).filter(([attribute]) => attribute !== 'security.selinux'),
+    size: stats.isFile() ? Number(stats.size) : 0,
+    device: Number(stats.rdev),
+    target: stats.isSymbolicLink() ? readlinkSync(bytesOf(path), 'latin1') : '',
+  }
+}
+
+const buffer = Buffer.alloc(blockBytes)
+const zeros = Buffer.alloc(blockBytes)
+
+/** File systems place holes differently. So the checksum covers aligned blocks, and skips those with only zeros. */
+function scanContent(path: string, checksum: Checksum, emit: Emit): void {
+  const fd = openSync(bytesOf(path), constants.O_RDONLY | constants.O_NOFOLLOW)
+  try {
+    let blockStart = -blockBytes
+    for (const [start, end] of dataRanges(fd)) {
+      for (let offset = start; offset < end;) {
+        if (offset >= blockStart + blockBytes) {
+          blockStart = offset - (offset % blockBytes)
+          const block = readBlock(fd, blockStart)
+          if (!block.equals(zeros.subarray(0, block.length))) checksum.add({ blockStart }, block)
+        }
+        const data = buffer.subarray(offset - blockStart, end - blockStart)
+        emit({ type: 'data', offset, length: data.length }, data)
+        offset += data.length
+      }
+    }
+  } finally {
+    closeSync(fd)
+  }
+}
+
+function readBlock(fd: number, offset: number): Buffer {
+  for (let length = 0; ;) {
+    const count = readSync(fd, buffer, length, blockBytes - length, offset + length)
+    if (count === 0) return buffer.subarray(0, length)
+    length += count
+  }
+}
+
+/**
+ * GMAC with a fixed key: a 128-bit checksum that is several times faster than SHA-256. It only has to detect
+ * accidents, because TLS protects the transfer, and the source decides on the content anyway.
+ */
+class Checksum {
+  readonly #gmac = createCipheriv('aes-128-gcm', Buffer.alloc(16), Buffer.alloc(12))
+
+  add(header: object, data?: Buffer): void {
+    this.#gmac.setAAD(Buffer.from(JSON.stringify(header)))
+    if (data !== undefined) this.#gmac.setAAD(data)
+  }
+
+  digest(): string {
+    this.#gmac.final()
+    return this.#gmac.getAuthTag().toString('hex')
+  }
+}

@@ -1,0 +1,164 @@
+import {
+  chmodSync,
+  closeSync,
+  constants,
+  ftruncateSync,
+  lchownSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  rmSync,
+  statfsSync,
+  symlinkSync,
+} from 'node:fs'
+import { dirname } from 'node:path'
+import { errorText } from '../../../model/errors.js'
+import { ArchiveReader, malformed, writeFully, type ArchiveEntry } from './format.js'
+import { reservedBytes } from './limits.js'
+import { scan } from './pack.js'
+import {
+  bytesOf,
+  makeSpecialFile,
+  setTimes,
+  startWriteback,
+  syncFileSystem,
+  writeAttribute,
+} from './syscalls.js'
+
+const { S_IFMT, S_IFDIR, S_IFREG, S_IFLNK } = constants
+
+/** Gigabytes of unwritten pages would delay every fsync on the disk, including those of the Raft log. */
+const writebackBytes = 8 * 1024 * 1024
+/** The least space that an entry or a write is assumed to take. */
+const pageBytes = 4096
+
+/**
+ * Replaces the directory `root` with an untrusted archive, verifies it by reading it again, and flushes it to disk.
+ * @throws {SwarmError} Unavailable if the archive ends early.
+ * @throws {Error} for any other failure. The caller must delete the incomplete tree.
+ */
+export function unpack(fd: number, root: string): void {
+  rmSync(bytesOf(root), { recursive: true, force: true })
+  // `syncfs` reports the write errors that happened after its descriptor was opened.
+  const parent = openSync(bytesOf(dirname(root)), 'r')
+  try {
+    if (extract(new ArchiveReader(fd), root) !== scan(root)) {
+      throw new Error('verification failed: the copy differs from the source')
+    }
+    syncFileSystem(parent)
+  } finally {
+    closeSync(parent)
+  }
+}
+
+/** Returns the source's checksum. */
+function extract(reader: ArchiveReader, root: string): string {
+  const tree = new TreeWriter(root)
+  for (;;) {
+    const record = reader.record()
+    switch (record.type) {
+      case 'entry':
+        tree.create(record)
+        break
+      case 'link':
+        tree.link(record, record.linkId)
+        break
+      case 'data':
+        tree.write(reader.bytes(record.length), record.offset)
+        break
+      case 'error':
+        throw new Error(`the source reports: ${record.message}`)
+      case 'end':
+        tree.closeFrom(0)
+        return record.checksum
+    }
+  }
+}
+
+type Position = Pick<ArchiveEntry, 'depth' | 'name'>
+
+/**
+ * Cannot write outside its root. Every parent is a directory that it has created itself. Creating an entry fails if
+ * the name exists, so nothing can turn into a symbolic link later.
+ */
+class TreeWriter {
+  readonly #root: string
+  /** The latest entry and its ancestors, by depth. */
+  readonly #open: { readonly path: string; readonly entry: ArchiveEntry; readonly fd: number | undefined }[] =
+    []
+  readonly #linkPaths = new Map<number, string>()
+  #uncheckedBytes = 0
+
+  constructor(root: string) {
+    this.#root = root
+  }
+
+  create(entry: ArchiveEntry): void {
+    const type = entry.mode & S_IFMT
+    const path = entry.depth === 0 && type === S_IFDIR ? this.#root : this.#enter(entry)
+    let fd: number | undefined
+    if (type === S_IFDIR) mkdirSync(bytesOf(path), 0o700)
+    else if (type === S_IFREG) fd = openSync(bytesOf(path), 'wx', 0o600)
+    else if (type === S_IFLNK) symlinkSync(bytesOf(entry.target), bytesOf(path))
+    else makeSpecialFile(path, type, entry.device)
+    this.#open.push({ path, entry, fd })
+    if (entry.linkId !== undefined) this.#linkPaths.set(entry.linkId, path)
+  }
+
+  link(position: Position, linkId: number): void {
+    const existing = this.#linkPaths.get(linkId)
+    if (existing === undefined) throw malformed('a hard link has no file')
+    linkSync(bytesOf(existing), bytesOf(this.#enter(position)))
+  }
+
+  write(data: Buffer, offset: number): void {
+    const fd = this.#open.at(-1)?.fd
+    if (fd === undefined) throw malformed('data has no file')
+    writeFully(fd, data, offset)
+    if (this.#account(data.length)) startWriteback(fd)
+  }
+
+  /** Metadata comes last, because writes change times and clear capabilities, and children inherit default ACLs. */
+  closeFrom(depth: number): void {
+    for (const { path, entry, fd } of this.#open.splice(depth).toReversed()) {
+      if (fd !== undefined) {
+        ftruncateSync(fd, entry.size)
+        closeSync(fd)
+      }
+      setMetadata(path, entry)
+    }
+  }
+
+  /** Returns the path for a new entry. */
+  #enter({ depth, name }: Position): string {
+    const parent = this.#open[depth - 1]
+    if (parent === undefined || (parent.entry.mode & S_IFMT) !== S_IFDIR) {
+      throw malformed('an entry has no directory')
+    }
+    this.closeFrom(depth)
+    this.#account(pageBytes)
+    return `${parent.path}/${name}`
+  }
+
+  /** Checks the free space after every `writebackBytes`, and returns true then. */
+  #account(bytes: number): boolean {
+    this.#uncheckedBytes += Math.max(bytes, pageBytes)
+    if (this.#uncheckedBytes < writebackBytes) return false
+    this.#uncheckedBytes = 0
+    const { bavail, bsize } = statfsSync(bytesOf(this.#root))
+    if (bavail * bsize < reservedBytes) throw new Error('the disk is almost full')
+    return true
+  }
+}
+
+function setMetadata(path: string, { uid, gid, mode, attributes, mtimeNs }: ArchiveEntry): void {
+  try {
+    // The owner comes first, because changing it clears the setuid bit and capabilities.
+    lchownSync(bytesOf(path), uid, gid)
+    for (const [name, value] of attributes) writeAttribute(path, name, value)
+    if ((mode & S_IFMT) !== S_IFLNK) chmodSync(bytesOf(path), mode & ~S_IFMT)
+    setTimes(path, BigInt(mtimeNs))
+  } catch (error) {
+    throw new Error(`cannot set the metadata of ${path}: ${errorText(error)}`, { cause: error })
+  }
+}

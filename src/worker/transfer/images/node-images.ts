@@ -1,0 +1,159 @@
+import { Readable } from 'node:stream'
+import type { HostEngine } from '../../engine/index.js'
+import { writeTar } from '../../engine/tar.js'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SerialQueue } from '../../../env/serial-queue.js'
+import { errorText } from '../../../model/errors.js'
+import { localImageTag, type FoundImage } from '../../../model/local-images.js'
+import { handle, type CallContext, type Handler } from '../../../wire/transfer/calls.js'
+import { configDigestIn, verifiedImage } from './archive.js'
+import { EngineImages, type ListedImage } from './engine-images.js'
+import { imageCalls } from '../../../wire/transfer/image-calls.js'
+import { planRemoval, taggedDigest, type Removal } from './removal.js'
+
+/** A sweep's list of used images may be older than a deployment that is being committed. */
+const recentUseMs = 30_000
+const exportTimeoutMs = 10 * 60_000
+
+/** This node's local images: finds them for the API, and serves the leader's calls. */
+export class NodeImages {
+  readonly handlers: readonly Handler[] = [
+    handle(imageCalls.check, async ({ digest }) => ({ result: await this.#check(digest) })),
+    handle(imageCalls.send, async ({ digest }, { signal }) => ({
+      result: null,
+      output: await this.save(digest, signal),
+    })),
+    handle(imageCalls.receive, async ({ digest }, context) => {
+      await this.#receive(digest, context)
+      return { result: null }
+    }),
+    handle(imageCalls.sweep, async ({ used }) => ({ result: await this.#sweep(new Set(used)) })),
+  ]
+
+  readonly #env: Env
+  readonly #images: EngineImages
+  /** A removal must not fall between the look at an image and its tag. */
+  readonly #tagging = new SerialQueue()
+  /** By image ID. On the containerd store, only an export of the whole image shows its config. */
+  readonly #configDigests = new Map<string, string>()
+  /** By digest, in monotonic ms. */
+  readonly #lastUseMs = new Map<string, number>()
+  /** By image ID, in monotonic ms. */
+  #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
+
+  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
+    this.#env = env
+    this.#images = new EngineImages(engine)
+  }
+
+  /**
+   * Looks up a tag or an ID.
+   * @param keep adds Skep's tag, which makes this node a holder.
+   * @throws {SwarmError} as `EngineImages`.
+   */
+  async find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined> {
+    const image = await this.#images.inspect(reference)
+    if (image === undefined) return undefined
+    this.#unused.delete(image.id)
+    const digest = await this.#configDigestOf(image.id)
+    this.#noteUse(digest)
+    if (keep) await this.#tagging.run(() => this.#images.tag(image.id, localImageTag(digest)))
+    return { digest, platform: image.platform }
+  }
+
+  /**
+   * The archive of an image. Only images with Skep's tag can leave the node.
+   * @throws {SwarmError} as `EngineImages`.
+   */
+  async save(digest: string, signal: AbortSignal): Promise<Readable> {
+    const archive = await this.#images.save(localImageTag(digest), signal)
+    return archive instanceof Readable ? archive : Readable.from(archive, { objectMode: false })
+  }
+
+  async #configDigestOf(id: string): Promise<string> {
+    if (await this.#images.usesConfigDigestsAsIds()) return id
+    const digest =
+      this.#configDigests.get(id) ??
+      (await withDeadline(this.#env, exportTimeoutMs, async (signal) =>
+        configDigestIn(await this.#images.save(id, signal)),
+      ))
+    this.#configDigests.set(id, digest)
+    return digest
+  }
+
+  /** Whether this node has the image. A user may have brought it here, so it may lack Skep's tag. */
+  #check(digest: string): Promise<boolean> {
+    this.#noteUse(digest)
+    return this.#tagging.run(async () => {
+      if ((await this.#images.inspect(localImageTag(digest))) !== undefined) return true
+      if ((await this.#images.inspect(digest))?.id !== digest) return false
+      await this.#images.tag(digest, localImageTag(digest))
+      return true
+    })
+  }
+
+  async #receive(digest: string, { input, signal }: CallContext): Promise<void> {
+    const [tag, copyTag] = [localImageTag(digest), localImageTag(digest, 'copy')]
+    // The tunnel must stay open for the response.
+    const chunks = input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
+    const archive = writeTar(verifiedImage(chunks, digest, [copyTag]))
+    // `errored` keeps it for the catch below.
+    archive.on('error', () => undefined)
+    try {
+      await this.#images.load(archive, signal)
+    } catch (error) {
+      // The engine only knows that the upload broke off.
+      throw archive.errored ?? error
+    } finally {
+      archive.destroy()
+    }
+    this.#noteUse(digest)
+    // Tasks wait for this tag. The containerd store shows the tags of an archive before it has unpacked the layers.
+    await this.#tagging.run(() => this.#images.tag(copyTag, tag))
+  }
+
+  /** Removes what the swarm no longer needs. @returns the digests of the images that stay. */
+  async #sweep(used: ReadonlySet<string>): Promise<string[]> {
+    const nowMs = this.#env.monotonicMs()
+    for (const [digest, atMs] of this.#lastUseMs)
+      if (nowMs - atMs >= recentUseMs) this.#lastUseMs.delete(digest)
+    const images = await this.#images.list()
+    const ids = new Set(images.map(({ id }) => id))
+    for (const id of this.#configDigests.keys()) if (!ids.has(id)) this.#configDigests.delete(id)
+    this.#unused = new Map([...this.#unused].filter(([id]) => ids.has(id)))
+    const held: string[] = []
+    for (const image of images) {
+      const digest = taggedDigest(image)
+      const removal = used.has(digest ?? image.id) ? undefined : planRemoval(image)
+      if (removal === undefined) this.#unused.delete(image.id)
+      else if (await this.#tagging.run(() => this.#removeIfDue(image, removal))) continue
+      if (digest !== undefined && image.tags.includes(localImageTag(digest))) held.push(digest)
+    }
+    return held
+  }
+
+  async #removeIfDue(image: ListedImage, { graceMs, addTag, remove }: Removal): Promise<boolean> {
+    const { id, tags } = image
+    const nowMs = this.#env.monotonicMs()
+    const lastTagTime = (await this.#images.inspect(id))?.lastTagTime ?? ''
+    const known = this.#unused.get(id)
+    const sinceMs = known?.lastTagTime === lastTagTime ? known.sinceMs : nowMs
+    this.#unused.set(id, { sinceMs, lastTagTime })
+    if (nowMs - sinceMs < graceMs || this.#lastUseMs.has(taggedDigest(image) ?? id)) return false
+    try {
+      if (addTag !== undefined) await this.#images.tag(id, addTag)
+      for (const reference of remove) await this.#images.remove(reference)
+    } catch (error) {
+      // Other images may be built on this one. The next sweep tries again.
+      this.#env.log.debug({ image: id, err: errorText(error) }, 'cannot remove an unused image')
+      return false
+    }
+    this.#env.log.info({ image: id, tags }, 'released an image that no revision uses')
+    return true
+  }
+
+  #noteUse(digest: string): void {
+    this.#lastUseMs.set(digest, this.#env.monotonicMs())
+  }
+}

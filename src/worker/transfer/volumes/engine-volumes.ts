@@ -1,0 +1,94 @@
+import { basename } from 'node:path'
+import {
+  containersShape,
+  infoShape,
+  readAnswer,
+  volumeShape,
+  volumesShape,
+  type EngineVolume,
+} from '../../engine/answers.js'
+import type { EngineRequest, HostEngine } from '../../engine/index.js'
+import { SwarmError } from '../../../model/errors.js'
+
+export interface VolumeUser {
+  readonly name: string
+  readonly isTask: boolean
+  readonly isRunning: boolean
+  readonly volumes: readonly string[]
+}
+
+/** Whether the files are in an ordinary folder of the engine. Only Podman's options for the owner leave it so. */
+export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
+  const isOwner = ([key, value]: [string, string]) =>
+    key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
+  return Driver === 'local' && Object.entries(Options ?? {}).every(isOwner)
+}
+
+const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'dead'])
+
+/** The engine's volume API. Methods throw a `SwarmError`: Unavailable without an engine, Unknown if it refuses. */
+export class EngineVolumes {
+  readonly #engine: Pick<HostEngine, 'call' | 'kind'>
+
+  constructor(engine: Pick<HostEngine, 'call' | 'kind'>) {
+    this.#engine = engine
+  }
+
+  async list(): Promise<readonly EngineVolume[]> {
+    const { body } = await this.#call({ method: 'GET', path: '/volumes' })
+    return readAnswer(volumesShape, 'GET /volumes', body).Volumes ?? []
+  }
+
+  /** Searches the list, because Podman's `GET /volumes/NAME` also accepts the start of a name. */
+  async find(name: string): Promise<EngineVolume | undefined> {
+    return (await this.list()).find(({ Name }) => Name === name)
+  }
+
+  /** Creates the volume unless it exists. */
+  async ensure(Name: string, Labels: EngineVolume['Labels']): Promise<EngineVolume> {
+    const existing = await this.find(Name)
+    if (existing !== undefined) return existing
+    // Unless a volume has this option, Podman resets the owner and mode of its root at the first mount.
+    const DriverOpts = this.#engine.kind === 'podman' ? { o: 'uid=0' } : {}
+    const { body } = await this.#call({
+      method: 'POST',
+      path: '/volumes/create',
+      body: { Name, Labels, DriverOpts },
+    })
+    return readAnswer(volumeShape, 'POST /volumes/create', body)
+  }
+
+  async remove(name: string): Promise<void> {
+    if ((await this.find(name)) !== undefined)
+      await this.#call({ method: 'DELETE', path: `/volumes/${name}` })
+  }
+
+  async users(): Promise<readonly VolumeUser[]> {
+    const { body } = await this.#call({ method: 'GET', path: '/containers/json?all=1' })
+    return readAnswer(containersShape, 'GET /containers/json', body).map((container) => ({
+      name: container.Names?.[0]?.slice(1) ?? container.Id,
+      isTask: container.Labels?.['com.docker.swarm.task.id'] !== undefined,
+      isRunning: !stoppedStates.has(container.State ?? ''),
+      volumes: (container.Mounts ?? []).flatMap(({ Name }) => Name ?? []),
+    }))
+  }
+
+  /** How the engine maps the users of containers to the owners of files. */
+  async userMapping(): Promise<string> {
+    if (this.#engine.kind === 'simulated') return 'simulated engine'
+    const { body } = await this.#call({ method: 'GET', path: '/info' })
+    const { SecurityOptions, DockerRootDir = '' } = readAnswer(infoShape, 'GET /info', body)
+    if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
+    // Docker's data root ends in `UID.GID` then.
+    return SecurityOptions?.includes('name=userns') === true
+      ? `userns-remap ${basename(DockerRootDir)}`
+      : 'none'
+  }
+
+  async #call(request: EngineRequest) {
+    const response = await this.#engine.call(request)
+    if (response.status < 300) return response
+    const reason = response.body.toString().trim()
+    throw new SwarmError('Unknown', `the engine refused ${request.method} ${request.path}: ${reason}`)
+  }
+}

@@ -1,0 +1,206 @@
+import type { Readable } from 'node:stream'
+import type { EngineVolume } from '../../engine/answers.js'
+import type { HostEngine } from '../../engine/index.js'
+import { withDeadline } from '../../../env/deadline.js'
+import type { Env } from '../../../env/env.js'
+import { SwarmError } from '../../../model/errors.js'
+import { byteText } from '../../../model/units.js'
+import { handle, type CallContext, type Handler } from '../../../wire/transfer/calls.js'
+import { EngineVolumes, isPlain } from './engine-volumes.js'
+import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/transfer/volume-calls.js'
+import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
+
+/** A list leaves out the sizes that take longer. */
+const measureTimeoutMs = 10_000
+
+type Copy = ArgsOf<'send'>
+
+const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)}-${name}`
+const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
+const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
+
+/** A node's part in listing and moving volumes. The only files that it ever deletes are those of staging volumes. */
+export class NodeVolumes {
+  readonly #env: Env
+  readonly #volumes: EngineVolumes
+  readonly #files: VolumeFiles
+  /** The latest call for each staging volume. */
+  readonly #calls = new Map<string, { readonly abort: AbortController; readonly done: Promise<unknown> }>()
+
+  readonly handlers: readonly Handler[] = [
+    handle(volumeCalls.list, async () => ({ result: await this.#list() })),
+    handle(volumeCalls.find, async (names) => ({ result: await this.#find(names) })),
+    handle(volumeCalls.checkSource, async ({ name }, { signal }) => ({
+      result: await this.#checkSource(name, signal),
+    })),
+    handle(volumeCalls.send, async ({ name }, { signal }) => ({
+      result: null,
+      output: await this.#send(name, signal),
+    })),
+    handle(volumeCalls.checkTarget, (args, context) =>
+      this.#alone(args, context, () => this.#checkTarget(args)),
+    ),
+    handle(volumeCalls.receive, (args, context) =>
+      this.#alone(args, context, (signal) => this.#receive(args, context.input, signal)),
+    ),
+    handle(volumeCalls.install, (args, context) => this.#alone(args, context, () => this.#install(args))),
+    handle(volumeCalls.cleanUp, (args, context) => this.#alone(args, context, () => this.#cleanUp(args))),
+  ]
+
+  constructor(env: Env, engine: Pick<HostEngine, 'call' | 'kind'>) {
+    this.#env = env
+    this.#volumes = new EngineVolumes(engine)
+    this.#files = engine.kind === 'simulated' ? simulatedFiles : hostFiles
+  }
+
+  async #list(): Promise<NodeVolume[]> {
+    const [volumes, users] = await Promise.all([this.#volumes.list(), this.#volumes.users()])
+    const paths = volumes.filter(isPlain).map(({ Mountpoint }) => Mountpoint)
+    const sizes = await withDeadline(this.#env, measureTimeoutMs, (signal) =>
+      this.#files.measure(paths, signal),
+    )
+    const sizeByPath = new Map(paths.map((path, at) => [path, sizes[at]]))
+    return volumes.map(({ Name, Driver, Mountpoint }) => {
+      const sizeBytes = sizeByPath.get(Mountpoint)
+      return {
+        name: Name,
+        driver: Driver,
+        ...(sizeBytes !== undefined && { sizeBytes }),
+        containers: users
+          .filter((user) => !user.isTask && user.volumes.includes(Name))
+          .map(({ name }) => name),
+      }
+    })
+  }
+
+  /** Which of the names are plain local volumes here. Unlike `#list`, it measures nothing. */
+  async #find(names: readonly string[]): Promise<string[]> {
+    const volumes = (await this.#volumes.list()).filter(isPlain)
+    return names.filter((name) => volumes.some(({ Name }) => Name === name))
+  }
+
+  /** Refuses a volume that cannot move. Its tasks still run at this point. */
+  async #checkSource(name: string, signal: AbortSignal) {
+    const { Mountpoint, Labels } = await this.#source(name)
+    await this.#mustBeUnused(name, { exceptByTasks: true })
+    const [sizeBytes] = await this.#files.measure([Mountpoint], signal)
+    if (sizeBytes === undefined) {
+      throw refusal(`cannot read ${Mountpoint}: skepd must run as root, on the same host as the engine`)
+    }
+    return { sizeBytes, labels: Labels ?? {}, userMapping: await this.#volumes.userMapping() }
+  }
+
+  /** Refuses a volume that cannot come here. Creates the staging volume, which keeps the labels. */
+  async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<null> {
+    const mapping = await this.#volumes.userMapping()
+    if (mapping !== args.userMapping || mapping === 'rootless') {
+      throw refusal(
+        `the files would get wrong owners (user mapping of the source: ${args.userMapping}; of the target: ${mapping})`,
+      )
+    }
+    await this.#volumeToReplace(args)
+    await this.#mustBeUnused(args.name, { exceptByTasks: true })
+    const staging = await this.#volumes.ensure(stagingName(args), args.labels)
+    const room = await this.#files.room(staging.Mountpoint)
+    if (room < args.sizeBytes) {
+      throw refusal(`the move needs ${byteText(args.sizeBytes)}, but the disk has room for ${byteText(room)}`)
+    }
+    return null
+  }
+
+  async #send(name: string, signal: AbortSignal): Promise<Readable> {
+    const { Mountpoint } = await this.#source(name)
+    await this.#mustBeUnused(name)
+    return this.#files.pack(Mountpoint, signal)
+  }
+
+  async #receive(copy: Copy, archive: Readable, signal: AbortSignal): Promise<null> {
+    await this.#files.stage(archive, (await this.#staging(copy)).Mountpoint, signal)
+    return null
+  }
+
+  /** Gives the verified copy its name. Files that had this name go into a backup volume. */
+  async #install(args: ArgsOf<'install'>): Promise<{ backup?: string }> {
+    const staging = await this.#staging(args)
+    const state = await this.#files.stateOf(staging.Mountpoint)
+    const backup = backupName(args)
+    if (state === 'incomplete') throw refusal(`volume ${staging.Name} has no verified copy`)
+    if (state === 'verified') {
+      await this.#mustBeUnused(args.name)
+      const old = await this.#volumeToReplace(args)
+      const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
+      // The directories are swapped, because the engine cannot remove a volume that stopped containers refer to.
+      if (old !== undefined)
+        await this.#files.setAside(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
+      await this.#files.install(staging.Mountpoint, Mountpoint)
+    } else if ((await this.#volumes.find(args.name)) === undefined) {
+      throw refusal(`volume ${args.name} was removed during the move`)
+    }
+    return (await this.#volumes.find(backup)) === undefined ? {} : { backup }
+  }
+
+  async #cleanUp(copy: Copy): Promise<null> {
+    await this.#volumes.remove(stagingName(copy))
+    return null
+  }
+
+  async #source(name: string): Promise<EngineVolume> {
+    const volume = await this.#findPlain(name)
+    if (volume === undefined)
+      throw refusal(`no such volume: ${name}. If you removed it, run \`skep volume forget ${name}\``)
+    return volume
+  }
+
+  async #staging(copy: Copy): Promise<EngineVolume> {
+    const volume = await this.#findPlain(stagingName(copy))
+    if (volume === undefined) throw refusal(`volume ${stagingName(copy)} was removed during the move`)
+    return volume
+  }
+
+  async #findPlain(name: string): Promise<EngineVolume | undefined> {
+    const volume = await this.#volumes.find(name)
+    if (volume === undefined || isPlain(volume)) return volume
+    throw refusal(`volume ${name} has another driver than local, or driver options, so Skep cannot copy it`)
+  }
+
+  /** This node's own volume of that name, if it has files. */
+  async #volumeToReplace({ name, replace }: ArgsOf<'install'>): Promise<EngineVolume | undefined> {
+    const volume = await this.#findPlain(name)
+    if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
+    if (replace) return volume
+    throw refusal(
+      `volume ${name} already exists and has files: add --replace, which keeps them under another name`,
+    )
+  }
+
+  async #mustBeUnused(name: string, { exceptByTasks = false } = {}): Promise<void> {
+    const users = (await this.#volumes.users()).filter(
+      ({ isRunning, isTask, volumes }) => isRunning && volumes.includes(name) && !(isTask && exceptByTasks),
+    )
+    if (users.length === 0) return
+    const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
+    // The agent is about to stop a task's container. Nothing stops a standalone one.
+    if (users.every(({ isTask }) => isTask)) throw new SwarmError('Unavailable', message)
+    throw refusal(`${message}: stop it first`)
+  }
+
+  /** Ends the previous call for the same copy first. The tunnel of a dead leader can look open for a long time. */
+  async #alone<T>(
+    copy: Copy,
+    { signal }: CallContext,
+    work: (signal: AbortSignal) => Promise<T>,
+  ): Promise<{ result: T }> {
+    const key = stagingName(copy)
+    const previous = this.#calls.get(key)
+    previous?.abort.abort()
+    const abort = new AbortController()
+    signal.addEventListener('abort', () => abort.abort())
+    const done = Promise.allSettled([previous?.done]).then(() => work(abort.signal))
+    this.#calls.set(key, { abort, done })
+    try {
+      return { result: await done }
+    } finally {
+      if (this.#calls.get(key)?.done === done) this.#calls.delete(key)
+    }
+  }
+}

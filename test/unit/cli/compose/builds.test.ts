@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { splitBuilds } from '../../../../src/cli/compose/builds/builds.js'
+import { projectOfText } from './stack-of.js'
+
+const split = (text: string) =>
+  splitBuilds(projectOfText(text, { TOKEN: 'abc', VERSION: '2' }), (path) => !path.includes('missing'))
+
+test('every key of build becomes a flag of docker build', () => {
+  const { builds, project } = split(`
+services:
+  web:
+    build:
+      context: app
+      dockerfile: ../docker/web
+      target: run
+      args: [A=1, VERSION, UNSET]
+      labels: [team=core]
+      network: host
+      platforms: [linux/arm64]
+      extra_hosts: { db: '::1' }
+      no_cache: 'true'
+      pull: false
+      cache_from: [a]
+      cache_to: [type=inline]
+      isolation: default
+      shm_size: 1k
+      ulimits: { nofile: { soft: 1, hard: 2 }, nproc: 3 }
+      additional_contexts: { docs: ./docs, base: 'service:base' }
+      entitlements: [network.host]
+      privileged: true
+      no_cache_filter: test
+      provenance: mode=max
+      sbom: true
+      secrets: [token, { source: key, target: id }]
+      ssh: [default]
+      tags: ['web:1']
+  base: { build: { dockerfile_inline: FROM scratch } }
+secrets: { token: { environment: TOKEN }, key: { file: key.pem } }
+`)
+  const [base, web] = builds
+  assert.deepEqual(base?.call, {
+    args: ['--file=-', '/project'],
+    variables: {},
+    input: 'FROM scratch',
+    directory: '/project',
+  })
+  const flags = `--file=/project/docker/web --target=run --build-arg=A=1 --build-arg=VERSION=2 --label=team=core
+    --network=host --platform=linux/arm64 --add-host=db:::1 --no-cache=true --cache-from=a --isolation=default
+    --shm-size=1024 --ulimit=nofile=1:2 --ulimit=nproc=3 --build-context=docs=/project/docs
+    --build-context=base=docker-image://shop-base --cache-to=type=inline --allow=network.host
+    --allow=security.insecure --no-cache-filter=test --provenance=mode=max --sbom=true
+    --secret=id=token,env=SKEP_BUILD_SECRET_0 --secret=id=id,"src=/project/key.pem" --ssh=default /project/app`
+  assert.deepEqual(web?.call.args, flags.split(/\s+/))
+  assert.deepEqual(web.call.variables, { SKEP_BUILD_SECRET_0: 'abc' })
+  assert.deepEqual(web.tags, ['shop-web', 'web:1'])
+  assert.equal(project.model.services['web']?.image, 'shop-web')
+  assert.deepEqual(project.model.secrets, {}, 'the swarm gets no secrets of builds')
+})
+
+test('a URL is passed on, and so is the name of its Dockerfile', () => {
+  const { builds } = split(
+    `services: { a: { build: { context: 'https://example.com/a.git#main', dockerfile: b } } }`,
+  )
+  assert.deepEqual(builds[0]?.call.args, ['--file=b', 'https://example.com/a.git#main'])
+})
+
+test('pull_policy decides whether a pull may replace a build, and dependencies are built first', () => {
+  const { builds } = split(`
+services:
+  a: { build: ., depends_on: [b] }
+  b: { build: ., image: b }
+  c: { build: ., image: c, pull_policy: build }
+  d: { build: ., image: d, pull_policy: always }
+`)
+  assert.deepEqual(
+    builds.map(({ service, pull }) => `${service} ${pull}`),
+    ['b first', 'a never', 'c never', 'd always'],
+  )
+})
+
+const refusals: readonly (readonly [service: string, message: string])[] = [
+  ['build: missing', 'build.context: cannot find /project/missing: create it'],
+  ['build: { dockerfile: missing }', 'build.dockerfile: cannot find /project/missing'],
+  ['build: { dockerfile: a, dockerfile_inline: b }', 'build: has both dockerfile and dockerfile_inline'],
+  ['build: { tags: [A] }', 'build.tags: invalid tag A'],
+  [`build: ., image: 'a@sha256:${'0'.repeat(64)}'`, 'image: a build cannot be named a@sha256'],
+  ['build: other, image: shop-first', 'image: first builds another image under this name'],
+  ['build: { platforms: [linux/arm64] }, platform: linux/amd64', 'build.platforms: lacks'],
+  ['build: { additional_contexts: [b=service:b] }', 'build.additional_contexts.b: no service b'],
+  ['build: { additional_contexts: [b=service:a] }', 'build.additional_contexts: builds use each other'],
+  [
+    'build: { secrets: [unset] }',
+    'build.secrets: secret unset has no value on this machine: set the variable U',
+  ],
+]
+
+for (const [service, message] of refusals) {
+  test(`refused: ${message}`, () => {
+    assert.throws(
+      () =>
+        split(
+          `services:\n  first: { build: . }\n  a: { ${service} }\nsecrets: { unset: { environment: U } }`,
+        ),
+      (error: Error) => error.message.startsWith(`/project/compose.yaml:3: services.a.${message}`),
+    )
+  })
+}

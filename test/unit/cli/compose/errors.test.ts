@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { loadProject } from '../../../../src/cli/compose/project.js'
+
+type Files = Readonly<Record<string, string>>
+
+function load(files: Files, profiles: readonly string[] = []) {
+  return loadProject({
+    files: ['/app/compose.yaml'],
+    envFiles: [],
+    profiles,
+    environment: {},
+    readFile: (path) => (files[path] === undefined ? undefined : Buffer.from(files[path])),
+  })
+}
+
+const service = 'services:\n  web:\n    image: busybox\n'
+
+const wrong: readonly (readonly [what: string, text: string, message: string])[] = [
+  [
+    'text that is no YAML',
+    'services: {',
+    '/app/compose.yaml:1: Flow map in block collection must be sufficiently indented and end with a }',
+  ],
+  [
+    'a key that is written twice',
+    `${service}    user: a\n    user: b`,
+    '/app/compose.yaml:5: Map keys must be unique',
+  ],
+  ['an unknown key', `${service}    imagee: x`, '/app/compose.yaml:4: services.web.imagee: unknown key'],
+  [
+    'a value of the wrong type',
+    `${service}    labels: 1`,
+    '/app/compose.yaml:4: services.web.labels: must be mapping or list',
+  ],
+  [
+    'a list item of the wrong type',
+    `${service}    cap_add:\n      - a\n      - 1`,
+    '/app/compose.yaml:6: services.web.cap_add.1: must be string',
+  ],
+  [
+    'a variable that must be set',
+    `${service}    user: \${U:?who runs it}`,
+    '/app/compose.yaml:4: services.web.user: variable U must be set: who runs it',
+  ],
+  [
+    'a dollar sign that is not escaped',
+    `${service}    user: "5\${"`,
+    '/app/compose.yaml:4: services.web.user: invalid use of $ in "5${"; write $$ for a dollar sign',
+  ],
+  [
+    'a port that is none',
+    `${service}    ports: [a:80]`,
+    '/app/compose.yaml:4: services.web.ports: invalid port "a:80"',
+  ],
+  [
+    'a duration without a unit',
+    `${service}    healthcheck:\n      interval: '5'`,
+    '/app/compose.yaml:5: services.web.healthcheck.interval: time: missing unit in duration "5"',
+  ],
+  [
+    'a service without an image',
+    'services:\n  web: {}',
+    '/app/compose.yaml:2: services.web: has neither an image nor a build',
+  ],
+  [
+    'a network that is not declared',
+    `${service}    networks: [back]`,
+    '/app/compose.yaml:4: services.web.networks: networks has no back',
+  ],
+  [
+    'a service that does not exist',
+    `${service}    depends_on: [db]`,
+    '/app/compose.yaml:4: services.web.depends_on: service db does not exist',
+  ],
+  [
+    'services that depend on each other',
+    `${service}    depends_on: [db]\n  db: { image: a, links: [web] }`,
+    '/app/compose.yaml:4: services.web.depends_on: services depend on each other: web -> db -> web',
+  ],
+  [
+    'a service of another profile',
+    `${service}    depends_on: [db]\n  db: {image: a, profiles: [b]}`,
+    '/app/compose.yaml:4: services.web.depends_on: service db belongs to a profile that is not active',
+  ],
+  [
+    'a file that is not there',
+    `${service}    env_file: a.env`,
+    '/app/compose.yaml:4: services.web.env_file: cannot find /app/a.env',
+  ],
+  [
+    'services that extend each other',
+    'services:\n  a:\n    extends: b\n  b:\n    extends: a',
+    '/app/compose.yaml:3: services.a.extends: services extend each other in a cycle',
+  ],
+  [
+    'a file that includes itself',
+    `include:\n  - compose.yaml\n${service}`,
+    '/app/compose.yaml:2: include.0: includes itself: /app/compose.yaml → /app/compose.yaml',
+  ],
+  [
+    'an alias to what is around it',
+    `${service}    labels: &a\n      b: *a`,
+    '/app/compose.yaml:5: services.web.labels.b: alias *a refers to an anchor that does not exist, or to itself',
+  ],
+]
+
+for (const [what, text, message] of wrong) {
+  test(`${what} is refused with file, line and key`, () => {
+    assert.throws(() => load({ '/app/compose.yaml': text }), { message })
+  })
+}
+
+test('an error in another file names that file', () => {
+  const files = {
+    '/app/compose.yaml': 'services: {web: {extends: {file: common/base.yaml, service: base}}}',
+    '/app/common/base.yaml': 'services:\n  base:\n    image: a\n    networks: [missing]',
+  }
+  assert.throws(() => load(files), {
+    message: '/app/common/base.yaml:4: services.web.networks: networks has no missing',
+  })
+})
+
+test('a variable named like a member of JavaScript objects has no value', () => {
+  const { model } = load({ '/app/compose.yaml': `${service}    environment: [constructor, "A=$toString"]` })
+  assert.deepEqual(model.services['web']?.environment, { constructor: null, A: '' })
+})
+
+test('a variable that is not set is empty, with a warning', () => {
+  const { model, warnings } = load({ '/app/compose.yaml': `${service}    user: "$WHO$WHO"` })
+  assert.equal(model.services['web']?.user, '')
+  assert.deepEqual(warnings, ['variable WHO is not set: /app/compose.yaml gets an empty text in its place'])
+})
+
+test('a command ends at the first operator of a shell, with a warning', () => {
+  // The words are those of Compose 2.40.
+  const commands: readonly (readonly [text: string, words: readonly string[], isCut: boolean])[] = [
+    ['bundle install && rails s', ['bundle', 'install'], true],
+    ['x a; y', ['x', 'a'], true],
+    ['x a 2>/dev/null', ['x', 'a'], true],
+    ['x a\\;b "c;d" `a b` $$(c d)', ['x', 'a;b', 'c;d', '`a b`', '$(c d)'], false],
+  ]
+  for (const [text, words, isCut] of commands) {
+    const { model, warnings } = load({ '/app/compose.yaml': `${service}    command: '${text}'` })
+    assert.deepEqual(model.services['web']?.command, words)
+    assert.equal(/compose.yaml:4: services.web.command: ends before/.test(warnings.join()), isCut)
+  }
+})

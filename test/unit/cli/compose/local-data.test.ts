@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
+import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
+import { volumeNotes } from '../../../../src/routes/stack-volumes.js'
+import { emptyTables } from '../../../../src/store/schema.js'
+
+function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): ServiceSpec {
+  const Mounts = [{ Type: 'volume', Source: 'data', ...mount }]
+  return withLocalDataLabels({
+    TaskTemplate: { ContainerSpec: { Mounts }, Placement: { MaxReplicas } },
+    ...more,
+  })
+}
+
+test('a deployment labels replicated services with local data, unless the file decides', () => {
+  assert.deepEqual(service({}).Labels, { 'skep.sticky': 'require', 'skep.volume-copies': 'one' })
+  assert.equal(service({ Labels: { 'skep.sticky': 'prefer' } }).Labels?.['skep.sticky'], 'prefer')
+  assert.equal(service({ Mode: { Global: {} } }).Labels, undefined)
+  assert.equal(
+    service({}, { VolumeOptions: { DriverConfig: { Options: { type: 'nfs' } } } }).Labels,
+    undefined,
+  )
+})
+
+test('the plan says what each volume means', () => {
+  const services = [
+    service({ Name: 'db' }),
+    service({ Name: 'web', UpdateConfig: { Order: 'start-first' } }),
+    service({ Name: 'shards' }, { Source: 's{{.Task.Slot}}' }),
+    service({ Name: 'etcd', Mode: { Replicated: { Replicas: 3 } } }, { Source: 'raft' }, 1),
+  ]
+  assert.deepEqual(volumeNotes(emptyTables(), services), [
+    'volume data is one set of files: all tasks of db, web stay on one node',
+    'volume s{{.Task.Slot}}: each replica of shards stays on the node that has its files',
+    'volume raft: each replica of etcd stays on the node that has its files',
+    'volume data: web updates start-first, so its old and new task write to it at the same time',
+  ])
+})
+
+test('the plan warns of services that share a folder, but may run on different nodes', () => {
+  const bind = (Name: string, Source: string, ReadOnly = false) =>
+    service({ Name }, { Type: 'bind', Source, ReadOnly })
+  const notes = volumeNotes(emptyTables(), [
+    bind('app', '/srv/www'),
+    bind('web', '/srv/www/css', true),
+    bind('thumbs', '/srv/www/img'),
+    bind('other', '/srv/www2', true),
+    bind('metrics', '/', true),
+  ])
+  assert.deepEqual(
+    notes.flatMap((note) => /(\w+) may run on another node/.exec(note)?.[1] ?? []),
+    ['web', 'thumbs'],
+  )
+})
+
+test('the plan does not warn of services that are constrained to the same node', () => {
+  const warned = (...constraints: string[]) => {
+    const services = constraints.map((constraint, at) =>
+      withLocalDataLabels({
+        Name: `s${at}`,
+        TaskTemplate: {
+          ContainerSpec: { Mounts: [{ Type: 'bind', Source: '/srv/www', ReadOnly: at > 0 }] },
+          Placement: { Constraints: [constraint] },
+        },
+      }),
+    )
+    return volumeNotes(emptyTables(), services).some((note) => note.includes('may run on another node'))
+  }
+  assert.equal(warned('node.id==a', 'node.id == a'), false)
+  assert.equal(warned('node.id==a', 'node.id==b'), true)
+  assert.equal(warned('node.role==worker', 'node.role==worker'), true)
+})

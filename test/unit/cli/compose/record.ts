@@ -1,0 +1,36 @@
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { cases, casesFolder, environment, projectFolder, recordingsFolder } from './cases.js'
+
+/**
+ * Asks Docker Compose for the resolved form of every case:
+ * `node dist/test/unit/cli/compose/record.js /usr/libexec/docker/cli-plugins/docker-compose`
+ */
+const [, , program = 'docker-compose'] = process.argv
+
+mkdirSync(recordingsFolder, { recursive: true })
+for (const { name, files, envFiles, profiles, projectDirectory } of cases) {
+  const root = mkdtempSync(join(tmpdir(), 'skep-compose-'))
+  const folder = join(root, projectFolder)
+  cpSync(join(casesFolder, name), folder, { recursive: true })
+  const args = [
+    ...files.flatMap((file) => ['--file', file]),
+    ...envFiles.flatMap((file) => ['--env-file', file]),
+    ...profiles.flatMap((profile) => ['--profile', profile]),
+    ...(projectDirectory === undefined ? [] : ['--project-directory', projectDirectory]),
+  ]
+  const done = spawnSync(program, [...args, 'config', '--format', 'json'], {
+    cwd: folder,
+    env: environment,
+    encoding: 'utf8',
+  })
+  rmSync(root, { recursive: true })
+  if (done.status !== 0) throw new Error(`${name}: ${done.stderr}`)
+  // Compose writes `$` as it stands in a file. Paths are those of this run.
+  writeFileSync(
+    join(recordingsFolder, `${name}.json`),
+    done.stdout.replaceAll('$$', () => '$').replaceAll(root, ''),
+  )
+}

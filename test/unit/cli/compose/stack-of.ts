@@ -1,0 +1,27 @@
+import type { Environment } from '../../../../src/cli/compose/env-file.js'
+import type { ReadFile } from '../../../../src/cli/compose/load.js'
+import { loadProject, type Project } from '../../../../src/cli/compose/project.js'
+import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
+
+/** The project `shop` in the file `compose.yaml` of a folder. */
+function projectOf(readFile: ReadFile, environment: Environment = {}, directory = '/project'): Project {
+  const files = [`${directory}/compose.yaml`]
+  return loadProject({ files, envFiles: [], name: 'shop', profiles: [], environment, readFile })
+}
+
+export function stackOf(readFile: ReadFile): Stack {
+  return toStack(projectOf(readFile), readFile)
+}
+
+function only(text: string): ReadFile {
+  return (path) => (path.endsWith('/compose.yaml') ? Buffer.from(text) : undefined)
+}
+
+/** The project of one Compose file. */
+export function projectOfText(text: string, environment?: Environment, directory?: string): Project {
+  return projectOf(only(text), environment, directory)
+}
+
+export function stackOfText(text: string): Stack {
+  return stackOf(only(text))
+}

@@ -1,0 +1,185 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { test } from 'node:test'
+import type { Stack } from '../../../../src/cli/compose/stack/stack.js'
+import { normaliseServiceSpec } from '../../../../src/manager/control/services/normalise.js'
+import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
+import {
+  canonical,
+  ConfigSpecSchema,
+  NetworkSpecSchema,
+  SecretSpecSchema,
+  type ConfigReference,
+  type ServiceSpec,
+} from '../../../../src/model/spec/index.js'
+import { readProjectFile } from './project-files.js'
+import { stackOf, stackOfText } from './stack-of.js'
+import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
+
+for (const name of readdirSync(stacksFolder)) {
+  test(`${name} becomes what docker stack deploy sends`, () => {
+    const text = readFileSync(join(stackRecordingsFolder, `${name}.json`), 'utf8')
+    // To Docker, null is the same as nothing.
+    const recording = JSON.parse(text, (_, value: unknown) => value ?? undefined) as StackRecording
+    assert.deepEqual(
+      comparable(deployed(join(stacksFolder, name))),
+      comparable({ ...recording, dependencies: [] }),
+    )
+  })
+}
+
+function deployed(folder: string): Stack {
+  return stackOf((path) => readProjectFile(join(folder, posix.relative('/project', path))))
+}
+
+test('keys that only Compose has become labels, which Skep accepts', () => {
+  const { services, unused } = stackOfText(`
+services:
+  a:
+    image: busybox
+    devices: ['/dev/fuse', '/dev/a:/dev/b:r']
+    gpus: [{ device_ids: ['0', '3'], driver: nvidia }, { device_ids: [vendor.com/nic=0], driver: cdi }]
+    shm_size: 64m
+    pid: host
+    ipc: host
+    privileged: true
+    security_opt: ['no-new-privileges:true', 'apparmor:unconfined', 'label=user:u']
+  b:
+    image: busybox
+    deploy: { resources: { reservations: { devices: [{ count: 2, capabilities: [gpu, compute] }] } } }
+`)
+  const [a = {}, b = {}] = services.map(({ Labels = {} }) => Labels)
+  assert.deepEqual(a, {
+    'com.docker.stack.image': 'busybox',
+    'com.docker.stack.namespace': 'shop',
+    'skep.devices': '/dev/fuse:/dev/fuse:rwm,/dev/a:/dev/b:r,vendor.com/nic=0',
+    'skep.gpus': '"device=0,3",driver=nvidia',
+    'skep.ipc': 'host',
+    'skep.pid': 'host',
+    'skep.privileged': 'true',
+    'skep.security-opt': 'no-new-privileges=true,apparmor=unconfined,label=user:u',
+    'skep.shm-size': '67108864',
+  })
+  assert.equal(b['skep.gpus'], '2,capabilities=compute')
+  for (const labels of [a, b]) checkSkepLabels(labels, {})
+  assert.deepEqual(unused, [])
+})
+
+test('options that docker stack deploy ignores take effect', () => {
+  const { services } = stackOfText(`
+services:
+  a:
+    image: busybox
+    restart: 'no'
+    tmpfs: ['/run:size=1m,mode=1777,noexec']
+    scale: 3
+    cpus: 0.5
+    mem_limit: 64m
+    group_add: [audio]
+    dns_opt: [ndots:1]
+    network_mode: host
+`)
+  const [{ Mode, TaskTemplate: task } = {}] = services
+  assert.deepEqual(Mode, { Replicated: { Replicas: 3 } })
+  assert.deepEqual(task?.RestartPolicy, { Condition: 'none' })
+  assert.deepEqual(task.Resources, { Limits: { NanoCPUs: 5e8, MemoryBytes: 2 ** 26 } })
+  assert.deepEqual(task.Networks, [{ Target: 'host' }])
+  assert.deepEqual(task.ContainerSpec?.Groups, ['audio'])
+  assert.deepEqual(task.ContainerSpec.DNSConfig, { Options: ['ndots:1'] })
+  assert.deepEqual(task.ContainerSpec.Mounts, [
+    {
+      Type: 'tmpfs',
+      Target: '/run',
+      TmpfsOptions: { SizeBytes: 2 ** 20, Mode: 0o1777, Options: [['noexec']] },
+    },
+  ])
+})
+
+test('keys that mean nothing in a swarm are listed with their lines', () => {
+  const { unused } = stackOfText(`services:
+  a:
+    image: busybox
+    cpu_shares: 3
+    expose: [80]
+    networks:
+      default: { priority: 1 }
+`)
+  assert.deepEqual(unused, [
+    { key: 'a.cpu_shares', position: { file: '/project/compose.yaml', line: 4 } },
+    { key: 'a.networks.default.priority', position: { file: '/project/compose.yaml', line: 7 } },
+  ])
+})
+
+test('depends_on becomes dependencies, and a service that must complete for others is not restarted', () => {
+  const { dependencies, services, unused } = stackOfText(`services:
+  web:
+    image: busybox
+    depends_on:
+      db: { condition: service_healthy, restart: true }
+      setup: { condition: service_completed_successfully }
+      tools: { condition: service_started, required: false }
+  setup: { image: busybox, depends_on: [db] }
+  db: { image: busybox }
+  tools: { image: busybox, profiles: [tools] }
+`)
+  const how = { required: true, restart: false }
+  assert.deepEqual(dependencies, [
+    { serviceName: 'shop_web', dependsOn: 'shop_db', condition: 'healthy', required: true, restart: true },
+    { serviceName: 'shop_web', dependsOn: 'shop_setup', condition: 'completed', ...how },
+    { serviceName: 'shop_setup', dependsOn: 'shop_db', condition: 'started', ...how },
+  ])
+  const policies = services.map(({ TaskTemplate: task }) => task?.RestartPolicy?.Condition)
+  assert.deepEqual(policies, [undefined, 'none', undefined])
+  assert.deepEqual(unused, [])
+})
+
+const impossible: readonly (readonly [what: string, text: string, message: string])[] = [
+  ['a build that has not become an image', 'build: .', '2: services.a.image: must be set'],
+]
+
+for (const [what, text, message] of impossible) {
+  test(`${what} is refused`, () => {
+    assert.throws(() => stackOfText(`services:\n  a: { ${text} }`), {
+      message: `/project/compose.yaml:${message}`,
+    })
+  })
+}
+
+/** As a manager stores it, sorted by name. */
+function comparable({ networks, configs, secrets, services }: Omit<Stack, 'unused'>) {
+  return {
+    networks: byName(networks.map((spec) => canonical(NetworkSpecSchema, spec))),
+    configs: byName(configs.map((spec) => canonical(ConfigSpecSchema, spec))),
+    secrets: byName(secrets.map((spec) => canonical(SecretSpecSchema, spec))),
+    services: byName(services.map((spec) => normaliseServiceSpec(withoutIds(spec)))),
+  }
+}
+
+function byName<T extends { readonly Name?: string }>(specs: readonly T[]): readonly T[] {
+  return specs.toSorted((a, b) => ((a.Name ?? '') < (b.Name ?? '') ? -1 : 1))
+}
+
+/** The manager finds configs and secrets by their names. */
+function withoutIds(spec: ServiceSpec): ServiceSpec {
+  const container = spec.TaskTemplate?.ContainerSpec ?? {}
+  const { Secrets = [], Configs = [] } = container
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...spec.TaskTemplate,
+      ContainerSpec: {
+        ...container,
+        Secrets: Secrets.map((reference) => ({ ...reference, SecretID: '' })),
+        // The CLI writes files of the same config in any order.
+        Configs: Configs.map((reference) => ({ ...reference, ConfigID: '' })).sort((a, b) =>
+          fileName(a) < fileName(b) ? -1 : 1,
+        ),
+      },
+    },
+  }
+}
+
+function fileName({ ConfigName = '', File }: ConfigReference): string {
+  return `${ConfigName} ${File?.Name}`
+}

@@ -1,0 +1,161 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { Metrics } from '../../../../src/daemon/metrics/index.js'
+import { mergePages } from '../../../../src/daemon/metrics/merge.js'
+import { serviceSeries } from '../../../../src/daemon/metrics/service-series.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { aNetwork, aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { instantStore } from '../../../lib/instant-store.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { activeManager, testApp } from '../../routes/fake-backend.js'
+
+interface Family {
+  readonly name: string
+  readonly type: string
+  readonly help: string
+  readonly labels: readonly string[]
+  readonly buckets?: readonly string[]
+}
+
+/** What dockerd has and Skep has not, by the beginning of its name. */
+const withoutCounterpart: Readonly<Record<string, string>> = {
+  builder_: 'the engine behind skepd builds',
+  logger_: 'the engine behind skepd writes logs',
+  engine_daemon_events: 'the engine counts its own events',
+  engine_daemon_health_check: 'the engine checks the health of containers',
+  engine_daemon_host_info: 'the engine reads the host',
+  engine_daemon_container_actions: 'the engine starts and stops containers',
+  engine_daemon_image_actions: 'the engine stores images',
+  engine_daemon_network_actions: 'the engine makes local networks',
+}
+
+/** The families of a page in Prometheus' text format. */
+function parse(page: string): ReadonlyMap<string, Family> {
+  const families = new Map<string, Family>()
+  for (const block of page.split(/^# HELP /m).slice(1)) {
+    const [head = '', type = '', ...samples] = block.trim().split('\n')
+    const [name = ''] = head.split(' ')
+    const labels = new Set(
+      samples.flatMap((line) => [...line.matchAll(/(\w+)="/g)].map(([, label = '']) => label)),
+    )
+    const buckets = new Set(samples.flatMap((line) => /le="([^"]*)"/.exec(line)?.[1] ?? []))
+    labels.delete('le')
+    families.set(name, {
+      name,
+      type: type.split(' ').at(-1) ?? '',
+      help: head.slice(name.length + 1),
+      labels: [...labels].sort(),
+      ...(buckets.size > 0 && { buckets: [...buckets] }),
+    })
+  }
+  return families
+}
+
+/** Two nodes, one of them down; a stack with one service that has lost a replica to it. */
+async function page(change: (tested: ReturnType<typeof testApp>) => void = () => undefined): Promise<string> {
+  const tested = testApp()
+  const { env, store, swarm, engine } = tested
+  const spec = {
+    Name: 'shop_web',
+    Labels: { 'com.docker.stack.namespace': 'shop' },
+    TaskTemplate: { Resources: { Reservations: { NanoCPUs: 1.5e9, MemoryBytes: 2 ** 30 } } },
+    Mode: { Replicated: { Replicas: 2 } },
+  }
+  const status = { state: TaskState.Running, timestampMs: 0, message: '' }
+  const task = { serviceId: 'web', spec: spec.TaskTemplate, status }
+  const ipam = { driver: 'default', configs: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }] }
+  store.restore(1, [
+    { table: 'nodes', object: aNode({ id: activeManager.nodeId, role: 'manager' }) },
+    { table: 'nodes', object: aNode({ id: 'b', status: { state: 'down', message: '', addr: '' } }) },
+    { table: 'services', object: aService({ id: 'web', spec }) },
+    { table: 'tasks', object: aTask({ ...task, id: 't1', slot: 1, nodeId: activeManager.nodeId }) },
+    { table: 'tasks', object: aTask({ ...task, id: 't2', slot: 2, nodeId: 'b' }) },
+    { table: 'networks', object: aNetwork({ id: 'n', ipam }) },
+  ])
+  const info = { ServerVersion: '28.5.2', NCPU: 2, ContainersRunning: 3 }
+  engine.answer = () => ({ status: 200, json: info })
+  change(tested)
+  const metrics = new Metrics()
+  metrics.measure('scheduling', 700)
+  const text = await metrics.text(env, { swarm, engine } as never)
+  await tested.app.close()
+  return text
+}
+
+test('the metrics have the names, types, texts, labels and buckets of dockerd in swarm mode', async () => {
+  const recorded = JSON.parse(
+    readFileSync('test/conformance/recordings/metrics-28.5.json', 'utf8'),
+  ) as readonly Family[]
+  const own = parse(await page())
+  const missing = recorded.filter(
+    ({ name }) => !Object.keys(withoutCounterpart).some((start) => name.startsWith(start)),
+  )
+  assert.ok(missing.length > 15)
+  for (const family of missing) assert.deepEqual(own.get(family.name), family)
+})
+
+test('the metrics count what the managers know', async () => {
+  const text = await page()
+  const node = `node_id="${activeManager.nodeId}",hostname="${activeManager.nodeId}"`
+  for (const line of [
+    'swarm_manager_leader 1',
+    'swarm_manager_nodes{state="down"} 1',
+    'swarm_manager_tasks_total{state="running"} 2',
+    'swarm_manager_services_total 1',
+    'swarm_dispatcher_scheduling_delay_seconds_bucket{le="0.5"} 0',
+    'swarm_dispatcher_scheduling_delay_seconds_bucket{le="1"} 1',
+    'skep_service_state{service="shop_web",stack="shop",state="pending"} 1',
+    'skep_service_running_tasks{service="shop_web",stack="shop"} 1',
+    'skep_service_desired_tasks{service="shop_web",stack="shop"} 2',
+    `skep_node_reserved_cpus{${node}} 1.5`,
+    `skep_node_cpus{${node}} 4`,
+    'skep_network_used_addresses{network="n",subnet="10.0.1.0/24"} 3',
+    'skep_managers_spare 0',
+  ]) {
+    assert.ok(text.split('\n').includes(line), `${line}\n${text}`)
+  }
+})
+
+test('labels of users cannot end a line of the page, or a value', async () => {
+  const env = new SimulatedEnv()
+  const store = instantStore(env)
+  const Labels = { 'com.docker.stack.namespace': 'a"b\\c\nd' }
+  await store.update((tx) =>
+    tx.create('services', newObject(aService({ id: 'web', spec: { Name: 'web', Labels } }))),
+  )
+  const text = await serviceSeries(env, store)
+  assert.match(text, /^skep_service_desired_tasks\{service="web",stack="a\\"b\\\\c\\nd"\} 1$/m)
+})
+
+test('the page includes metrics that only the engine has', () => {
+  const family = (name: string, value: number) =>
+    `# HELP ${name} A text.\n# TYPE ${name} gauge\n${name} ${value}\n`
+  const own = family('a', 1) + family('b', 1)
+  assert.equal(mergePages(own, family('b', 2) + family('c', 2)), own + family('c', 2))
+  assert.equal(mergePages(own, ''), own)
+})
+
+test('a worker, and a node without a swarm, report zeros', async () => {
+  const text = await page(({ swarm }) => {
+    swarm.state = { ...activeManager, controlAvailable: false }
+  })
+  for (const line of ['swarm_node_manager 0', 'swarm_manager_leader 0', 'swarm_manager_services_total 0']) {
+    assert.ok(text.split('\n').includes(line), line)
+  }
+  assert.doesNotMatch(text, /^skep_service_state\{/m)
+})
+
+test('the alerts and the board that come with Skep use metrics that exist', async () => {
+  const own = parse(
+    await page(({ swarm }) => {
+      swarm.state = { ...activeManager, certificateExpiresMs: 1 }
+    }),
+  )
+  for (const file of ['alerts.yml', 'grafana.json']) {
+    const text = readFileSync(`examples/monitoring/${file}`, 'utf8')
+    const names = new Set(text.match(/\b(skep|swarm)_[a-z_]+\b/g))
+    assert.ok(names.size > 5)
+    for (const name of names) assert.ok(own.has(name.replace(/_bucket$/, '')), `${name} in ${file}`)
+  }
+})

@@ -1,0 +1,459 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { AddressPool } from '../../../../src/manager/allocator/address-pool.js'
+import { defaultPoolsOf } from '../../../../src/manager/allocator/default-pools.js'
+import { isNodeLocal, NetworkSpaces } from '../../../../src/manager/allocator/network-space.js'
+import { NumberSpace } from '../../../../src/manager/allocator/number-space.js'
+import { PortSpace, type PortsOutcome } from '../../../../src/manager/allocator/port-space.js'
+import { SubnetSpace } from '../../../../src/manager/allocator/subnet-space.js'
+import { WaitingList } from '../../../../src/manager/allocator/waiting-list.js'
+import { formatIp, formatIpSubnet, parseIp, parseIpSubnet, type IpAddress } from '../../../../src/model/ip.js'
+import { vxlanIdsOption } from '../../../../src/model/objects.js'
+import type { IPAMConfig, NetworkSpec, PortConfig } from '../../../../src/model/spec/index.js'
+import { aNetwork } from '../../../lib/builders.js'
+
+const subnet = (text: string) => parseIpSubnet(text) ?? assert.fail(text)
+const address = (text: string) => parseIp(text) ?? assert.fail(text)
+const format = (one: IpAddress | undefined) => one && formatIp(one)
+
+test('10.5 addresses are used in order, freed ones last, the first and last of a subnet never', () => {
+  const pool = new AddressPool(subnet('10.0.0.0/29'))
+  const taken = Array.from({ length: 4 }, () => pool.next())
+  assert.deepEqual(taken.map(format), ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'])
+  pool.free(address('10.0.0.2'))
+  assert.deepEqual([pool.next(), pool.next(), pool.next(), pool.next()].map(format), [
+    '10.0.0.5',
+    '10.0.0.6',
+    '10.0.0.2',
+    undefined,
+  ])
+  assert.equal(pool.freeCount, 0)
+})
+
+test('numbers come serially, and after a restart they go on behind the highest', () => {
+  const restored = (...numbers: readonly number[]) => {
+    const space = new NumberSpace(1, 5)
+    for (const number of numbers) space.restore(number)
+    return space
+  }
+  const all = (space: NumberSpace) => Array.from({ length: 6 }, () => space.next())
+  const none = undefined
+  assert.deepEqual(all(restored()), [1, 2, 3, 4, 5, none])
+  assert.deepEqual(all(restored(3, 2)), [4, 5, 1, none, none, none])
+  assert.deepEqual(all(restored(3, 5)), [1, 2, 4, none, none, none])
+  assert.deepEqual(all(restored(9)), [1, 2, 3, 4, 5, none], 'one that a user chose')
+  const space = restored(1)
+  space.free(1)
+  assert.deepEqual(all(space), [2, 3, 4, 5, 1, none], 'a freed one comes back late')
+  assert.equal(space.take(9), true)
+  assert.equal(space.take(9), false)
+})
+
+test('10.5 after a restart, addresses continue behind the last one, within the range', () => {
+  const pool = new AddressPool(subnet('10.0.0.0/24'), subnet('10.0.0.4/30'))
+  for (const text of ['10.0.0.5', '10.0.0.7', '10.0.0.200', '10.1.0.6', 'fd00::1'])
+    pool.restore(address(text))
+  assert.deepEqual([pool.size, pool.freeCount], [4, 2])
+  pool.free(address('10.0.0.5'))
+  assert.deepEqual([pool.next(), pool.next(), pool.next(), pool.next()].map(format), [
+    '10.0.0.4',
+    '10.0.0.5',
+    '10.0.0.6',
+    undefined,
+  ])
+})
+
+test('when something is freed, the objects that wait for it can continue, the oldest first', () => {
+  const list = new WaitingList()
+  list.add('a', 'no address', ['net'])
+  list.add('b', 'no address', ['net', 'other'])
+  list.add('c', 'no port', [])
+  list.add('d', 'no address', ['net'])
+  list.add('a', 'still none', ['net'])
+  assert.deepEqual([list.size, list.reasonOf('a'), list.reasonOf('x')], [4, 'still none', undefined])
+  assert.deepEqual(list.take('net', 2), ['b', 'd'])
+  assert.deepEqual(list.take('other', Infinity), [], 'b waits no longer')
+  assert.deepEqual(list.take('net', Infinity), ['a'])
+  assert.deepEqual(list.takeAll(), ['c'])
+  assert.equal(list.size, 0)
+})
+
+test('an address that was in use before a restart and is freed comes back late', () => {
+  const pool = new AddressPool(subnet('10.0.0.0/29'))
+  pool.restore(address('10.0.0.1'))
+  pool.free(address('10.0.0.1'))
+  assert.equal(format(pool.next()), '10.0.0.2')
+})
+
+test('a range of which no address can be handed out is empty', () => {
+  for (const range of ['10.0.0.0/32', '10.0.0.255/32']) {
+    const pool = new AddressPool(subnet('10.0.0.0/24'), subnet(range))
+    assert.deepEqual([pool.size, pool.freeCount, pool.next()], [0, 0, undefined])
+  }
+})
+
+test('a pool with a range uses only addresses of the range', () => {
+  const pool = new AddressPool(subnet('10.0.0.0/24'), subnet('10.0.0.252/30'))
+  assert.deepEqual([pool.next(), pool.next(), pool.next(), pool.next()].map(format), [
+    '10.0.0.252',
+    '10.0.0.253',
+    '10.0.0.254',
+    undefined,
+  ])
+})
+
+test('10.5 after a restart, addresses continue after the highest one', () => {
+  const pool = new AddressPool(subnet('10.0.0.0/29'))
+  pool.restore(address('10.0.0.1'))
+  pool.restore(address('10.0.0.4'))
+  pool.restore(address('10.0.0.2'))
+  pool.free(address('10.0.0.1'))
+  pool.free(address('::a00:2'))
+  assert.deepEqual([pool.next(), pool.next(), pool.next(), pool.next(), pool.next()].map(format), [
+    '10.0.0.5',
+    '10.0.0.6',
+    '10.0.0.1',
+    '10.0.0.3',
+    undefined,
+  ])
+})
+
+test('10.4 a new subnet fills the lowest gap between those in use, then the next pool', () => {
+  const space = new SubnetSpace()
+  const pools = [subnet('10.0.0.0/22'), subnet('10.9.0.0/23')]
+  const next = () => {
+    const found = space.next(pools, 24)
+    return found && formatIpSubnet(found)
+  }
+  assert.ok(space.take(subnet('10.0.1.64/26')))
+  assert.ok(!space.take(subnet('10.0.0.0/16')))
+  assert.deepEqual([next(), next(), next()], ['10.0.0.0/24', '10.0.2.0/24', '10.0.3.0/24'])
+  space.free(subnet('10.0.2.0/24'))
+  assert.deepEqual([next(), next(), next(), next()], ['10.0.2.0/24', '10.9.0.0/24', '10.9.1.0/24', undefined])
+  assert.equal(space.next(pools, 20), undefined)
+  space.free(subnet('10.0.0.0/25'))
+  space.free(subnet('10.0.0.128/25'))
+  assert.equal(next(), undefined, 'only a whole subnet that is in use can be freed')
+})
+
+test('a new subnet starts behind a larger one that is in the way', () => {
+  const space = new SubnetSpace()
+  assert.ok(space.take(subnet('10.0.0.0/23')))
+  assert.ok(space.take(subnet('10.0.3.0/26')))
+  const found = [24, 26].map((length) => space.next([subnet('10.0.0.0/22')], length))
+  assert.deepEqual(
+    found.map((one) => one && formatIpSubnet(one)),
+    ['10.0.2.0/24', '10.0.3.64/26'],
+  )
+})
+
+test('the first and the last address are handed out only where a subnet has no others', () => {
+  const all = (text: string) => {
+    const pool = new AddressPool(subnet(text))
+    return Array.from({ length: pool.size + 1 }, () => format(pool.next()))
+  }
+  assert.deepEqual(all('10.0.0.0/30'), ['10.0.0.1', '10.0.0.2', undefined])
+  assert.deepEqual(all('10.0.0.2/31'), ['10.0.0.2', '10.0.0.3', undefined])
+  assert.deepEqual(all('10.0.0.2/32'), ['10.0.0.2', undefined])
+})
+
+const defaults = defaultPoolsOf(undefined)
+const withIpam = (id: string, ...Config: IPAMConfig[]) =>
+  aNetwork({ id, spec: { Name: id, Driver: 'overlay', IPAM: { Config } } })
+
+test('10.4 networks get subnets, gateways and VXLAN ids in order, and reuse those of removed networks', () => {
+  const spaces = new NetworkSpaces()
+  const first = spaces.allocate(aNetwork({ id: 'ingress' }), defaults)
+  assert.deepEqual(first, {
+    driverState: { name: 'overlay', options: { [vxlanIdsOption]: '8388608' } },
+    ipam: { driver: 'default', configs: [{ subnet: '10.0.0.0/24', gateway: '10.0.0.1' }] },
+  })
+  assert.deepEqual(spaces.nextAddresses('ingress'), ['10.0.0.2/24'])
+  spaces.allocate(aNetwork({ id: 'b' }), defaults)
+  spaces.remove('ingress')
+  const third = spaces.allocate(aNetwork({ id: 'c', spec: { Options: { encrypted: '' } } }), defaults)
+  assert.equal(third.ipam?.configs[0]?.subnet, '10.0.0.0/24')
+  assert.deepEqual(third.driverState?.options, { encrypted: '', [vxlanIdsOption]: '8388610' })
+})
+
+test('10.4 a user can choose subnet, range, gateway, auxiliary addresses and VXLAN ids of a network', () => {
+  const spaces = new NetworkSpaces()
+  const config = { Subnet: '172.30.0.0/16', IPRange: '172.30.5.0/29', Gateway: '172.30.5.1' }
+  const auxiliary = { ...config, AuxiliaryAddresses: { router: '172.30.5.2' } }
+  const network = withIpam('n', auxiliary, { Subnet: '0.0.0.0/28' })
+  const IPAM = { ...network.spec.IPAM, Driver: 'own' }
+  const spec = { ...network.spec, IPAM, Options: { [vxlanIdsOption]: '7000,7001' } }
+  assert.deepEqual(spaces.allocate({ ...network, spec }, defaults), {
+    driverState: { name: 'overlay', options: { [vxlanIdsOption]: '7000,7001' } },
+    ipam: {
+      driver: 'own',
+      configs: [
+        { subnet: '172.30.0.0/16', range: '172.30.5.0/29', gateway: '172.30.5.1' },
+        { subnet: '10.0.0.0/28', gateway: '10.0.0.1' },
+      ],
+    },
+  })
+  assert.deepEqual(spaces.nextAddresses('n'), ['172.30.5.0/16'])
+  assert.deepEqual(spaces.nextAddresses('n'), ['172.30.5.3/16'])
+})
+
+test('10.4 an overlapping network is refused and takes nothing; ranges of one subnet can coexist', () => {
+  const spaces = new NetworkSpaces()
+  spaces.allocate(withIpam('a', { Subnet: '10.0.1.0/24' }), defaults)
+  assert.throws(
+    () => spaces.allocate(withIpam('b', {}, { Subnet: '10.0.0.0/16' }), defaults),
+    /^AllocationError: network b: Pool overlaps with other one on this address space$/,
+  )
+  assert.throws(() => spaces.nextAddresses('b'), /not allocated yet/)
+  assert.equal(
+    spaces.allocate(aNetwork({ id: 'c' }), defaults).ipam?.configs[0]?.subnet,
+    '10.0.0.0/24',
+    'the subnet that b had taken first',
+  )
+  for (const IPRange of ['10.77.1.0/24', '10.77.2.0/24'])
+    spaces.allocate(withIpam(IPRange, { Subnet: '10.77.0.0/16', IPRange }), defaults)
+  assert.throws(() => spaces.allocate(withIpam('d', { Subnet: '10.77.0.0/16' }), defaults), /overlaps/)
+})
+
+test('a network with IPv6 has a subnet of each family, and its members an address in each or in none', () => {
+  const spaces = new NetworkSpaces()
+  const chosen = spaces.allocate(aNetwork({ id: 'a', spec: { EnableIPv6: true } }), defaults)
+  const subnets = chosen.ipam?.configs.map((config) => config.subnet) ?? []
+  assert.equal(subnets[0], '10.0.0.0/24')
+  assert.match(subnets[1] ?? '', /^fd[0-9a-f]{2}:[0-9a-f]{1,4}:[0-9a-f]{1,4}::\/64$/)
+  assert.equal(chosen.driverState?.options[vxlanIdsOption], '8388608', 'one id for both')
+  const six = {
+    Subnet: '2001:db8:0:1::/125',
+    Gateway: '2001:db8:0:1::6',
+    AuxiliaryAddresses: { r: '2001:db8:0:1::2' },
+  }
+  const four = { Subnet: '10.9.0.0/24', IPRange: '10.9.0.128/25' }
+  assert.deepEqual(spaces.allocate(withIpam('b', six, four), defaults).ipam?.configs, [
+    { subnet: '10.9.0.0/24', range: '10.9.0.128/25', gateway: '10.9.0.128' },
+    { subnet: '2001:db8:0:1::/125', gateway: '2001:db8:0:1::6' },
+  ])
+  assert.deepEqual(spaces.nextAddresses('b'), ['10.9.0.129/24', '2001:db8:0:1::1/125'])
+  for (const last of [3, 4, 5]) assert.equal(spaces.nextAddresses('b')[1], `2001:db8:0:1::${last}/125`)
+  assert.throws(() => spaces.nextAddresses('b'), /no available IPv6 addresses .*: b \(b\)$/)
+  spaces.freeAddress('b', '2001:db8:0:1::4/125')
+  assert.deepEqual(spaces.nextAddresses('b'), ['10.9.0.134/24', '2001:db8:0:1::4/125'])
+})
+
+test('networks get /24 subnets of 10.0.0.0/8 unless the swarm has other default pools', () => {
+  const four = (pools: readonly string[], subnetSize: number) => {
+    const given = defaultPoolsOf({ id: 'c', defaultAddressPools: pools, subnetSize })[4]
+    return [...given.pools.map(formatIpSubnet), given.prefixLength]
+  }
+  assert.deepEqual(four([], 0), ['10.0.0.0/8', 24])
+  assert.deepEqual(four(['10.8.0.0/16', '10.9.0.0/16'], 26), ['10.8.0.0/16', '10.9.0.0/16', 26])
+})
+
+test('the IPv6 subnets of two swarms differ', () => {
+  const prefixes = ['a', 'b'].map((id) =>
+    defaultPoolsOf({ id, defaultAddressPools: [], subnetSize: 0 })[6].pools.map(formatIpSubnet),
+  )
+  assert.notDeepEqual(prefixes[0], prefixes[1])
+})
+
+test('a network says once that it runs out of addresses, until it has more again', () => {
+  const spaces = new NetworkSpaces()
+  spaces.allocate(withIpam('n', { Subnet: '10.0.1.0/28' }), defaults)
+  const take = (count: number) => Array.from({ length: count }, () => spaces.nextAddresses('n')[0] ?? '')
+  assert.deepEqual(spaces.counts('n'), { free: 13, size: 14 })
+  const taken = take(11)
+  assert.deepEqual(spaces.takeShort(), [])
+  taken.push(...take(1))
+  assert.deepEqual([spaces.counts('n').free, spaces.takeShort()], [1, ['n']])
+  take(1)
+  assert.deepEqual(spaces.takeShort(), [])
+  spaces.freeAddress('n', taken.pop() ?? '')
+  take(1)
+  assert.deepEqual(spaces.takeShort(), [], 'one more is still few')
+  for (const one of taken.slice(0, 2)) spaces.freeAddress('n', one)
+  take(1)
+  assert.deepEqual(spaces.takeShort(), ['n'])
+  assert.deepEqual(spaces.counts('none'), { free: 0, size: 0 })
+})
+
+test('a network runs low when less than a tenth of its addresses is free, in either family', () => {
+  const spaces = new NetworkSpaces()
+  spaces.allocate(withIpam('n', { Subnet: '10.0.1.0/27' }), defaults)
+  for (let taken = 0; taken < 26; taken++) spaces.nextAddresses('n')
+  assert.deepEqual([spaces.counts('n'), spaces.takeShort()], [{ free: 3, size: 30 }, []])
+  spaces.nextAddresses('n')
+  spaces.remove('n')
+  assert.deepEqual(spaces.takeShort(), [], 'it is gone')
+  const four = [{ Subnet: '10.0.1.0/28' }, { Subnet: '10.0.2.0/29' }]
+  spaces.allocate(withIpam('four', ...four), defaults)
+  assert.deepEqual(spaces.counts('four'), { free: 18, size: 20 })
+  spaces.remove('four')
+  spaces.allocate(withIpam('both', ...four, { Subnet: 'fd00::/125' }), defaults)
+  assert.deepEqual(spaces.counts('both'), { free: 5, size: 6 })
+})
+
+test('after a restart, a network has what it had, and nobody else gets it', () => {
+  const AuxiliaryAddresses = { router: '10.9.0.130' }
+  const config = {
+    Subnet: '10.9.0.0/24',
+    IPRange: '10.9.0.128/29',
+    Gateway: '10.9.0.132',
+    AuxiliaryAddresses,
+  }
+  const network = withIpam('n', config)
+  const restored = new NetworkSpaces()
+  restored.restore({ ...network, ...new NetworkSpaces().allocate(network, defaults) })
+  assert.throws(() => restored.allocate(withIpam('m', config), defaults), /overlaps/)
+  restored.allocate(withIpam('o', { ...config, IPRange: '10.9.0.64/29', Gateway: '' }), defaults)
+  const next = Array.from({ length: 6 }, () => restored.nextAddresses('n')[0])
+  const expected = [128, 129, 131, 133, 134, 135].map((last) => `10.9.0.${last}/24`)
+  assert.deepEqual(next, expected)
+  assert.throws(() => restored.nextAddresses('n'), /no available IPv4 addresses/)
+  restored.remove('n')
+  restored.allocate(withIpam('m', config), defaults)
+})
+
+test('a gateway must be free, and a network that cannot have its own takes no subnet', () => {
+  const spaces = new NetworkSpaces()
+  const config = { Subnet: '10.9.0.0/24', Gateway: '10.9.0.1', AuxiliaryAddresses: { r: '10.9.0.1' } }
+  assert.throws(
+    () => spaces.allocate(withIpam('n', config), defaults),
+    /^AllocationError: network n: gateway 10.9.0.1 is not available$/,
+  )
+  assert.throws(
+    () => spaces.allocate(withIpam('n', { ...config, Gateway: '', IPRange: '10.9.0.0/32' }), defaults),
+    /^AllocationError: network n: subnet 10.9.0.0\/24 has no address left for the gateway$/,
+  )
+  spaces.allocate(withIpam('m', { Subnet: '10.9.0.0/24' }), defaults)
+})
+
+test('a network without a subnet gives no addresses, and says which one it is', () => {
+  const spaces = new NetworkSpaces()
+  assert.throws(() => spaces.nextAddresses('n'), { message: 'network n is not allocated yet', causeId: 'n' })
+})
+
+test('a VXLAN id belongs to one network, and a network gets all that it chose or none', () => {
+  const spaces = new NetworkSpaces()
+  const choosing = (id: string, ids: string) =>
+    spaces.allocate(aNetwork({ id, spec: { Name: id, Options: { [vxlanIdsOption]: ids } } }), defaults)
+  choosing('a', '7000')
+  assert.throws(() => choosing('b', '7001,7000'), /network b: VXLAN id 7000 is in use by another network/)
+  const subnetOfNext = choosing('c', '7001').ipam?.configs[0]?.subnet
+  assert.equal(subnetOfNext, '10.0.1.0/24', 'the one that b had taken first')
+  assert.equal(choosing('e', 'any').driverState?.options[vxlanIdsOption], '8388608', 'not a number')
+  spaces.remove('a')
+  choosing('d', '7000')
+})
+
+test('a predefined network gets no addresses', () => {
+  const spaces = new NetworkSpaces()
+  const host = aNetwork({
+    id: 'h',
+    spec: {
+      Name: 'host',
+      Driver: 'host',
+      Labels: { 'com.docker.swarm.predefined': 'true' },
+      Options: { mtu: '1400' },
+    },
+  })
+  assert.deepEqual(spaces.allocate(host, defaults), {
+    driverState: { name: 'host', options: { mtu: '1400' } },
+  })
+  assert.deepEqual(spaces.nextAddresses('h'), [])
+})
+
+test('a network is refused when the default pools are full', () => {
+  const spaces = new NetworkSpaces()
+  const tiny = { ...defaults, 4: { pools: [subnet('10.0.0.0/24')], prefixLength: 24 } }
+  spaces.allocate(aNetwork({ id: 'a' }), tiny)
+  assert.throws(() => spaces.allocate(aNetwork({ id: 'b' }), tiny), /could not find an available/)
+})
+
+const ingress = (TargetPort: number, PublishedPort = 0, Protocol = 'tcp'): PortConfig => ({
+  TargetPort,
+  PublishedPort,
+  Protocol,
+  PublishMode: 'ingress',
+})
+const numbers = (outcome: PortsOutcome) =>
+  typeof outcome === 'object' && 'ports' in outcome
+    ? outcome.ports.map(({ PublishedPort }) => PublishedPort)
+    : outcome
+
+test('10.8 ports are chosen in order for each protocol, and stay while the number of ports does', () => {
+  const space = new PortSpace()
+  const first = space.assign('s', [ingress(80), ingress(443), ingress(53, 0, 'udp')], [])
+  assert.deepEqual(numbers(first), [30000, 30001, 30000])
+  const current = typeof first === 'object' && 'ports' in first ? first.ports : []
+  assert.deepEqual(numbers(space.assign('t', [ingress(80)], [])), [30002])
+  assert.deepEqual(
+    numbers(space.assign('s', [ingress(443), ingress(80), ingress(53, 0, 'udp')], current)),
+    [30001, 30000, 30000],
+  )
+  assert.deepEqual(numbers(space.assign('s', [ingress(443)], current)), [30003])
+})
+
+test('10.8 a port is published once in the cluster, and can be published again when it is free', () => {
+  const space = new PortSpace()
+  assert.deepEqual(numbers(space.assign('s', [ingress(80, 8080), ingress(81, 8081)], [])), [8080, 8081])
+  assert.deepEqual(space.assign('t', [ingress(1), ingress(80, 8081)], []), { takenBy: 's', port: 8081 })
+  assert.deepEqual(numbers(space.assign('u', [ingress(80, 8080, 'udp')], [])), [8080])
+  assert.deepEqual(numbers(space.assign('s', [ingress(80, 8080)], [])), [8080])
+  assert.deepEqual(numbers(space.assign('t', [ingress(1), ingress(80, 8081)], [])), [30000, 8081])
+  space.free('s')
+  assert.deepEqual(numbers(space.assign('v', [ingress(80, 8080)], [])), [8080])
+})
+
+test('10.8 a chosen port skips those in use, and host-mode ports stay as they are', () => {
+  const space = new PortSpace()
+  space.restore('s', [ingress(80, 30000)])
+  assert.deepEqual(numbers(space.assign('t', [ingress(80)], [])), [30001])
+  const host = { TargetPort: 80, PublishedPort: 30000, Protocol: 'tcp', PublishMode: 'host' }
+  assert.deepEqual(space.assign('u', [host], []), { ports: [host] })
+  space.restore('u', [{ ...host, PublishedPort: 30002 }])
+  assert.deepEqual(numbers(space.assign('v', [ingress(80)], [])), [30002], 'free in ingress mode')
+  const before = [{ ...host, PublishedPort: 9000 }]
+  assert.deepEqual(numbers(space.assign('w', [ingress(80)], before)), [30003], 'from host to ingress mode')
+})
+
+test('of two ports with the same target, each keeps its number by its name', () => {
+  const space = new PortSpace()
+  const [a, b] = ['a', 'b'].map((Name) => ({ Name, TargetPort: 80 }))
+  assert.ok(a !== undefined && b !== undefined)
+  const first = space.assign('s', [a, b], [])
+  const current = typeof first === 'object' && 'ports' in first ? first.ports : []
+  assert.deepEqual(numbers(first), [30000, 30001])
+  assert.deepEqual(numbers(space.assign('s', [{ ...b, Protocol: 'tcp' }, a], current)), [30001, 30000])
+  const sctp = { ...b, Protocol: 'sctp' }
+  assert.deepEqual(numbers(space.assign('s', [a, sctp], current)), [30000, 30000], 'another protocol')
+})
+
+test('a service keeps its ports when no other port is left', () => {
+  const space = new PortSpace()
+  assert.deepEqual(numbers(space.assign('s', [ingress(80, 30000)], [])), [30000])
+  const rest = Array.from({ length: 2766 }, (_, at) => ingress(at + 1, 30001 + at))
+  space.assign('t', rest, [])
+  assert.deepEqual(numbers(space.assign('v', [ingress(80)], [])), [32767])
+  assert.equal(space.assign('s', [ingress(80, 30000), ingress(81)], []), 'none left')
+  assert.deepEqual(space.assign('u', [ingress(80, 30000)], []), { takenBy: 's', port: 30000 })
+})
+
+test('only overlay networks that are not predefined get addresses from the swarm', () => {
+  const isLocal = (spec: NetworkSpec) => isNodeLocal({ spec })
+  const Labels = { 'com.docker.swarm.predefined': 'true' }
+  assert.equal(isLocal({ Driver: 'overlay' }), false)
+  assert.equal(isLocal({}), false)
+  assert.equal(isLocal({ Driver: 'macvlan' }), true)
+  assert.equal(isLocal({ Labels }), true)
+})
+
+test('a container can have chosen addresses, one of each family, or gets none of them', () => {
+  const spaces = new NetworkSpaces()
+  spaces.allocate(withIpam('n', { Subnet: '10.9.0.0/24' }, { Subnet: 'fd00::/64' }), defaults)
+  assert.deepEqual(spaces.nextAddresses('n', ['fd00::9', '10.9.0.9']), ['10.9.0.9/24', 'fd00::9/64'])
+  assert.deepEqual(spaces.nextAddresses('n', ['fd00::10']), ['10.9.0.2/24', 'fd00::10/64'])
+  assert.throws(
+    () => spaces.nextAddresses('n', ['10.9.0.20', 'fd00::9']),
+    /address fd00::9 is in use, or not in a subnet of network n$/,
+  )
+  assert.equal(spaces.nextAddresses('n', ['10.9.0.20'])[0], '10.9.0.20/24')
+})

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
+import { Fixture, aSpec, assertFails } from './fixture.js'
+
+const privileged = { 'skep.privileged': 'true' }
+const devices = { 'skep.devices': '/dev/fuse' }
+
+async function inSwarm(allow?: string): Promise<Fixture> {
+  const fixture = new Fixture()
+  await fixture.addCluster({ spec: specWith(allow) })
+  return fixture
+}
+
+const specWith = (allow?: string) => ({
+  ...defaultSwarmSpec,
+  Labels: allow === undefined ? {} : { 'skep.allow': allow },
+})
+
+const refusal = (label: string, allowed: string) =>
+  `label ${label} is not allowed in this swarm, only ${allowed}: leave it out, or change the swarm's label skep.allow ('skep label skep.allow=…')`
+
+test('services can use all options except privileges, unless the swarm allows others', async () => {
+  const usual = await inSwarm()
+  await usual.addService(aSpec({ Labels: { ...devices, 'skep.privileged': 'false' } }))
+  const allowed = 'devices, gpus, ipc, pid, security-opt, shm-size'
+  const create = (fixture: Fixture, labels: Record<string, string>) =>
+    fixture.control.createService({ spec: aSpec({ Name: 'other', Labels: labels }) })
+  await assertFails(create(usual, privileged), 'PermissionDenied', refusal('skep.privileged=true', allowed))
+  await create(await inSwarm('all'), privileged)
+  await create(await inSwarm('privileged, devices'), { ...privileged, ...devices })
+  await assertFails(
+    create(await inSwarm('none'), devices),
+    'PermissionDenied',
+    refusal('skep.devices=/dev/fuse', 'none of its kind'),
+  )
+})
+
+test('after a stricter setting of the swarm, services keep their options but cannot add any', async () => {
+  const fixture = await inSwarm('all')
+  const service = await fixture.addService(aSpec({ Labels: privileged }))
+  await fixture.write((tx) => tx.update('clusters', 'clusterid', { spec: specWith('devices') }))
+  await fixture.update(service, aSpec({ Labels: privileged, Mode: { Replicated: { Replicas: 3 } } }))
+  const more = { ...privileged, 'skep.pid': 'host' }
+  await assertFails(
+    fixture.update(service, aSpec({ Labels: more })),
+    'PermissionDenied',
+    refusal('skep.pid=host', 'devices'),
+  )
+  await fixture.update(service, aSpec())
+  // What it has given up it does not get back.
+  await assertFails(
+    fixture.update(service, aSpec(), { rollback: 'previous' }),
+    'PermissionDenied',
+    refusal('skep.privileged=true', 'devices'),
+  )
+  assert.deepEqual(fixture.service(service.id).spec.Labels, {})
+})
+
+test('the swarm cannot allow unknown options', async () => {
+  const fixture = await inSwarm()
+  const update = fixture.control.updateSwarm({
+    version: fixture.get('clusters', 'clusterid').version,
+    spec: specWith('devices,root'),
+    rotateWorkerToken: false,
+    rotateManagerToken: false,
+    rotateManagerUnlockKey: false,
+  })
+  await assertFails(
+    update,
+    'InvalidArgument',
+    'invalid label skep.allow=devices,root: must be all, none, or some of devices, gpus, ipc, pid, privileged, security-opt, shm-size',
+  )
+})

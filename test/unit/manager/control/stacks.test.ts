@@ -1,0 +1,523 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { StackPlan, StackSpec } from '../../../../src/manager/control/interface.js'
+import { stackHistory } from '../../../../src/manager/control/stacks/history.js'
+import type { Dependency } from '../../../../src/model/dependencies.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { aNode, aTask } from '../orchestrator/builders.js'
+import { Fixture } from './fixture.js'
+
+const ours = { 'com.docker.stack.namespace': 'shop' }
+const data = (text: string) => Buffer.from(text).toString('base64')
+
+function service(name: string, container: object = {}, more: object = {}): ServiceSpec {
+  return {
+    Name: `shop_${name}`,
+    Labels: { ...ours, 'com.docker.stack.image': 'busybox' },
+    TaskTemplate: {
+      ContainerSpec: { Image: 'busybox:latest', ...container },
+      Networks: [{ Target: 'shop_default', Aliases: [name] }],
+    },
+    ...more,
+  }
+}
+
+function stack(more: Partial<StackSpec> = {}): StackSpec {
+  return {
+    networks: [{ Name: 'shop_default', Driver: 'overlay', Labels: ours }],
+    configs: [],
+    secrets: [],
+    services: [service('web')],
+    dependencies: [],
+    ...more,
+  }
+}
+
+/** A stack whose service mounts one config. */
+function withConfig(text: string): StackSpec {
+  const file = { Name: 'conf', UID: '0', GID: '0', Mode: 292 }
+  return stack({
+    configs: [{ Name: 'shop_conf', Labels: ours, Data: data(text) }],
+    services: [service('web', { Configs: [{ File: file, ConfigName: 'shop_conf' }] })],
+  })
+}
+
+class StackFixture extends Fixture {
+  deploy(stack: StackSpec, more: Partial<Parameters<Fixture['control']['deployStack']>[0]> = {}) {
+    return this.control.deployStack({ name: 'shop', stack, prune: false, dryRun: false, ...more })
+  }
+}
+
+function actions({ changes }: StackPlan): readonly string[] {
+  return changes.map(({ kind, name, action }) => `${action} ${kind} ${name}`)
+}
+
+test('a stack is created as a whole, and deploying it again changes nothing', async () => {
+  const fixture = new StackFixture()
+  assert.deepEqual(actions(await fixture.deploy(stack())), [
+    'create network shop_default',
+    'create service shop_web',
+  ])
+  const [web] = fixture.store.view.services.list()
+  const [network] = fixture.store.view.networks.list()
+  assert.equal(web?.spec.TaskTemplate?.Networks?.[0]?.Target, network?.id)
+  assert.deepEqual(actions(await fixture.deploy(stack())), [
+    'keep network shop_default',
+    'keep service shop_web',
+  ])
+  assert.equal(fixture.store.view.services.list()[0], web)
+})
+
+test('an error leaves nothing of a stack behind', async () => {
+  const fixture = new StackFixture()
+  const services = [service('web'), service('api', {}, { Mode: { Global: {}, Replicated: {} } })]
+  await assert.rejects(fixture.deploy(stack({ services })))
+  assert.deepEqual(fixture.store.view.services.list(), [])
+  assert.deepEqual(fixture.store.view.networks.list(), [])
+})
+
+test('a dry run says what would change, and changes nothing', async () => {
+  const fixture = new StackFixture()
+  const plan = await fixture.deploy(stack(), { dryRun: true })
+  assert.deepEqual(actions(plan), ['create network shop_default', 'create service shop_web'])
+  assert.deepEqual(fixture.store.view.services.list(), [])
+  const done = await fixture.deploy(stack(), { basis: plan.basis })
+  assert.deepEqual(actions(done), actions(plan))
+})
+
+test('a plan is refused once the stack has changed', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack())
+  const next = stack({ services: [service('web', { Image: 'busybox:latest', Args: ['new'] })] })
+  const { basis } = await fixture.deploy(next, { dryRun: true })
+  await fixture.deploy(stack({ services: [service('web', { Args: ['other'] })] }))
+  await assert.rejects(fixture.deploy(next, { basis }), {
+    code: 'Aborted',
+    message: 'stack shop has changed since the plan was made',
+  })
+})
+
+test('changed data creates another config, and equal data uses the existing one', async () => {
+  const fixture = new StackFixture()
+  const mounted = () =>
+    fixture.store.view.services.list()[0]?.spec.TaskTemplate?.ContainerSpec?.Configs?.[0]?.ConfigName
+  await fixture.deploy(withConfig('one'))
+  const first = mounted()
+  assert.match(first ?? '', /^shop_conf\.[0-9a-f]{8}$/)
+  await fixture.deploy(withConfig('two'))
+  assert.notEqual(mounted(), first)
+  assert.equal(fixture.store.view.configs.list().length, 2)
+  await fixture.deploy(withConfig('one'))
+  assert.equal(mounted(), first)
+  assert.equal(fixture.store.view.configs.list().length, 2)
+})
+
+test('a stack of docker stack deploy is taken over without a change', async () => {
+  const fixture = new StackFixture()
+  const { networks, configs, services } = withConfig('one')
+  for (const spec of networks) await fixture.control.createNetwork({ spec })
+  const [config = {}] = configs
+  const { id } = await fixture.control.createConfig({ spec: config })
+  const [network] = fixture.store.view.networks.list()
+  const [spec = {}] = services
+  const { ContainerSpec: container, Networks } = spec.TaskTemplate ?? {}
+  await fixture.addService({
+    ...spec,
+    TaskTemplate: {
+      // As the CLI leaves it after `docker service update --force`, with the digest of the image.
+      ForceUpdate: 3,
+      Networks: (Networks ?? []).map((attachment) => ({ ...attachment, Target: network?.id ?? '' })),
+      ContainerSpec: {
+        ...container,
+        Image: `busybox:latest@sha256:${'a'.repeat(64)}`,
+        Configs: (container?.Configs ?? []).map((reference) => ({ ...reference, ConfigID: id })),
+      },
+    },
+  })
+  assert.deepEqual(actions(await fixture.deploy(withConfig('one'))), [
+    'keep network shop_default',
+    'keep config shop_conf',
+    'keep service shop_web',
+  ])
+})
+
+test('a config is removed when no kept revision of a service uses it', async () => {
+  const fixture = new StackFixture()
+  const removed = new Set<string>()
+  const names = () => fixture.store.view.configs.list().map(({ spec }) => spec.Name ?? '')
+  await fixture.deploy(withConfig('0'))
+  const [first = ''] = names()
+  for (let number = 1; number <= 12; number++) {
+    const { changes } = await fixture.deploy(withConfig(String(number)))
+    for (const { name, action } of changes) if (action === 'remove') removed.add(name)
+  }
+  assert.ok(removed.has(first))
+  const [web] = fixture.store.view.services.list()
+  const kept = fixture.store.view.revisions.by('service', web?.id ?? '').map(({ spec }) => spec)
+  const used = [...kept, web?.spec].map((spec) => spec?.TaskTemplate?.ContainerSpec?.Configs?.[0]?.ConfigName)
+  assert.deepEqual(new Set(names()), new Set(used))
+})
+
+test('another order of mounts changes nothing, another order of arguments does', async () => {
+  const fixture = new StackFixture()
+  const [a, b] = ['/a', '/b'].map((Target) => ({ Type: 'volume', Target }))
+  await fixture.deploy(stack({ services: [service('web', { Mounts: [a, b], Args: ['a', 'b'] })] }))
+  const change = async (container: object) => {
+    const plan = await fixture.deploy(stack({ services: [service('web', container)] }), { dryRun: true })
+    return plan.changes.at(-1)?.action
+  }
+  assert.equal(await change({ Mounts: [b, a], Args: ['a', 'b'] }), 'keep')
+  assert.equal(await change({ Mounts: [a, b], Args: ['b', 'a'] }), 'update')
+})
+
+test('objects that a stack no longer has are removed only with prune', async () => {
+  const fixture = new StackFixture()
+  const networks = [...stack().networks, { Name: 'shop_old', Driver: 'overlay', Labels: ours }]
+  await fixture.deploy(stack({ networks, services: [service('web'), service('old')] }))
+  assert.deepEqual(actions(await fixture.deploy(stack())).slice(2), [
+    'leave service shop_old',
+    'leave network shop_old',
+  ])
+  assert.deepEqual(actions(await fixture.deploy(stack(), { prune: true })).slice(2), [
+    'remove service shop_old',
+    'remove network shop_old',
+  ])
+  assert.deepEqual(
+    fixture.store.view.services.list().map(({ spec }) => spec.Name),
+    ['shop_web'],
+  )
+})
+
+const waitsForDb: Dependency = {
+  serviceName: 'shop_web',
+  dependsOn: 'shop_db',
+  condition: 'healthy',
+  required: true,
+  restart: false,
+}
+
+test('only services that a deployment changes wait for others', async () => {
+  const fixture = new StackFixture()
+  const waits = () => fixture.store.view.services.by('name', 'shop_web')[0]?.waitsFor
+  const deploy = (web: string, db: string) =>
+    fixture.deploy(
+      stack({
+        services: [service('web', { Args: [web] }), service('db', { Args: [db] })],
+        dependencies: [waitsForDb],
+      }),
+    )
+  await deploy('1', '1')
+  assert.equal(waits(), 'waits for shop_db to be healthy')
+  await fixture.write((tx) => tx.update('services', webOf(fixture).id, { waitsFor: undefined }))
+  await deploy('1', '2')
+  assert.equal(waits(), undefined)
+  // `docker service update` must help in an emergency, so it does not wait either.
+  const web = webOf(fixture)
+  await fixture.update(web, { ...web.spec, Mode: { Replicated: { Replicas: 2 } } })
+  assert.equal(waits(), undefined)
+  await deploy('2', '2')
+  assert.equal(waits(), 'waits for shop_db to be healthy')
+  assert.deepEqual(webOf(fixture).dependsOn, [waitsForDb])
+
+  const { spec } = webOf(fixture)
+  await fixture.update(webOf(fixture), { ...spec, Mode: { Replicated: { Replicas: 3 } } })
+  assert.equal(waits(), 'waits for shop_db to be healthy')
+  const forced = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: 1 } }
+  await fixture.update(webOf(fixture), forced)
+  assert.equal(waits(), undefined)
+})
+
+function webOf(fixture: Fixture) {
+  const [web] = fixture.store.view.services.by('name', 'shop_web')
+  assert.ok(web)
+  return web
+}
+
+test('with restart, a service gets new tasks when the one that it depends on does', async () => {
+  const fixture = new StackFixture()
+  const deploy = (db: string) =>
+    fixture.deploy(
+      stack({
+        services: [service('web'), service('db', { Args: [db] })],
+        dependencies: [{ ...waitsForDb, restart: true }],
+      }),
+    )
+  await deploy('1')
+  assert.equal(webOf(fixture).spec.TaskTemplate?.ForceUpdate, 0)
+  await deploy('2')
+  assert.equal(webOf(fixture).spec.TaskTemplate?.ForceUpdate, 1)
+  assert.deepEqual(actions(await deploy('2')).slice(1), ['keep service shop_web', 'keep service shop_db'])
+})
+
+test('dependencies that would keep a service waiting forever are refused', async () => {
+  const fixture = new StackFixture()
+  const refuses = async (dependencies: readonly Dependency[], message: string) => {
+    const services = [service('web'), service('db', {}, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })]
+    await assert.rejects(fixture.deploy(stack({ services, dependencies })), {
+      code: 'InvalidArgument',
+      message,
+    })
+  }
+  await refuses(
+    [{ ...waitsForDb, dependsOn: 'shop_cache' }],
+    'service shop_web depends on shop_cache, which does not exist',
+  )
+  await refuses(
+    [waitsForDb, { ...waitsForDb, serviceName: 'shop_db', dependsOn: 'shop_web' }],
+    'services depend on each other: shop_web -> shop_db -> shop_web',
+  )
+  await refuses(
+    [{ ...waitsForDb, condition: 'completed' }],
+    'service shop_web waits for shop_db to complete, but shop_db restarts whenever it ends: set its restart policy to "no" or "on-failure"',
+  )
+})
+
+test('a stack goes back to an earlier deployment with its services, networks and configs', async () => {
+  const fixture = new StackFixture()
+  const networks = [...stack().networks, { Name: 'shop_back', Driver: 'overlay', Labels: ours }]
+  const attached = service('old')
+  const old = { ...attached, TaskTemplate: { ...attached.TaskTemplate, Networks: [{ Target: 'shop_back' }] } }
+  const first = withConfig('one')
+  await fixture.deploy(
+    {
+      ...first,
+      networks,
+      services: [...first.services, old],
+      dependencies: [{ ...waitsForDb, dependsOn: 'shop_old' }],
+    },
+    { author: 'ann' },
+  )
+  const before = stackHistory(fixture.store.view, 'shop')
+  const second = withConfig('two')
+  await fixture.deploy(
+    { ...second, services: [...second.services, service('new')] },
+    { prune: true, author: 'ben' },
+  )
+
+  const history = stackHistory(fixture.store.view, 'shop')
+  assert.deepEqual(
+    history.map(({ number, author }) => [number, author]),
+    [
+      [1, 'ann'],
+      [2, 'ben'],
+    ],
+  )
+  const [target] = history
+  assert.ok(target)
+  const plan = await fixture.deploy({ ...target, configs: [], secrets: [] }, { prune: true })
+  assert.deepEqual(actions(plan), [
+    'create network shop_back',
+    'keep network shop_default',
+    'create service shop_old',
+    'update service shop_web',
+    'remove service shop_new',
+  ])
+  const [restored] = stackHistory(fixture.store.view, 'shop').slice(-1)
+  assert.deepEqual(restored?.services, before[0]?.services)
+  assert.deepEqual(webOf(fixture).dependsOn, [{ ...waitsForDb, dependsOn: 'shop_old' }])
+})
+
+test('the history of a stack includes changes of others, and ends with its last service', async () => {
+  const fixture = new StackFixture()
+  const numbers = () => stackHistory(fixture.store.view, 'shop').map(({ number }) => number)
+  await fixture.deploy(stack())
+  const web = webOf(fixture)
+  await fixture.update(web, { ...web.spec, Mode: { Replicated: { Replicas: 2 } } })
+  assert.deepEqual(numbers(), [1, 2])
+  await fixture.deploy(stack())
+  assert.deepEqual(numbers(), [1, 2, 3])
+  await fixture.control.removeService({ id: 'shop_web' })
+  assert.deepEqual(numbers(), [])
+})
+
+test('each service gets the login for the registry of its image, and a new one without new tasks', async () => {
+  const fixture = new StackFixture()
+  const services = [service('web', { Image: 'example.com/web' }), service('db')]
+  const loginOf = (name: string) => fixture.store.view.services.by('name', name)[0]?.registryAuth
+  await fixture.deploy(stack({ services }), { registryAuths: { 'example.com': 'one' } })
+  assert.deepEqual([loginOf('shop_web'), loginOf('shop_db')], ['one', undefined])
+  const plan = await fixture.deploy(stack({ services }), { registryAuths: { 'example.com': 'two' } })
+  assert.ok(actions(plan).includes('keep service shop_web'))
+  assert.equal(loginOf('shop_web'), 'two')
+})
+
+test('a deployment of the same spec clears the status of a failed update', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack())
+  for (const state of ['paused', 'rollback_completed'] as const) {
+    const { id } = webOf(fixture)
+    await fixture.write((tx) => tx.update('services', id, { updateStatus: { state, message: '' } }))
+    await fixture.deploy(stack())
+    assert.equal(webOf(fixture).updateStatus, undefined)
+  }
+})
+
+const withWeb = (container: object, more: object = {}) =>
+  stack({ services: [service('web', container, more)] })
+
+test('the image of the file wins over that of docker service update', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack())
+  const { spec } = webOf(fixture)
+  const other = { ...spec.TaskTemplate, ContainerSpec: { Image: 'busybox:other' } }
+  await fixture.update(webOf(fixture), { ...spec, TaskTemplate: other })
+  const { changes } = await fixture.deploy(stack())
+  assert.equal(webOf(fixture).spec.TaskTemplate?.ContainerSpec?.Image, 'busybox:latest')
+  assert.equal(changes.at(-1)?.revision, 3)
+})
+
+function onPlatform(Image: string, Architecture?: string): StackSpec {
+  const Placement = Architecture === undefined ? {} : { Platforms: [{ OS: 'linux', Architecture }] }
+  return withWeb({}, { TaskTemplate: { ContainerSpec: { Image }, Placement } })
+}
+
+test('a platform goes when the file no longer has it', async () => {
+  for (const image of ['busybox:latest', `busybox:latest@sha256:${'a'.repeat(64)}`]) {
+    const fixture = new StackFixture()
+    await fixture.deploy(onPlatform(image, 'arm64'))
+    await fixture.deploy(onPlatform(image))
+    assert.equal(webOf(fixture).spec.TaskTemplate?.Placement?.Platforms, undefined)
+  }
+})
+
+test('new platforms replace the tasks only if they exclude the node of one', async () => {
+  const fixture = new StackFixture()
+  const {
+    networks,
+    services: [created = {}],
+  } = onPlatform('busybox:latest')
+  for (const spec of networks) await fixture.control.createNetwork({ spec })
+  await fixture.addService(created)
+  await fixture.write((tx) => {
+    tx.create('nodes', aNode('intel', { description: { Platform: { OS: 'linux', Architecture: 'x86_64' } } }))
+    tx.create('tasks', aTask(webOf(fixture), { nodeId: 'intel' }))
+  })
+  const deploy = async (architecture: string) => {
+    await fixture.deploy(onPlatform('busybox:latest', architecture))
+    const { ForceUpdate, RestartPolicy } = webOf(fixture).spec.TaskTemplate ?? {}
+    return [ForceUpdate, RestartPolicy]
+  }
+  assert.deepEqual(await deploy('amd64'), [0, undefined])
+  assert.deepEqual(await deploy('arm64'), [1, undefined])
+  assert.deepEqual(await deploy('arm64'), [1, undefined])
+})
+
+test('a network gets new labels, and any other change is refused', async () => {
+  const fixture = new StackFixture()
+  const withNetwork = (more: object) => stack({ networks: [{ Name: 'shop_default', Labels: ours, ...more }] })
+  await fixture.deploy(stack())
+  await assert.rejects(fixture.deploy(withNetwork({ Internal: true })), {
+    message: /^network shop_default cannot change \(internal: false -> true\): give it a new `name`/,
+  })
+  for (const more of [
+    { Attachable: true },
+    { Options: { encrypted: '' } },
+    { IPAM: { Config: [{ Subnet: '10.9.0.0/24' }] } },
+  ])
+    await assert.rejects(fixture.deploy(withNetwork(more)), { code: 'FailedPrecondition' })
+  const plan = await fixture.deploy(withNetwork({ IPAM: { Driver: 'default' }, Labels: { ...ours, a: 'b' } }))
+  assert.equal(actions(plan)[0], 'update network shop_default')
+  assert.equal(fixture.store.view.networks.list()[0]?.spec.Labels?.['a'], 'b')
+})
+
+test('a volume cannot get other options', async () => {
+  const fixture = new StackFixture()
+  const withVolume = (Source: string, o: string) => {
+    const VolumeOptions = { Labels: ours, DriverConfig: { Options: { o } } }
+    return withWeb({ Mounts: [{ Type: 'volume', Source, Target: '/d', VolumeOptions }] })
+  }
+  await fixture.deploy(withVolume('shop_data', 'addr=a'))
+  await fixture.deploy(withVolume('shop_data', 'addr=a'))
+  await assert.rejects(fixture.deploy(withVolume('shop_data', 'addr=b')), {
+    message: /^volume shop_data cannot get another driver or other driver_opts: /,
+  })
+  await fixture.deploy(withVolume('shop_data2', 'addr=b'))
+})
+
+test('a secret gets new labels, and new data only under a new name', async () => {
+  const fixture = new StackFixture()
+  const withSecret = (text: string, more: object = {}) =>
+    stack({ secrets: [{ Name: 'token', Labels: { ...ours, ...more }, Data: data(text) }] })
+  await fixture.deploy(withSecret('one'))
+  assert.equal(actions(await fixture.deploy(withSecret('one', { a: 'b' })))[1], 'update secret token')
+  assert.equal(fixture.store.view.secrets.list()[0]?.spec.Labels?.['a'], 'b')
+  await assert.rejects(fixture.deploy(withSecret('two')), {
+    message: /^secret token already exists with other data/,
+  })
+})
+
+test('ports are checked in the final state of the stack', async () => {
+  const fixture = new StackFixture()
+  await fixture.addIngress()
+  const publishing = (ports: Readonly<Record<string, number>>) =>
+    stack({
+      services: Object.entries(ports).map(([name, PublishedPort]) =>
+        service(name, {}, { EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80 }] } }),
+      ),
+    })
+  await fixture.deploy(publishing({ old: 80 }))
+  await assert.rejects(fixture.deploy(publishing({ web: 80 })), {
+    message: /^service shop_web: .* port '80' is already in use by service 'shop_old'/,
+  })
+  await fixture.deploy(publishing({ web: 80, api: 81 }), { prune: true })
+  await assert.rejects(fixture.deploy(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })
+})
+
+test('a stack does not take the objects of another stack, or of none', async () => {
+  const fixture = new StackFixture()
+  const objects = (owner: string) => {
+    const Labels = { 'com.docker.stack.namespace': owner }
+    const named = (Name: string, container: object = {}) => ({
+      Name,
+      Labels,
+      TaskTemplate: { ContainerSpec: { Image: 'busybox', ...container } },
+    })
+    const mount = { Type: 'volume', Source: 'shop_db_data', Target: '/d', VolumeOptions: { Labels } }
+    return {
+      service: { services: [named('shop_db_main')] },
+      network: { networks: [{ Name: 'shop_db_net', Labels }] },
+      volume: { services: [named(`${owner}_files`, { Mounts: [mount] })] },
+      config: { configs: [{ Name: 'conf', Labels, Data: data('a') }] },
+    }
+  }
+  const only = (some: Partial<StackSpec>) => stack({ networks: [], services: [], ...some })
+  for (const some of Object.values(objects('shop'))) await fixture.deploy(only(some))
+  for (const [kind, some] of Object.entries(objects('shop_db'))) {
+    await assert.rejects(fixture.deploy(only(some), { name: 'shop_db' }), {
+      code: 'AlreadyExists',
+      message: new RegExp(`^${kind} \\w+ already exists and belongs to stack shop: `),
+    })
+  }
+  await fixture.addService({ Name: 'shop_web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } })
+  await assert.rejects(fixture.deploy(stack()), {
+    message: /^service shop_web already exists and belongs to no stack/,
+  })
+  await assert.rejects(fixture.deploy(stack(), { name: 'other' }), { message: /needs the label/ })
+})
+
+test('stacks share a network that they give the same name, and the plan says so', async () => {
+  const fixture = new StackFixture()
+  await fixture.control.createNetwork({ spec: { Name: 'proxy' } })
+  const { changes } = await fixture.deploy(
+    stack({ networks: [{ Name: 'proxy', Labels: ours }], services: [] }),
+  )
+  assert.deepEqual(changes, [
+    { kind: 'network', name: 'proxy', action: 'keep', note: 'shared: it belongs to no stack' },
+  ])
+})
+
+test('prune leaves a network that a standalone container uses', async () => {
+  const fixture = new StackFixture()
+  await fixture.deploy(stack({ networks: [...stack().networks, { Name: 'shop_old', Labels: ours }] }))
+  const networkId = fixture.store.view.networks.by('name', 'shop_old')[0]?.id ?? ''
+  const { serviceId: _, ...task } = aTask(webOf(fixture), {
+    id: 'attachment',
+    desiredState: TaskState.Running,
+    networks: [{ networkId, addresses: [], aliases: [] }],
+  })
+  await fixture.write((tx) => tx.create('tasks', task))
+  const { changes } = await fixture.deploy(stack(), { prune: true })
+  assert.equal(changes.at(-1)?.note, `not removed: network ${networkId} is in use by task attachment`)
+  assert.ok(fixture.store.view.networks.get(networkId))
+})

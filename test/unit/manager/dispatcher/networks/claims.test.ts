@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { newObject } from '../../../../lib/builders.js'
+import { buildIndex, completeTables } from '../../../../lib/told-tables.js'
+import { Fixture } from '../fixture.js'
+import { balanced, carrier, overlay, runs } from './objects.js'
+
+const keys = (name: string) => [`${name}0`, `${name}1`].map((key) => `${key.padEnd(43, 'A')}=`)
+
+/** `n3` runs a published container, so it is told of all nodes. `n1` and `n2` connect from 10.1.2.3 and 10.1.2.4. */
+async function cluster() {
+  const fixture = await Fixture.start()
+  await fixture.store.update((tx) => {
+    for (const id of ['n1', 'n2']) tx.update('nodes', id, { index: Number(id.slice(1)) })
+    tx.create('nodes', newObject(carrier('n3', 3)))
+    tx.create('networks', newObject(overlay('ingress', 0, { Ingress: true })))
+    tx.create('services', newObject(balanced('web', ['ingress'])))
+    tx.create('tasks', newObject(runs('t3', 'n3', ['ingress'])))
+  })
+  const others = () => {
+    const { nodes } = completeTables(buildIndex(fixture.store), 'n3')
+    return [...nodes.values()].filter(({ id }) => id !== 'n3').map(({ id, addr }) => `${id} ${addr}`)
+  }
+  return { fixture, others }
+}
+
+test('a node cannot take the address of another one', async () => {
+  const { fixture, others } = await cluster()
+  // Before its owner is there, and afterwards.
+  await fixture.open('n1', { addr: '10.1.2.4' })
+  assert.deepEqual(others(), ['n1 10.1.2.4'])
+  const owner = await fixture.open('n2', { addr: '' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+  await fixture.open('n1', { addr: '' })
+  assert.deepEqual(others().sort(), ['n1 10.1.2.3', 'n2 10.1.2.4'])
+  const liar = await fixture.open('n1', { addr: '10.1.2.4' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+  // While its owner restarts, it gains nothing for later.
+  owner.say({ type: 'stopping', scope: 'host' })
+  await fixture.run(4000)
+  assert.equal(fixture.node('n2')?.status.state, 'down')
+  liar.say({ type: 'heartbeat' })
+  await fixture.open('n2', { addr: '' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+})
+
+test('if two nodes name the same private address, the first one keeps it', async () => {
+  const { fixture, others } = await cluster()
+  await fixture.open('n2', { addr: '192.168.7.2' })
+  await fixture.open('n1', { addr: '192.168.7.2' })
+  assert.deepEqual(others(), ['n2 192.168.7.2'])
+})
+
+test('a node cannot take the key of another one, also when its owner has a new one', async () => {
+  const { fixture, others } = await cluster()
+  const owner = await fixture.open('n2', { addr: '', publicKeys: keys('a') })
+  const [first = '', second = ''] = keys('a')
+  const [third = ''] = keys('b')
+  const description = { Hostname: 'h', Resources: {} }
+  owner.say({ type: 'description', description, dataPath: { addr: '', publicKeys: [third, second] } })
+  await fixture.run(10)
+  const liar = await fixture.open('n1', { addr: '', publicKeys: [third, keys('c')[0] ?? ''] })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+  // The other key changes: the copied one stays its owner's.
+  owner.say({ type: 'description', description, dataPath: { addr: '', publicKeys: [third, first] } })
+  await fixture.run(10)
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+  liar.say({ type: 'description', description, dataPath: { addr: '', publicKeys: keys('c') } })
+  await fixture.run(10)
+  assert.deepEqual(others().sort(), ['n1 10.1.2.3', 'n2 10.1.2.4'])
+})
+
+test('a host that was set up again has its address as soon as its former node is down', async () => {
+  const { fixture, others } = await cluster()
+  const former = await fixture.open('n2', { addr: '10.1.2.4' })
+  await fixture.store.update((tx) => void tx.create('nodes', newObject(carrier('a2', 4))))
+  former.link.cut()
+  // The fixture gives both the same address.
+  await fixture.run(12_000)
+  await fixture.open('a2', { addr: '' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+  await fixture.run(4000)
+  assert.deepEqual(others(), ['a2 10.1.2.4'])
+  await fixture.store.update((tx) => tx.remove('nodes', 'n2'))
+  assert.deepEqual(others(), ['a2 10.1.2.4'])
+})
+
+test('another spelling of an address is the same claim', async () => {
+  const { fixture, others } = await cluster()
+  await fixture.open('n2', { addr: '' })
+  await fixture.open('n1', { addr: '::ffff:a01:204' })
+  assert.deepEqual(others(), ['n2 10.1.2.4'])
+})
+
+test('other nodes never hear of unusable addresses and keys', async () => {
+  const { fixture, others } = await cluster()
+  const told = (to: string) => completeTables(buildIndex(fixture.store), to).nodes.get('n1')
+  await fixture.open('n1', { addr: '224.0.0.1' })
+  assert.deepEqual(others(), [])
+  assert.match(fixture.node('n1')?.dataPath?.problem ?? '', /224\.0\.0\.1 cannot be the address of a node/)
+  await fixture.open('n1', { addr: '127.0.0.1' })
+  assert.deepEqual(others(), [])
+  assert.equal(told('n1')?.addr, '127.0.0.1')
+  const otherAddrs = ['FD00::1', 'fd00:0::1', '::1', '241.0.0.1']
+  await fixture.open('n1', { addr: '', otherAddrs, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
+  assert.deepEqual(told('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', otherAddrs: ['fd00::1'] })
+  assert.equal(fixture.node('n1')?.dataPath?.publicKeys, undefined)
+})

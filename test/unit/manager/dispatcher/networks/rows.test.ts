@@ -1,0 +1,153 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  endpointRow,
+  networkRow,
+  nodeRow,
+  serviceRow,
+} from '../../../../../src/manager/dispatcher/networks/rows.js'
+import { predefinedNetworkLabel, type Node, type Task } from '../../../../../src/model/objects.js'
+import { TaskState } from '../../../../../src/model/task-state.js'
+import { aNetwork, aNode } from '../../../../lib/builders.js'
+import { balanced, carrier, overlay, runs } from './objects.js'
+
+test('an overlay network has a row once it has its addresses', () => {
+  const Options = { encrypted: '', 'com.docker.network.driver.mtu': '1400' }
+  assert.deepEqual(networkRow(overlay('net', 1, { Internal: true, Options })), {
+    id: 'net',
+    name: 'net',
+    vxlanId: 4097,
+    subnets: [{ subnet: '10.0.1.0/24', gateway: '10.0.1.1' }],
+    ingress: false,
+    internal: true,
+    encrypted: true,
+    mtu: 1400,
+  })
+  assert.equal(networkRow(aNetwork({ id: 'new' })), undefined)
+  assert.equal(networkRow(aNetwork({ id: 'host', driverState: { name: 'host', options: {} } })), undefined)
+  assert.equal(networkRow(aNetwork({ id: 'n', driverState: { name: 'overlay', options: {} } })), undefined)
+  assert.equal(networkRow(overlay('n', 1, { Labels: { [predefinedNetworkLabel]: 'true' } })), undefined)
+})
+
+test('nodes are reached at the address that they name, or else where managers see them', () => {
+  const addr = (fields: Partial<Node>) => nodeRow(carrier('n1', 1, fields))?.addr
+  assert.equal(addr({}), '192.0.2.1')
+  assert.equal(addr({ dataPath: { addr: '198.51.100.1' } }), '198.51.100.1')
+  const status = { state: 'ready' as const, message: '', addr: '127.0.0.1' }
+  assert.equal(addr({ status, managerAddr: '192.0.2.9:2377' }), '192.0.2.9')
+  assert.equal(addr({ status, managerAddr: '[2001:db8::9]:2377' }), '2001:db8::9')
+  assert.equal(addr({ managerAddr: 'manager.example:2377' }), '192.0.2.1')
+  assert.equal(addr({ status: { ...status, addr: 'fe80::1%eth0' } }), undefined)
+  assert.equal(addr({ status: { ...status, addr: '::ffff:192.0.2.7' } }), '192.0.2.7')
+})
+
+test('a node that cannot carry traffic has no row', () => {
+  assert.equal(nodeRow(aNode({ id: 'old', index: 1 })), undefined)
+  assert.equal(nodeRow(carrier('n1', 1, { dataPath: { addr: '', problem: 'no nft' } })), undefined)
+  const { index: _none, ...unnumbered } = carrier('n1', 1)
+  assert.equal(nodeRow(unnumbered), undefined)
+  assert.equal(nodeRow(carrier('n1', 1, { witness: true })), undefined)
+  assert.equal(nodeRow(carrier('n1', 1, { status: { state: 'ready', message: '', addr: '' } })), undefined)
+})
+
+test('a node tells the others its keys and further addresses', () => {
+  const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
+  assert.deepEqual(nodeRow(carrier('n1', 1)), known)
+  const more = {
+    otherAddrs: ['198.51.100.1'],
+    publicKeys: [`${'k'.padEnd(43, 'A')}=`],
+    simulated: true as const,
+  }
+  assert.deepEqual(nodeRow(carrier('n1', 1, { dataPath: { addr: '', ...more } })), { ...known, ...more })
+})
+
+const [attachment] = runs('t', 'n1', ['net']).networks
+
+function serving(fields: Partial<Task>, node?: Node): boolean | undefined {
+  assert.ok(attachment !== undefined)
+  return endpointRow(runs('t', 'n1', ['net'], fields), attachment, node)?.serving
+}
+
+test('a container serves while it runs, listens and is wanted, and its node is up', () => {
+  const running = { state: TaskState.Running, timestampMs: 0, message: '' }
+  assert.equal(serving({}), true)
+  assert.equal(serving({ desiredState: TaskState.Complete }), true, 'a job')
+  assert.equal(serving({ desiredState: TaskState.Shutdown }), false)
+  assert.equal(serving({ status: { ...running, serving: false } }), false)
+  assert.equal(serving({ status: { ...running, isolated: true } }), false)
+  assert.equal(serving({ status: { ...running, state: TaskState.Starting } }), false)
+  assert.equal(serving({}, carrier('n1', 1, { status: { state: 'unknown', message: '', addr: '' } })), true)
+  assert.equal(serving({}, carrier('n1', 1, { status: { state: 'down', message: '', addr: '' } })), false)
+  const away = { state: 'disconnected', message: '', addr: '' } as const
+  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'daemon-stopped' } })), true)
+  assert.equal(serving({}, carrier('n1', 1, { status: { ...away, evidence: 'engine-stopped' } })), false)
+  assert.equal(serving({ status: { ...running, state: TaskState.Failed } }), undefined)
+  assert.equal(serving({ status: { ...running, state: TaskState.Pending } }), undefined)
+})
+
+test('a container has its name, its ID and its hostname as names', () => {
+  assert.ok(attachment !== undefined)
+  const container = { containerId: 'abcdef0123456789', pid: 1, exitCode: 0 }
+  const status = { state: TaskState.Running, timestampMs: 0, message: '', container }
+  const spec = { ContainerSpec: { Hostname: '{{.Service.Name}}-{{.Task.Slot}}.{{.Node.Hostname}}' } }
+  const task = runs('t', 'n1', ['net'], { status, spec, slot: 3 })
+  const { names } = endpointRow(task, attachment, carrier('n1', 1)) ?? {}
+  assert.deepEqual(names, ['web.3.t', 'abcdef012345', 'web-3.n1'])
+})
+
+test('a container that attached itself to a network brings its names along', () => {
+  const place = { networkId: 'net', addresses: ['10.0.1.7/24'], aliases: ['tool'] }
+  const spec = { NetworkAttachmentSpec: { ContainerID: 'c' } }
+  assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), place, undefined)?.names, ['tool'])
+  assert.equal(endpointRow(runs('t', 'n1', ['net']), { ...place, addresses: [] }, undefined), undefined)
+})
+
+test('a hostname that cannot be expanded is no name', () => {
+  assert.ok(attachment !== undefined)
+  const spec = { ContainerSpec: { Hostname: '{{.Nonsense}}' } }
+  assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), attachment, carrier('n1', 1))?.names, [
+    'web.1.t',
+  ])
+})
+
+test('a service has its ports in the ingress network, and its aliases in the others', () => {
+  const service = balanced('web', ['ingress', 'net'])
+  const spec = {
+    ...service.spec,
+    TaskTemplate: { Networks: [{ Target: 'net', Aliases: ['www'] }] },
+    Labels: { 'skep.lb': 'sourcehash', 'skep.drain-delay': '5s' },
+  }
+  const row = (id: string, Ingress: boolean) => {
+    const network = networkRow(overlay(id, 1, { Ingress }))
+    return network && serviceRow({ ...service, spec }, network)
+  }
+  const options = { balancing: 'sourcehash', ingress: 'preserve', publishAddr: [] }
+  const ports = [{ TargetPort: 80, PublishedPort: 8080 }]
+  assert.deepEqual(row('net', false), {
+    id: 'web',
+    names: ['web', 'www'],
+    virtualIps: ['10.0.9.9'],
+    ports: [],
+    options,
+  })
+  assert.deepEqual(row('ingress', true), {
+    id: 'web',
+    names: ['web'],
+    virtualIps: ['10.0.9.9'],
+    ports,
+    options,
+  })
+  const { endpoint, ...unseen } = service
+  const [ingress, net] = [overlay('ingress', 1, { Ingress: true }), overlay('net', 1)].map(networkRow)
+  assert.ok(endpoint !== undefined && ingress !== undefined && net !== undefined)
+  assert.equal(serviceRow(unseen, net), undefined, 'the allocator has not seen it')
+  const onHost = { ...endpoint, ports: [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] }
+  assert.equal(serviceRow({ ...service, endpoint: onHost }, ingress), undefined)
+})
+
+test('a node cannot choose a name by reporting it as the ID of its container', () => {
+  assert.ok(attachment !== undefined)
+  const task = runs('t', 'n1', ['net'])
+  const status = { ...task.status, container: { containerId: 'example.com', pid: 2, exitCode: 0 } }
+  assert.equal(endpointRow({ ...task, status }, attachment, undefined)?.names.includes('example.com'), false)
+})

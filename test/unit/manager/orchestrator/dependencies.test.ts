@@ -1,0 +1,390 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { allocatorLoop } from '../../../../src/manager/allocator/index.js'
+import { createControl } from '../../../../src/manager/control/index.js'
+import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js'
+import type { Dependency } from '../../../../src/model/dependencies.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { serviceState, stabilityOf } from '../../../../src/manager/orchestrator/index.js'
+import { explainTask, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
+import { Harness, ms, type Behaviour } from '../../../sim/orchestrator/harness.js'
+
+const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
+
+/** A stack in which `web` waits for `db`, on one node. Images are `db:VERSION` and `web:VERSION`. */
+class Shop {
+  readonly h = new Harness({ loops, placement: false })
+  readonly #dependency: Dependency
+
+  private constructor(how: Partial<Dependency>) {
+    this.#dependency = {
+      serviceName: 'web',
+      dependsOn: 'db',
+      condition: 'healthy',
+      required: true,
+      restart: false,
+      ...how,
+    }
+  }
+
+  static async open(
+    behaviours: Readonly<Record<string, Behaviour>>,
+    how: Partial<Dependency> = {},
+  ): Promise<Shop> {
+    const shop = new Shop(how)
+    for (const [image, behaviour] of Object.entries(behaviours)) shop.h.behaviours.set(image, behaviour)
+    await shop.h.addNodes(1)
+    return shop
+  }
+
+  async deploy(db: string, web: string, dbSpec: ServiceSpec = {}, webSpec: ServiceSpec = {}): Promise<void> {
+    const service = (Name: string, tag: string, more: ServiceSpec = {}): ServiceSpec => ({
+      Name,
+      Labels: { 'com.docker.stack.namespace': 'shop' },
+      ...more,
+      TaskTemplate: { ContainerSpec: { Image: `${Name}:${tag}` }, ...more.TaskTemplate },
+    })
+    const done = createControl(this.h.env, this.h.store).deployStack({
+      name: 'shop',
+      stack: {
+        networks: [],
+        configs: [],
+        secrets: [],
+        services: [service('web', web, webSpec), service('db', db, dbSpec)],
+        dependencies: [this.#dependency],
+      },
+      prune: false,
+      dryRun: false,
+    })
+    await this.h.run(5)
+    await done
+  }
+
+  id(name: string): string {
+    return this.h.store.view.services.by('name', name)[0]?.id ?? ''
+  }
+
+  /** Images of the containers that run. */
+  running(name: string): readonly (string | undefined)[] {
+    return this.h.running(this.id(name)).map(({ spec }) => spec.ContainerSpec?.Image)
+  }
+
+  /** States of all its tasks, the oldest first. */
+  states(name: string): readonly TaskState[] {
+    const tasks = this.h.tasks(this.id(name)).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
+    return tasks.map(({ status }) => status.state)
+  }
+
+  state(name: string) {
+    return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
+  }
+
+  /** The values that the stability of a service takes within a time, in their order. */
+  async stabilities(name: string, forMs: number): Promise<readonly string[]> {
+    const seen: string[] = []
+    for (let passedMs = 0; passedMs < forMs; passedMs += 250) {
+      const { view, clock } = this.h.store
+      const now = stabilityOf(view, this.h.service(this.id(name)), this.state(name), clock.nowMs())
+      if (now !== seen.at(-1)) seen.push(now)
+      await this.h.run(250)
+    }
+    return seen
+  }
+
+  /** Output of `skep explain`. */
+  async explain(name: string): Promise<string> {
+    const [task] = this.h.live(this.id(name))
+    assert.ok(task)
+    const { signal } = new AbortController()
+    return (await explainTask(this.h.env, this.h.store.view, task, signal)).summary
+  }
+
+  until(name: string, image: string): Promise<void> {
+    return this.h.until(`${image} to run`, () => this.running(name).includes(image))
+  }
+}
+
+const slow: Behaviour = { startMs: 10_000 }
+
+test('a new task gets no node before the service that it depends on is healthy, also under a new leader', async () => {
+  const shop = await Shop.open({ 'db:1': slow })
+  await shop.deploy('1', '1')
+  await shop.h.run(3000)
+  await shop.h.changeLeader()
+  await shop.h.run(3000)
+  const [task] = shop.h.tasks(shop.id('web'))
+  assert.equal(task?.status.state, TaskState.Pending)
+  assert.equal(task.nodeId, undefined)
+  assert.equal(task.status.err, 'waits for db to be healthy')
+  assert.deepEqual(shop.state('web'), {
+    state: 'pending',
+    reason: 'web.1: waits for db to be healthy',
+    running: 0,
+    desired: 1,
+  })
+  await shop.until('web', 'web:1')
+  assert.deepEqual(shop.running('db'), ['db:1'])
+  assert.equal(shop.h.tasks(shop.id('web')).length, 1)
+  await shop.h.stop()
+})
+
+test('an update begins after that of the service that it depends on, and the old tasks run until then', async () => {
+  const shop = await Shop.open({ 'db:2': slow })
+  await shop.deploy('1', '1')
+  await shop.until('web', 'web:1')
+  await shop.deploy('2', '2')
+  assert.equal(await shop.explain('web'), 'runs on node001, and its update waits for db to be healthy')
+  await shop.h.watch(
+    'the update of db',
+    () => shop.running('db').includes('db:2'),
+    () => {
+      assert.deepEqual(shop.running('web'), ['web:1'])
+      assert.match(shop.state('web').reason, /^0 of 1 replicas are updated; waits for db to be healthy$/)
+    },
+  )
+  await shop.until('web', 'web:2')
+  await shop.h.stop()
+})
+
+test('an update does not begin if the service that it depends on was rolled back', async () => {
+  const shop = await Shop.open({ 'db:2': { endsAfterMs: 1000 } })
+  const UpdateConfig = { FailureAction: 'rollback', Monitor: 5000 * ms }
+  await shop.deploy('1', '1')
+  await shop.until('web', 'web:1')
+  await shop.deploy('2', '2', { UpdateConfig })
+  await shop.h.until('the rollback', () => shop.state('db').state === 'rolled-back')
+  await shop.h.run(60_000)
+  assert.deepEqual(shop.running('web'), ['web:1'])
+  // That is the past for a deployment that leaves db alone.
+  await shop.deploy('1', '3')
+  await shop.until('web', 'web:3')
+  await shop.h.stop()
+})
+
+test('restarts, and services that a deployment does not change, do not wait', async () => {
+  const shop = await Shop.open({ 'web:1': { endsAfterMs: 60_000 }, 'db:2': { refuses: 'failed' } })
+  await shop.deploy('1', '1')
+  await shop.until('web', 'web:1')
+  const [first] = shop.h.running(shop.id('web'))
+  await shop.deploy('2', '1')
+  await shop.h.until('another task', () => shop.h.running(shop.id('web')).some(({ id }) => id !== first?.id))
+  assert.deepEqual(shop.running('db'), [])
+  await shop.h.stop()
+})
+
+for (const Mode of [{ Global: {} }, { ReplicatedJob: {} }, { GlobalJob: {} }]) {
+  test(`a ${Object.keys(Mode)[0]} service waits, too`, async () => {
+    const shop = await Shop.open({ 'db:1': slow })
+    await shop.deploy('1', '1', {}, { Mode })
+    const states = () => shop.h.tasks(shop.id('web')).map(({ status }) => status.state)
+    await shop.h.run(3000)
+    assert.deepEqual(
+      shop.h.tasks(shop.id('web')).map(({ status }) => [status.state, status.err]),
+      [[TaskState.Pending, 'waits for db to be healthy']],
+    )
+    await shop.h.until('web', () => states().includes(TaskState.Running))
+    await shop.h.stop()
+  })
+}
+
+test('a service can wait for another one to complete', async () => {
+  const shop = await Shop.open(
+    { 'db:1': { endsAfterMs: 5000, endState: TaskState.Complete } },
+    { condition: 'completed' },
+  )
+  await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'none' } } })
+  await shop.h.until('db', () => shop.running('db').length === 1)
+  await shop.h.run(1000)
+  assert.equal(shop.h.tasks(shop.id('web'))[0]?.status.err, 'waits for db to complete')
+  await shop.until('web', 'web:1')
+  assert.equal(shop.state('db').state, 'complete')
+  await shop.h.stop()
+})
+
+test('no service waits for one without replicas, or for one that failed and is not required', async () => {
+  const stopped = await Shop.open({})
+  await stopped.deploy('1', '1', { Mode: { Replicated: { Replicas: 0 } } })
+  await stopped.until('web', 'web:1')
+  await stopped.h.stop()
+  const failing = await Shop.open({ 'db:1': { refuses: 'failed' } }, { required: false })
+  await failing.deploy('1', '1')
+  await failing.until('web', 'web:1')
+  await failing.h.stop()
+})
+
+const succeeds: Behaviour = { endsAfterMs: 1000, endState: TaskState.Complete }
+const fails: Behaviour = { endsAfterMs: 1000, endState: TaskState.Failed }
+const once: ServiceSpec = { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
+
+test('the update of a migration that succeeds at once is a success, and others wait for it', async () => {
+  const shop = await Shop.open({ 'db:1': succeeds, 'db:2': succeeds }, { condition: 'completed' })
+  await shop.deploy('1', '1', once)
+  await shop.until('web', 'web:1')
+  await shop.deploy('2', '2', once)
+  await shop.h.until('the new task of web', () => shop.h.tasks(shop.id('web')).length === 2)
+  assert.deepEqual(shop.states('db'), [TaskState.Complete, TaskState.Complete])
+  await shop.until('web', 'web:2')
+  assert.equal(shop.state('db').state, 'complete')
+  await shop.h.stop()
+})
+
+test('a completed task of a former spec does not make its service complete', async () => {
+  const shop = await Shop.open({ 'web:1': succeeds, 'db:2': slow })
+  await shop.deploy('1', '1')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.deploy('2', '2')
+  assert.equal(shop.state('web').state, 'updating')
+  await shop.h.stop()
+})
+
+for (const [kind, spec] of Object.entries({ service: once, job: { ...once, Mode: { ReplicatedJob: {} } } })) {
+  test(`a ${kind} that failed runs again at the next deployment, and one that succeeded does not`, async () => {
+    const shop = await Shop.open({ 'db:1': succeeds, 'db:2': fails }, { condition: 'completed' })
+    await shop.deploy('1', '1', spec)
+    await shop.until('web', 'web:1')
+    await shop.deploy('2', '2', spec)
+    await shop.h.run(60_000)
+    assert.deepEqual(shop.running('web'), ['web:1'])
+    shop.h.behaviours.set('db:2', succeeds)
+    await shop.deploy('2', '2', spec)
+    await shop.until('web', 'web:2')
+    await shop.deploy('2', '2', spec)
+    await shop.h.run(60_000)
+    assert.deepEqual(shop.states('db'), [TaskState.Complete, TaskState.Failed, TaskState.Complete])
+    await shop.h.stop()
+  })
+}
+
+test('a service without a restart policy runs until it succeeds, and once more after each change', async () => {
+  const shop = await Shop.open({ 'web:1': fails, 'web:2': succeeds, 'web:3': succeeds })
+  await shop.deploy('1', '1')
+  await shop.h.until(
+    'a restart',
+    () => shop.states('web').join() === [TaskState.Failed, TaskState.Running].join(),
+  )
+  for (const tag of ['2', '2', '3']) {
+    await shop.deploy('1', tag)
+    await shop.h.run(60_000)
+    assert.equal(shop.state('web').state, 'complete')
+  }
+  assert.deepEqual(shop.states('web').slice(2), [TaskState.Complete, TaskState.Complete])
+  await shop.h.stop()
+})
+
+test('an update fails if a server exits with 0', async () => {
+  const shop = await Shop.open({ 'web:2': succeeds })
+  const UpdateConfig = { FailureAction: 'rollback' }
+  await shop.deploy('1', '1')
+  await shop.until('web', 'web:1')
+  await shop.deploy('1', '2', {}, { UpdateConfig })
+  await shop.h.until('the rollback', () => shop.state('web').state === 'rolled-back')
+  assert.deepEqual(shop.running('web'), ['web:1'])
+  await shop.h.stop()
+})
+
+test('a deployment continues a paused update only after its new tasks have recovered', async () => {
+  const shop = await Shop.open({ 'web:2': { refuses: 'failed' } })
+  const three = { Mode: { Replicated: { Replicas: 3 } } }
+  await shop.deploy('1', '1', {}, three)
+  await shop.h.until('web', () => shop.state('web').state === 'converged')
+  await shop.deploy('1', '2', {}, three)
+  await shop.h.until('the pause', () => shop.state('web').state === 'paused')
+  await shop.deploy('1', '2', {}, three)
+  assert.equal(shop.state('web').state, 'paused')
+  shop.h.behaviours.delete('web:2')
+  await shop.h.run(60_000)
+  await shop.deploy('1', '2', {}, three)
+  await shop.h.until('web', () => shop.state('web').state === 'converged')
+  await shop.h.stop()
+})
+
+test('a one-shot service that keeps failing gets a new task at the next deployment', async () => {
+  const shop = await Shop.open({ 'web:1': succeeds, 'web:2': fails })
+  await shop.deploy('1', '1')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.deploy('1', '2')
+  await shop.h.until('the pause', () => shop.state('web').state === 'paused')
+  shop.h.behaviours.set('web:2', succeeds)
+  await shop.deploy('1', '2')
+  await shop.h.until('web', () => shop.state('web').state === 'complete')
+  await shop.h.stop()
+})
+
+test('a service is stable when it has stayed up for the monitor period', async () => {
+  const shop = await Shop.open({})
+  await shop.deploy('1', '1')
+  assert.deepEqual(await shop.stabilities('db', 4500), ['starting', 'monitoring'])
+  assert.deepEqual(await shop.stabilities('db', 2000), ['monitoring', 'stable'])
+  await shop.deploy('2', '1', { UpdateConfig: { Order: 'start-first' } })
+  assert.deepEqual(await shop.stabilities('db', 7000), ['starting', 'monitoring', 'stable'])
+  await shop.h.stop()
+})
+
+for (const [how, behaviour] of Object.entries({ fails, succeeds })) {
+  test(`a service that ${how} at once and restarts is never stable`, async () => {
+    const shop = await Shop.open({ 'db:1': behaviour })
+    await shop.deploy('1', '1', { TaskTemplate: { RestartPolicy: { Condition: 'any' } } })
+    const seen = new Set(await shop.stabilities('db', 20_000))
+    assert.deepEqual(seen, new Set(['starting', 'monitoring', 'restarting']))
+    await shop.h.stop()
+  })
+}
+
+test('after a failure, a task is stable when it has outlasted its predecessor', async () => {
+  const shop = await Shop.open({ 'db:1': { endsAfterMs: 8000 } })
+  await shop.deploy('1', '1')
+  await shop.h.run(9000)
+  assert.equal((await shop.stabilities('db', 30_000)).includes('stable'), false)
+  shop.h.behaviours.delete('db:1')
+  assert.equal((await shop.stabilities('db', 40_000)).at(-1), 'stable')
+  await shop.h.stop()
+})
+
+test('a failed task that is not restarted has given up, until a deployment replaces it', async () => {
+  const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds })
+  await shop.deploy('1', '1', once)
+  assert.equal((await shop.stabilities('db', 2000)).at(-1), 'given-up')
+  await shop.deploy('2', '1', once)
+  assert.deepEqual(await shop.stabilities('db', 2000), ['starting', 'monitoring', 'stable'])
+  await shop.h.stop()
+})
+
+test('a global service that fits no node is pending', async () => {
+  const shop = await Shop.open({})
+  const TaskTemplate = { Placement: { Constraints: ['node.labels.disk==ssd'] } }
+  await shop.deploy('1', '1', { Mode: { Global: {} }, TaskTemplate })
+  await shop.h.run(1000)
+  assert.equal(shop.state('db').state, 'pending')
+  assert.deepEqual(shop.running('web'), [])
+  await shop.h.stop()
+})
+
+test('two services can swap their ports', async () => {
+  const shop = await Shop.open({})
+  await shop.h.write((tx) =>
+    tx.create('networks', { id: 'ingress', spec: { Name: 'ingress', Driver: 'overlay', Ingress: true } }),
+  )
+  const publishing = (PublishedPort: number) => ({
+    EndpointSpec: { Ports: [{ PublishedPort, TargetPort: 80 }] },
+  })
+  const ports = () =>
+    ['db', 'web'].map((name) => shop.h.service(shop.id(name)).endpoint?.ports[0]?.PublishedPort)
+  await shop.deploy('1', '1', publishing(80), publishing(81))
+  await shop.until('web', 'web:1')
+  await shop.deploy('1', '1', publishing(81), publishing(80))
+  await shop.h.run(1000)
+  assert.deepEqual(ports(), [81, 80])
+  await shop.h.stop()
+})
+
+test('a task is not stable while its node has no session', async () => {
+  const shop = await Shop.open({})
+  await shop.deploy('1', '1')
+  await shop.until('db', 'db:1')
+  await shop.h.setNodeState('node001', 'unknown')
+  assert.deepEqual(await shop.stabilities('db', 10_000), ['monitoring'])
+  await shop.h.setNodeState('node001', 'ready')
+  assert.deepEqual(await shop.stabilities('db', 1000), ['stable'])
+  await shop.h.stop()
+})

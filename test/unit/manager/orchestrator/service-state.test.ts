@@ -1,0 +1,215 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import type { Service, Task } from '../../../../src/model/objects.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { serviceState } from '../../../../src/manager/orchestrator/index.js'
+import { emptyTables } from '../../../../src/store/schema.js'
+import { Harness, ms, replicated, withImage } from '../../../sim/orchestrator/harness.js'
+import { aNode, aService, aTask } from './builders.js'
+
+/** A cluster of three nodes with one service, and what users hear of it. */
+async function withService(spec: ServiceSpec) {
+  const h = new Harness()
+  await h.addNodes(3)
+  h.behaviours.set('app:crashes', { endsAfterMs: 1000 })
+  h.behaviours.set('app:ends', { endsAfterMs: 1000, endState: TaskState.Complete })
+  const id = await h.createService(spec)
+  const now = () => serviceState(h.store.view, h.service(id), h.store.clock.nowMs())
+  const becomes = async (state: string) => {
+    await h.until(state, () => now().state === state)
+    return now()
+  }
+  return { h, id, now, becomes }
+}
+
+const restartsSoon = { RestartPolicy: { Delay: 100 * ms } }
+
+test('a new service is pending until every replica runs', async () => {
+  const { h, id, now, becomes } = await withService(replicated('web', 3))
+  assert.deepEqual(now(), {
+    state: 'pending',
+    reason: 'tasks are about to be created',
+    running: 0,
+    desired: 3,
+  })
+  await h.until('two run', () => h.running(id).length === 2)
+  assert.match(now().reason, /^web\.\d is \w+ on node00\d$/)
+  assert.deepEqual(await becomes('converged'), { state: 'converged', reason: '', running: 3, desired: 3 })
+  await h.stop()
+})
+
+test('a service that finds no node has the reason of the scheduler', async () => {
+  const { h, id, now } = await withService(
+    replicated('web', 1, { TaskTemplate: { Placement: { Constraints: ['node.id==x'] } } }),
+  )
+  await h.until('a task waits', () => h.live(id).some(({ status }) => status.state === TaskState.Pending))
+  const explained = h.store.update((tx) => {
+    for (const { id: taskId, status } of tx.tasks.by('service', id)) {
+      tx.update('tasks', taskId, { status: { ...status, err: 'no suitable node' } })
+    }
+  })
+  await h.run(10)
+  await explained
+  assert.deepEqual(now(), { state: 'pending', reason: 'web.1: no suitable node', running: 0, desired: 1 })
+  await h.stop()
+})
+
+test('tasks on a node that is down do not count as running', async () => {
+  const { h, id, now, becomes } = await withService(replicated('web', 3))
+  await becomes('converged')
+  const [task] = h.running(id)
+  assert.ok(task?.nodeId !== undefined)
+  const tasksHeldUntilMs = h.store.clock.nowMs() + 60_000
+  await h.updateNode(task.nodeId, { status: { state: 'down', message: '', addr: '', tasksHeldUntilMs } })
+  const reason = `web.${task.slot}: node ${task.nodeId} is down`
+  assert.deepEqual(now(), { state: 'pending', reason, running: 2, desired: 3 })
+  await h.stop()
+})
+
+test('a service whose tasks end soon after their start is failing, also while one runs', async () => {
+  const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:crashes' } }
+  const { h, id, now, becomes } = await withService(replicated('web', 1, { TaskTemplate }))
+  const { reason } = await becomes('failing')
+  assert.match(reason, /^web\.1 failed on node00\d: /)
+  await h.until('the next one runs', () => h.running(id).length === 1)
+  assert.deepEqual([now().state, now().running], ['failing', 0])
+  await h.until('more failures', () => now().reason.endsWith('(3 failures in a row)'))
+  h.behaviours.set('app:crashes', {})
+  await h.run(55_000)
+  assert.equal(now().state, 'failing')
+  await h.run(10_000)
+  assert.equal(now().state, 'converged')
+  await h.stop()
+})
+
+test('a service that is not restarted is complete when its tasks ended well, else failing', async () => {
+  const RestartPolicy = { Condition: 'none' }
+  const withTask = (Image: string) =>
+    withService(replicated('once', 2, { TaskTemplate: { RestartPolicy, ContainerSpec: { Image } } }))
+  const good = await withTask('app:ends')
+  assert.deepEqual(await good.becomes('complete'), { state: 'complete', reason: '', running: 2, desired: 2 })
+  const bad = await withTask('app:crashes')
+  await bad.becomes('failing')
+  await bad.h.run(60_000)
+  assert.match(bad.now().reason, /; its restart policy does not start it again$/)
+  await Promise.all([good.h.stop(), bad.h.stop()])
+})
+
+test('an update is under way from its first moment until all replicas have the new spec', async () => {
+  const { h, id, now, becomes } = await withService(replicated('web', 3))
+  await becomes('converged')
+  await h.updateService(id, withImage('app:2'))
+  assert.deepEqual(now(), {
+    state: 'updating',
+    reason: '0 of 3 replicas are updated',
+    running: 3,
+    desired: 3,
+  })
+  await h.until('one is updated', () => now().reason.startsWith('1 of 3'))
+  await becomes('converged')
+  assert.ok(h.running(id).every(({ spec }) => spec.ContainerSpec?.Image === 'app:2'))
+  await h.stop()
+})
+
+test('a failed update is paused, or rolled back until the next update', async () => {
+  const updateTo = (FailureAction: string) => withImage('app:crashes', { UpdateConfig: { FailureAction } })
+  const { h, id, now, becomes } = await withService(replicated('web', 2))
+  await becomes('converged')
+  await h.updateService(id, updateTo('pause'))
+  assert.match(
+    (await becomes('paused')).reason,
+    /^update paused due to failure or early termination of task \w+; web\.\d failed on \S+: /,
+  )
+  await h.updateService(id, withImage('app:1'))
+  await becomes('converged')
+  await h.updateService(id, updateTo('rollback'))
+  const { reason, running } = await becomes('rolled-back')
+  assert.match(reason, /^the update to revision \d failed and was rolled back$/)
+  assert.equal(running, 2)
+  // A deployment of the same spec takes note of the failure.
+  const noted = h.store.update((tx) => tx.update('services', id, { updateStatus: undefined }))
+  await h.run(10)
+  await noted
+  assert.equal(now().state, 'converged')
+  await h.updateService(id, withImage('app:3'))
+  await becomes('converged')
+  await h.stop()
+})
+
+test('a rollback by a user ends as converged', async () => {
+  const { h, id, becomes } = await withService(replicated('web', 2))
+  await becomes('converged')
+  await h.updateService(id, withImage('app:2'))
+  await becomes('converged')
+  await h.rollbackService(id)
+  await becomes('updating')
+  await becomes('converged')
+  assert.equal(h.service(id).updateStatus?.state, 'rollback_completed')
+  await h.stop()
+})
+
+test('a service that wants no tasks is stopped', async () => {
+  const { h, id, now, becomes } = await withService(replicated('web', 2))
+  await becomes('converged')
+  await h.updateService(id, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))
+  assert.deepEqual(now(), { state: 'stopped', reason: '', running: 0, desired: 0 })
+  await h.stop()
+})
+
+test('a global service wants a task on each node that takes tasks', async () => {
+  const { h, now, becomes } = await withService({ ...replicated('agent', 0), Mode: { Global: {} } })
+  assert.deepEqual((await becomes('converged')).desired, 3)
+  const [node = ''] = await h.addNodes(1)
+  await h.until('a fourth one', () => now().desired === 4)
+  await becomes('converged')
+  await h.setAvailability(node, 'drain')
+  await h.until('three again', () => now().desired === 3 && now().state === 'converged')
+  await h.stop()
+})
+
+test('a job is under way until it has all its completions', async () => {
+  const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 3 } }
+  const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:ends' } }
+  const { h, id, now, becomes } = await withService({ Name: 'job', Mode, TaskTemplate })
+  await h.until(
+    'one is complete',
+    () => now().running === 1 && h.tasks(id).some(({ status }) => status.state === TaskState.Running),
+  )
+  assert.deepEqual(now(), { state: 'updating', reason: '1 of 3 tasks are complete', running: 1, desired: 3 })
+  assert.deepEqual(await becomes('complete'), { state: 'complete', reason: '', running: 3, desired: 3 })
+  await h.stop()
+})
+
+test('a service says in one sentence what its tasks wait for, or why they failed', () => {
+  const { Pending, Preparing, Ready, Failed, Shutdown } = TaskState
+  const web = aService({}, { id: 'web' })
+  const reason = (service: Service, ...tasks: readonly Task[]) => {
+    const tables = emptyTables()
+    tables.nodes.set('node1', aNode('node1', { description: { Hostname: 'host' } }))
+    tables.nodes.set('node2', aNode('node2'))
+    for (const task of tasks) tables.tasks.set(task.id, task)
+    return serviceState(tables, service, 100_000).reason
+  }
+  assert.equal(reason(web), 'tasks are about to be created')
+  assert.equal(reason({ ...web, waitsFor: 'waits for db' }), 'waits for db')
+  assert.equal(reason(web, aTask(web, { state: Preparing })), 'web.1 is preparing on host')
+  assert.equal(reason(web, aTask(web, { state: Preparing, nodeId: 'node2' })), 'web.1 is preparing on node2')
+  assert.equal(reason(web, aTask(web, { state: Pending, nodeId: 'gone' })), 'web.1 is pending')
+  const global = aService({ Mode: { Global: {} } }, { id: 'web' })
+  assert.equal(reason(global, aTask(global, { state: Preparing, slot: 0 })), 'web.node1 is preparing on host')
+
+  const next = (quickFailures: number) =>
+    aTask(web, { state: Ready, createdAtMs: 2, restart: { attempts: 9, quickFailures } })
+  const failed = aTask(web, { state: Failed, desiredState: Shutdown, createdAtMs: 1 })
+  const because = (more: object, task = failed) => ({ ...task, status: { ...task.status, ...more } })
+  assert.equal(reason(web, because({ message: 'starting' }), next(1)), 'web.1 failed on host: starting')
+  const exit = because({ message: 'starting', err: 'exit 1' })
+  assert.equal(reason(web, exit, next(2)), 'web.1 failed on host: exit 1 (2 failures in a row)')
+  assert.equal(reason(web, { ...exit, nodeId: 'gone' }, next(0)), 'web.1 failed: exit 1')
+  assert.equal(reason(web, { ...exit, specVersion: 7 }, next(0)), 'web.1 is ready on host', 'of another spec')
+  assert.equal(
+    reason(web, because({ err: 'no room' }, aTask(web, { state: Pending })), exit),
+    'web.1: no room',
+  )
+})

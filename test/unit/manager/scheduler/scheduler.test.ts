@@ -1,0 +1,210 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Node, Task } from '../../../../src/model/objects.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { schedulerLoop } from '../../../../src/manager/scheduler/scheduler.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { startLoop } from './fixture.js'
+
+const service = aService({ id: 's' })
+
+const running = (nodes: readonly Node[], tasks: readonly Task[]) => startLoop(schedulerLoop, { nodes, tasks })
+
+const tasksOf = (...ids: string[]) =>
+  ids.map((id, at) =>
+    aTask({ id, serviceId: service.id, slot: at + 1, spec: service.spec.TaskTemplate ?? {} }),
+  )
+
+test('2.1 pending tasks get a node and the message of Docker, and lose their last error', async () => {
+  const [waiting, fresh] = tasksOf('a', 'b')
+  if (waiting === undefined || fresh === undefined) throw new Error('no tasks')
+  const told = { ...waiting, status: { ...waiting.status, err: 'no suitable node' } }
+  const { env, store, run } = await running([aNode({ id: 'n1' }), aNode({ id: 'n2' })], [told, fresh])
+  await run()
+  assert.deepEqual(
+    store.view.tasks
+      .list()
+      .map(({ nodeId }) => nodeId ?? '')
+      .toSorted(),
+    ['n1', 'n2'],
+  )
+  assert.deepEqual(store.view.tasks.get('a')?.status, {
+    state: TaskState.Assigned,
+    timestampMs: env.nowMs(),
+    message: 'scheduler assigned task to node',
+  })
+})
+
+test('9.1 a task that finds no node says why, once, and is placed when a node joins', async () => {
+  const { store, log, run } = await running(
+    [aNode({ id: 'n1', spec: { Availability: 'pause' } })],
+    tasksOf('a'),
+  )
+  await run()
+  assert.equal(store.view.tasks.get('a')?.status.err, 'no suitable node (1 node not available for new tasks)')
+  assert.equal(store.view.tasks.get('a')?.status.state, TaskState.Pending)
+  const entries = log.entries.length
+  await store.update((tx) => tx.update('nodes', 'n1', { managerAddr: 'x' }))
+  await run()
+  assert.equal(log.entries.length, entries + 1)
+  await store.update((tx) => tx.create('nodes', newObject(aNode({ id: 'n2' }))))
+  await run()
+  assert.equal(store.view.tasks.get('a')?.nodeId, 'n2')
+})
+
+test('a task that is shut down while it waits for a node ends, and no longer says what it waited for', async () => {
+  const { env, store, run } = await running([], tasksOf('a', 'b'))
+  await run()
+  assert.equal(store.view.tasks.get('a')?.status.err, 'no suitable node')
+  await store.update((tx) => {
+    tx.update('tasks', 'a', { desiredState: TaskState.Shutdown })
+    tx.update('tasks', 'b', { desiredState: TaskState.Remove })
+  })
+  await run(5000)
+  const { message } = aTask({ id: 'a' }).status
+  const status = { state: TaskState.Shutdown, timestampMs: env.nowMs() - 5000, message }
+  assert.deepEqual(store.view.tasks.get('a')?.status, status)
+  assert.equal(store.view.tasks.get('b')?.status.state, TaskState.Pending, 'the reaper removes it')
+})
+
+test('tasks of a service that waits for another one get no node until it may continue', async () => {
+  const waiting = aService({ id: 's', waitsFor: 'waits for db' })
+  const { store, run } = await startLoop(schedulerLoop, {
+    nodes: [aNode({ id: 'n1' })],
+    services: [waiting],
+    tasks: tasksOf('a'),
+  })
+  const outcome = () => store.view.tasks.list().map(({ nodeId, status }) => nodeId ?? status.err)
+  await run()
+  await store.update((tx) => tx.create('tasks', newObject(aTask({ id: 'b', serviceId: 's', slot: 2 }))))
+  await run()
+  assert.deepEqual(outcome(), ['waits for db', 'waits for db'])
+  await store.update((tx) => tx.update('services', 's', { waitsFor: 'waits for queue' }))
+  await run()
+  assert.deepEqual(outcome(), ['waits for queue', 'waits for queue'])
+  await store.update((tx) => tx.update('services', 's', { waitsFor: undefined }))
+  await run(100)
+  assert.deepEqual(outcome(), ['n1', 'n1'])
+})
+
+test('a placement that is being written keeps its room when its service begins to wait for another', async () => {
+  const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
+  const { store, log, run } = await startLoop(schedulerLoop, {
+    nodes: [aNode({ id: 'n1' })],
+    services: [service],
+    tasks: [aTask({ id: 'a', serviceId: 's', spec })],
+  })
+  log.held = true
+  const changed = store.update((tx) => tx.update('services', 's', { waitsFor: 'waits for db' }))
+  await run()
+  log.commit(1)
+  await changed
+  const created = store.update((tx) => tx.create('tasks', newObject(aTask({ id: 'b', spec }))))
+  log.held = false
+  log.commit()
+  await created
+  await run()
+  assert.deepEqual(
+    store.view.tasks.list().map(({ nodeId }) => nodeId),
+    ['n1', undefined],
+  )
+})
+
+test('9.15 a task that is deleted between decision and write is skipped', async () => {
+  const { store, log, run } = await running([aNode({ id: 'n1' })], tasksOf('a', 'b'))
+  log.held = true
+  const removed = store.update((tx) => tx.remove('tasks', 'a'))
+  const drained = store.update((tx) => tx.update('tasks', 'b', { desiredState: TaskState.Remove }))
+  await run()
+  log.held = false
+  log.commit()
+  await Promise.all([removed, drained])
+  await run()
+  assert.deepEqual(
+    store.view.tasks.list().map(({ id, nodeId }) => [id, nodeId]),
+    [['b', undefined]],
+  )
+})
+
+test('a new task gets its node, or a reason, in the entry that creates it', async () => {
+  const { store, log, run } = await running([aNode({ id: 'n1' })], [])
+  await run()
+  const entries = log.entries.length
+  const large = { Resources: { Reservations: { NanoCPUs: 3e9 } } }
+  const create = (id: string) =>
+    store.update((tx) => tx.create('tasks', newObject(aTask({ id, spec: large }))))
+  await create('a')
+  await create('b')
+  await run()
+  assert.equal(log.entries.length, entries + 2)
+  const tasks = store.view.tasks.list()
+  assert.deepEqual(
+    tasks.map(({ nodeId, status }) => [nodeId, status.state, status.err]),
+    [
+      ['n1', TaskState.Assigned, undefined],
+      [undefined, TaskState.Pending, 'no suitable node (insufficient resources on 1 node)'],
+    ],
+  )
+})
+
+test('a task whose creation fails takes no room on its node', async () => {
+  const { store, run } = await running([aNode({ id: 'n1' })], [])
+  await run()
+  const whole = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
+  const create = (id: string, fails: boolean) =>
+    store.update((tx) => {
+      tx.create('tasks', newObject(aTask({ id, spec: whole })))
+      if (fails) throw new Error('changed my mind')
+    })
+  await assert.rejects(create('a', true), /changed my mind/)
+  await create('b', false)
+  assert.equal(store.view.tasks.get('b')?.nodeId, 'n1')
+})
+
+test('9.2 a node that is drained while a placement is written gets no task', async () => {
+  const { store, log, run } = await running([aNode({ id: 'n1' })], tasksOf('a'))
+  log.held = true
+  const drained = store.update((tx) => tx.update('nodes', 'n1', { spec: { Availability: 'drain' } }))
+  await run()
+  log.held = false
+  log.commit()
+  await drained
+  await run()
+  assert.equal(store.view.tasks.get('a')?.nodeId, undefined)
+  assert.match(store.view.tasks.get('a')?.status.err ?? '', /1 node not available/)
+})
+
+test('9.15 a placement that the log refuses is undone and decided again', async () => {
+  // It takes the whole node, so a placement that still counted would keep it out.
+  const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
+  const { env, store, log, run } = await running([aNode({ id: 'n1' })], [aTask({ id: 'a', spec })])
+  log.leads = false
+  await run()
+  log.leads = true
+  await env.advanceAsync(1000)
+  await run()
+  assert.equal(store.view.tasks.get('a')?.nodeId, 'n1')
+})
+
+test('a task that is created during the first pass is not missed', async () => {
+  const { store, run } = await running([aNode({ id: 'n1' })], tasksOf('a'))
+  await store.update((tx) => tx.create('tasks', newObject(aTask({ id: 'late' }))))
+  await store.update((tx) => tx.remove('tasks', 'a'))
+  await run()
+  assert.deepEqual(
+    store.view.tasks.list().map(({ id, nodeId }) => [id, nodeId]),
+    [['late', 'n1']],
+  )
+})
+
+test('1.4 a thousand tasks are written in transactions of 200, without waiting for each other', async () => {
+  const tasks = Array.from({ length: 1000 }, (_, at) => aTask({ id: `t${at}`, serviceId: 's' }))
+  const { store, log, run } = await running([aNode({ id: 'n1' }), aNode({ id: 'n2' })], tasks)
+  log.held = true
+  const before = log.entries.length
+  await run()
+  log.commit()
+  await run()
+  assert.equal(log.entries.length - before, 5)
+  assert.equal(store.view.tasks.by('node', 'n1').length, 500)
+})

@@ -1,0 +1,233 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { createControl } from '../../../../src/manager/control/index.js'
+import type { NodeState } from '../../../../src/model/objects.js'
+import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { TaskState } from '../../../../src/model/task-state.js'
+import { obstaclesOn } from '../../../../src/manager/scheduler/index.js'
+import { ensureCopy } from '../../../../src/store/local-volumes.js'
+import { LoopRunner } from '../../../../src/store/loop.js'
+import { volumeMoverLoop } from '../../../../src/manager/transfer/volumes/mover.js'
+import { tunnelStream } from '../../../../src/wire/index.js'
+import { aNode, aService, aTask, newObject } from '../../../lib/builders.js'
+import { eventually } from '../../../lib/eventually.js'
+import { instantStore } from '../../../lib/instant-store.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { webSocketPair } from '../../../lib/web-socket-pair.js'
+import { FolderNode } from '../../worker/transfer/folder-node.js'
+
+/** Nodes a, b and c. Slot db.1 has its volume `data` on a. The mover runs only during `until`. */
+async function setUp(t: TestContext) {
+  const env = new SimulatedEnv()
+  const store = instantStore(env)
+  const control = createControl(env, store)
+  const folder = mkdtempSync(join(tmpdir(), 'skep-moves-'))
+  const [a, b] = [new FolderNode(env, join(folder, 'a')), new FolderNode(env, join(folder, 'b'))]
+  const mover = volumeMoverLoop(obstaclesOn, async (nodeId) => {
+    const { near, far } = await webSocketPair(t)
+    const node = nodeId === 'a' ? a : b
+    node.serve(tunnelStream(far))
+    return tunnelStream(near)
+  })
+  let leader: LoopRunner | undefined
+  const changeLeader = async () => {
+    await leader?.stop()
+    leader = new LoopRunner(env, store, [mover])
+    leader.start()
+  }
+  t.after(async () => {
+    await leader?.stop()
+    rmSync(folder, { recursive: true })
+  })
+  const record = (source: string, nodeId: string, ...users: string[]) =>
+    store.update((tx) => {
+      const { id } = ensureCopy(tx, { type: source.startsWith('/') ? 'bind' : 'volume', source }, nodeId)
+      tx.update('localVolumes', id, { users })
+    })
+  const until = (id: string, field: 'isCleanedUp' | 'error' | 'totalBytes') =>
+    eventually(`the move to have ${field}`, async () => {
+      await env.advanceAsync(1000)
+      const move = store.view.volumeMoves.get(id)
+      return Boolean(move?.[field]) && move
+    })
+  const start = async (args: Partial<Parameters<typeof control.moveVolume>[0]> = {}) =>
+    (await control.moveVolume({ name: 'data', to: 'b', replace: false, ...args })).id
+  await store.update((tx) => {
+    const build = { release: '1', clusterVersion: 2 }
+    for (const id of ['a', 'b', 'c'])
+      tx.create('nodes', newObject(aNode({ id, build, description: { Hostname: id } })))
+  })
+  await record('data', 'a', 'db.1')
+  a.write('data', 'new')
+  await changeLeader()
+  return {
+    store,
+    control,
+    a,
+    b,
+    record,
+    changeLeader,
+    until,
+    start,
+    move: async (replace = false) => until(await start({ replace }), 'isCleanedUp'),
+    setState: (id: string, state: NodeState) =>
+      store.update((tx) => tx.update('nodes', id, { status: { ...aNode({ id }).status, state } })),
+    records: () =>
+      store.view.localVolumes
+        .list()
+        .map(({ source, nodeId, users, hold }) =>
+          [source, nodeId, ...users, ...(hold ? ['held'] : [])].join(' '),
+        )
+        .sort(),
+  }
+}
+
+const runningTask = newObject(
+  aTask({
+    id: 't1',
+    nodeId: 'a',
+    slot: 1,
+    serviceAnnotations: { name: 'db', labels: {} },
+    spec: { ContainerSpec: { Mounts: [{ Type: 'volume', Source: 'data', Target: '/d' }] } },
+    status: { ...aTask({ id: 't1' }).status, state: TaskState.Running },
+  }),
+)
+
+test('a move survives a change of leader after each call, and keeps both old copies', async (t) => {
+  const { a, b, move, changeLeader, records } = await setUp(t)
+  b.write('data', 'old')
+  const interrupted = new Set<string>()
+  a.afterCall = b.afterCall = async (name) => {
+    if (interrupted.has(name)) return
+    interrupted.add(name)
+    await changeLeader()
+  }
+  const { state, error, backups } = await move(true)
+  assert.deepEqual([state, error, interrupted.size], ['done', undefined, 6])
+  assert.deepEqual(a.contents(), { data: 'new' })
+  assert.deepEqual(b.contents(), { data: 'new', [backups.join()]: 'old' })
+  assert.deepEqual(records(), ['data b db.1'])
+})
+
+test('a move waits for a running task, and can be cancelled while its source is down', async (t) => {
+  const { store, control, b, start, until, setState, records } = await setUp(t)
+  await store.update((tx) => tx.create('tasks', runningTask))
+  const id = await start()
+  await until(id, 'totalBytes')
+  assert.deepEqual(records(), ['data a db.1 held', 'data b held'])
+  await setState('a', 'down')
+  const { state, error } = await until(id, 'error')
+  assert.deepEqual([state, error], ['stopping', 'a is down'])
+  assert.equal(await start(), id)
+  await assert.rejects(start({ to: 'c' }), /being moved to b/)
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /being moved to b/)
+  await control.cancelVolumeMove({ ref: 'data' })
+  assert.deepEqual(records(), ['data a db.1'])
+  assert.equal((await until(id, 'isCleanedUp')).state, 'cancelled')
+  assert.deepEqual(b.names(), [])
+})
+
+test('a move fails, and the data stays, if the verified copy is pruned', async (t) => {
+  const { b, move, records } = await setUp(t)
+  b.afterCall = (name) => name === 'receive-volume' && b.remove(b.names().join())
+  assert.match((await move()).error ?? '', /was removed during the move/)
+  assert.deepEqual([records(), b.names()], [['data a db.1'], []])
+})
+
+test('obstacles end a move before any task stops', async (t) => {
+  const { store, a, b, move } = await setUp(t)
+  const before = store.view.localVolumes.list()
+  b.write('data', 'old')
+  assert.match((await move()).error ?? '', /^b: volume data already exists .* --replace/)
+  b.securityOptions = ['name=userns']
+  assert.match((await move(true)).error ?? '', /wrong owners/)
+  a.containers = [{ Id: '1', Names: ['/box'], State: 'paused', Mounts: [{ Name: 'data' }] }]
+  assert.equal((await move(true)).error, 'a: volume data is in use by container box: stop it first')
+  const spec = { ...runningTask.spec, Resources: { Reservations: { MemoryBytes: 2 ** 40 } } }
+  await store.update((tx) => tx.create('tasks', { ...runningTask, spec }))
+  assert.match((await move(true)).error ?? '', /^db.1 cannot run on b: needs 1 TiB/)
+  assert.deepEqual([store.view.localVolumes.list(), b.contents()], [before, { data: 'old' }])
+})
+
+test('volumes that share a user move together, and a bind mount must be forgotten first', async (t) => {
+  const { store, control, record, start } = await setUp(t)
+  await record('wal', 'a', 'db.1', 'backup.1')
+  await record('dumps', 'a', 'backup.1')
+  await record('unrelated', 'a', 'web.1')
+  await record('/srv/conf', 'a', 'backup.1')
+  await assert.rejects(start(), /backup.1 also uses path \/srv\/conf/)
+  await control.forgetVolume({ name: '/srv/conf' })
+  const id = await start()
+  assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data', 'wal', 'dumps'])
+})
+
+test('the leader refuses a move that is unclear, or that a service would not follow', async (t) => {
+  const { store, record, start, setState } = await setUp(t)
+  await assert.rejects(start({ name: '../data' }), { code: 'InvalidArgument' })
+  await assert.rejects(start({ to: 'a' }), /already on a/)
+  await setState('c', 'down')
+  await assert.rejects(start({ to: 'c' }), /node c is down/)
+  const services: readonly (readonly [ServiceSpec, RegExp])[] = [
+    [{ Mode: { Global: {} } }, /it is global/],
+    [{ Labels: { 'skep.sticky': 'off' } }, /skep.sticky/],
+    [{ TaskTemplate: { Placement: { Constraints: ['node.hostname==a'] } } }, /constraint node.hostname==a/],
+  ]
+  for (const [spec, reason] of services) {
+    await store.update((tx) =>
+      tx.create('services', newObject(aService({ id: 's', spec: { Name: 'db', ...spec } }))),
+    )
+    await assert.rejects(start(), reason)
+    await store.update((tx) => tx.remove('services', 's'))
+  }
+  await record('data', 'c', 'db.2')
+  await assert.rejects(start(), /exists on a, c: choose the source with --from/)
+  assert.equal(store.view.volumeMoves.size, 0)
+})
+
+test('forget takes the copies of unavailable nodes, and spares one in use', async (t) => {
+  const { store, control, record, setState, records } = await setUp(t)
+  await record('data', 'b', 'db.2')
+  await record('data', 'c', 'db.3')
+  await setState('b', 'down')
+  await store.update((tx) => {
+    tx.create('tasks', runningTask)
+    tx.remove('nodes', 'c')
+  })
+  await control.forgetVolume({ name: 'data', node: 'c' })
+  assert.deepEqual(await control.forgetVolume({ name: 'data' }), {
+    forgotten: [{ nodeId: 'b', hostname: 'b' }],
+  })
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+  await assert.rejects(control.forgetVolume({ name: 'other' }), { code: 'NotFound' })
+  assert.deepEqual(records(), ['data a db.1'])
+})
+
+test('forget spares the copy of a task whose node is paused, or restarts its daemon', async (t) => {
+  const { store, control, setState } = await setUp(t)
+  await store.update((tx) => tx.create('tasks', runningTask))
+  await setState('a', 'disconnected')
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+  await setState('a', 'ready')
+  await store.update((tx) => tx.update('nodes', 'a', { spec: { Availability: 'pause' } }))
+  await assert.rejects(control.forgetVolume({ name: 'data' }), /is in use by/)
+})
+
+test('a move does not give two replicas the same files', async (t) => {
+  const { store, record, start } = await setUp(t)
+  await record('data', 'b', 'db.2')
+  await store.update((tx) => tx.create('tasks', { ...runningTask, nodeId: 'b', slot: 2 }))
+  await assert.rejects(start({ from: 'a', replace: true }), /db.2 has its own data in volume data on b/)
+})
+
+test('a move leaves out what the service no longer mounts', async (t) => {
+  const { store, record, start } = await setUp(t)
+  await record('former', 'a', 'db.1')
+  await record('/srv/former', 'a', 'db.1')
+  const spec = { Name: 'db', TaskTemplate: runningTask.spec }
+  await store.update((tx) => tx.create('services', newObject(aService({ id: 's', spec }))))
+  const id = await start()
+  assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data'])
+})

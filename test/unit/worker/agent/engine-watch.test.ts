@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { EngineWatch } from '../../../../src/worker/agent/engine-watch.js'
+import { FakeExecutor } from '../../../lib/fake-executor.js'
+import { runFor } from '../../../lib/run-for.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { Fixture } from './fixture.js'
+
+/** A node whose engine can be taken away. */
+function aNode() {
+  const env = new SimulatedEnv(1)
+  const executor = Object.assign(new FakeExecutor(env), {
+    reason: '',
+    ping(): Promise<void> {
+      return this.reason === '' ? Promise.resolve() : Promise.reject(new Error(this.reason))
+    },
+  })
+  return { executor, node: new Fixture({ executor }, env) }
+}
+
+test('a short absence of the engine changes nothing', async () => {
+  const { executor, node } = aNode()
+  const manager = await node.open()
+  for (let round = 0; round < 3; round++) {
+    executor.reason = 'no engine'
+    await node.run(12_000)
+    executor.reason = ''
+    await node.run(6000)
+  }
+  assert.deepEqual(manager.of('leave'), [])
+  assert.equal(node.managers.length, 1)
+  await node.stop()
+  assert.equal(node.env.nextDueMs(), undefined)
+})
+
+test('a node reports once that its engine is gone, and comes back with it', async () => {
+  const { executor, node } = aNode()
+  const manager = await node.open()
+  executor.reason = 'no engine'
+  assert.equal(node.agent.isAtWork, true)
+  await node.run(60_000)
+  assert.equal(node.agent.isAtWork, false)
+  assert.deepEqual(manager.of('leave'), [{ type: 'leave', reason: 'no engine' }])
+  manager.link.cut()
+  const second = await node.reconnect()
+  second.open()
+  await node.run(10)
+  assert.deepEqual(
+    second.of('leave'),
+    [{ type: 'leave', reason: 'no engine' }],
+    'another manager is told, too',
+  )
+  executor.reason = ''
+  const third = await node.reconnect()
+  third.open()
+  await node.run(30_000)
+  assert.deepEqual(third.of('leave'), [])
+  assert.equal(node.agent.isAtWork, true)
+  await node.stop()
+})
+
+test('an engine that never answers counts as gone', async () => {
+  const { executor, node } = aNode()
+  executor.ping = () => new Promise(() => undefined)
+  const manager = await node.open()
+  await node.run(60_000)
+  assert.match(manager.of('leave')[0]?.reason ?? '', /does not answer/)
+  await node.stop()
+})
+
+test('an engine that is away is asked for more often, so that its return is noticed soon', async () => {
+  const { executor, node } = aNode()
+  let pings = 0
+  const ping = executor.ping.bind(executor)
+  executor.ping = () => {
+    pings++
+    return ping()
+  }
+  await node.open()
+  await node.run(20_000)
+  assert.equal(pings, 4)
+  executor.reason = 'no engine'
+  await node.run(15_000)
+  assert.equal(pings, 15)
+  executor.reason = ''
+  await node.run(1000)
+  await node.run(20_000)
+  assert.equal(pings, 20)
+  await node.stop()
+})
+
+/** A watch that is running, and what it says. */
+function aWatch(ping: () => Promise<void>) {
+  const env = new SimulatedEnv(1)
+  const heard: string[] = []
+  const watch = new EngineWatch(env, ping, {
+    onAway: (reason) => heard.push(reason),
+    onBack: () => heard.push('back'),
+  })
+  watch.start()
+  return { env, heard, watch }
+}
+
+test('an engine is gone 15 s after the first call that it did not answer', async () => {
+  const refused = aWatch(() => Promise.reject(new Error('no engine')))
+  await runFor(refused.env, 19_999)
+  assert.deepEqual(refused.heard, [])
+  await runFor(refused.env, 1)
+  assert.deepEqual(refused.heard, ['no engine'])
+  const silent = aWatch(() => new Promise(() => undefined))
+  // Calls at 5 s and 16 s, for 10 s each.
+  await runFor(silent.env, 25_999)
+  assert.deepEqual(silent.heard, [])
+  await runFor(silent.env, 1)
+  assert.deepEqual(silent.heard, ['the container engine does not answer within 10 s'])
+})
+
+test('a watch that was stopped says nothing more, whatever the engine answers', async () => {
+  for (const isBack of [true, false]) {
+    let answer: (() => void) | undefined
+    const { env, heard, watch } = aWatch(() =>
+      env.monotonicMs() < (isBack ? 21_000 : 20_000)
+        ? Promise.reject(new Error('no engine'))
+        : new Promise((resolve, reject) => (answer = isBack ? resolve : () => reject(new Error('gone')))),
+    )
+    await runFor(env, 21_000)
+    const before = [...heard]
+    assert.deepEqual(before, isBack ? ['no engine'] : [])
+    watch.stop()
+    assert.ok(answer !== undefined)
+    answer()
+    await runFor(env, 60_000)
+    assert.deepEqual(heard, before)
+    assert.equal(env.nextDueMs(), undefined)
+  }
+})

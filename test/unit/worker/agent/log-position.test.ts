@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findTail, readFrom, type ReadLog } from '../../../../src/worker/agent/log-position.js'
+import type { LogOptions } from '../../../../src/model/logs.js'
+import { FakeLog } from '../../../lib/fake-log.js'
+
+const { signal } = new AbortController()
+const both: LogOptions = { follow: false, stdout: true, stderr: true }
+
+/** A log of messages `1` to `count`; every third is on stderr. `atMs` says when each was written. */
+function logOf(count: number, atMs: (number: number) => number = (number) => 1000 + number): FakeLog {
+  const log = new FakeLog()
+  for (let number = 1; number <= count; number++)
+    log.append({
+      stream: number % 3 === 0 ? 'stderr' : 'stdout',
+      timestampNs: BigInt(atMs(number)) * 1_000_000n,
+      attrs: {},
+      data: Buffer.from(String(number)),
+    })
+  return log
+}
+
+/** Messages for a reader that starts at the last `tail` messages. */
+async function tailOf(log: FakeLog, tail: number, options = both): Promise<number[]> {
+  const read: ReadLog = (...wanted) => log.read(...wanted)
+  const position = await findTail(read, options, tail, signal)
+  const numbers: number[] = []
+  for await (const messages of readFrom(read, options, position, signal))
+    numbers.push(...messages.map(({ data }) => Number(data.toString())))
+  return numbers
+}
+
+const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at)
+
+test('a follower begins with as many messages as it requested', async () => {
+  const log = logOf(1000)
+  assert.deepEqual(await tailOf(log, 0), [])
+  assert.deepEqual(await tailOf(log, 2), [999, 1000])
+  assert.deepEqual(await tailOf(log, 950), range(51, 1000))
+  assert.deepEqual(await tailOf(log, 1000), range(1, 1000))
+  assert.deepEqual(await tailOf(log, 5000), range(1, 1000))
+})
+
+test('messages with the same time are counted one by one', async () => {
+  const log = logOf(1000, (number) => (number <= 300 ? number : 5000))
+  assert.deepEqual(await tailOf(log, 2), [999, 1000])
+  assert.deepEqual(await tailOf(log, 700), range(301, 1000))
+  assert.deepEqual(await tailOf(log, 701), range(300, 1000))
+})
+
+test('messages of both streams are counted, even if the reader wants only one', async () => {
+  const log = logOf(1000)
+  assert.deepEqual(await tailOf(log, 4, { ...both, stderr: false }), [997, 998, 1000])
+  assert.deepEqual(await tailOf(log, 4, { ...both, stdout: false }), [999])
+})
+
+test('a tail longer than any log returns the whole log without a search', async () => {
+  const read: ReadLog = () => {
+    throw new Error('the log was searched')
+  }
+  const options = { ...both, sinceMs: 7 }
+  assert.deepEqual(await findTail(read, options, 100_000_001, signal), { sinceNs: 7_000_000n, skip: 0 })
+})
+
+test('a reader that returns much later continues where it was', async () => {
+  const log = logOf(20_000)
+  const read: ReadLog = (...wanted) => log.read(...wanted)
+  const from = async (number: number, skip: number) => {
+    const position = { sinceNs: BigInt(1000 + number) * 1_000_000n, skip }
+    const counts: number[] = []
+    for await (const messages of readFrom(read, both, position, signal)) counts.push(messages.length)
+    return counts
+  }
+  assert.deepEqual(await from(19_990, 0), [11])
+  assert.deepEqual(await from(19_990, 1), [10])
+  assert.deepEqual(await from(100, 1), [19_900])
+})

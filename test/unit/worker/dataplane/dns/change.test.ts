@@ -1,0 +1,119 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { BootFile } from '../../../../../src/worker/dataplane/boot-file.js'
+import { changesNothing, diffDns, DnsState } from '../../../../../src/worker/dataplane/dns/change.js'
+import { DnsConfigFile } from '../../../../../src/worker/dataplane/dns/config-file.js'
+import { emptyDnsConfig, planDns, type DnsConfig } from '../../../../../src/worker/dataplane/dns/config.js'
+import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/supervisor.js'
+import { endpoint, networkTable, networkTables, service } from '../../../../lib/network-tables.js'
+import { seededRandom, SimulatedEnv } from '../../../../lib/simulated-env.js'
+
+/** A host with these containers, which take turns among the networks. */
+function hostWith(numbers: readonly number[], networkCount: number, version = ''): DnsConfig {
+  const networkOf = (n: number) => `net${n % networkCount}`
+  const rowsOf = (id: string) => numbers.filter((n) => networkOf(n) === id)
+  const tables = networkTables(
+    [...new Set(numbers.map(networkOf))].map((id) =>
+      networkTable(
+        { id },
+        rowsOf(id).map((n) => endpoint(`task${n}`, [`10.0.0.${n}`], { names: [`web${n}${version}`] })),
+        rowsOf(id).map((n) => service(`service${n}`, [])),
+      ),
+    ),
+  )
+  const networks = new Map([...tables.networks].map(([id, { network }]) => [id, network]))
+  const common = { device: 'vo1', mac: '', addresses: [] }
+  const endpoints = numbers.map((n) => ({
+    ...common,
+    id: `${n}`,
+    networkId: networkOf(n),
+    sandbox: `/ns/${n}`,
+  }))
+  return planDns({ tables, networks, endpoints, announced: new Set() }, emptyDnsConfig)
+}
+
+const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
+
+const withoutOrder = ({ zones, sandboxes }: DnsConfig) => ({
+  zones: new Set(
+    zones.map((zone) => ({ ...zone, endpoints: new Set(zone.endpoints), services: new Set(zone.services) })),
+  ),
+  sandboxes: new Set(sandboxes.map(({ path, networkIds }) => ({ path, networkIds }))),
+})
+
+test('the change for one more container is as small on a full host as on an empty one', () => {
+  const changeOn = (numbers: readonly number[]) =>
+    diffDns(hostWith(numbers, 50), hostWith([...numbers, 200], 50))
+  assert.deepEqual(changeOn(upTo(200)), changeOn([]))
+  assert.ok(changesNothing(diffDns(hostWith(upTo(5), 2), hostWith(upTo(5), 2))))
+})
+
+test('changes lead to the same configuration as the plans', () => {
+  const random = seededRandom(1)
+  const state = new DnsState()
+  let before = emptyDnsConfig
+  for (let round = 0; round < 100; round++) {
+    const numbers = upTo(8).filter(() => random() < 0.5)
+    const after = hostWith(numbers, random() < 0.8 ? 3 : 2, random() < 0.8 ? '' : 'b')
+    state.apply(diffDns(before, after))
+    assert.deepEqual(withoutOrder(state.config), withoutOrder(after))
+    before = after
+  }
+})
+
+function newFile(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-dns-file-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const path = join(folder, 'dns.json')
+  return { path, file: new DnsConfigFile(path) }
+}
+
+test(
+  'the file grows by each change, stays small, and survives a cut line',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const { path, file } = newFile(t)
+    let last = await file.read()
+    const write = (config: DnsConfig) => {
+      const change = diffDns(last, config)
+      last = config
+      return file.write(config, change)
+    }
+    const assertHolds = async (config: DnsConfig) =>
+      assert.deepEqual(withoutOrder(await new DnsConfigFile(path).read()), withoutOrder(config))
+
+    await write(hostWith([1], 2))
+    const first = readFileSync(path, 'utf8')
+    await write(hostWith([1, 2], 2))
+    assert.ok(readFileSync(path, 'utf8').startsWith(first))
+    await assertHolds(last)
+    truncateSync(path, statSync(path).size - 3)
+    await assertHolds(hostWith([1], 2))
+
+    for (let round = 0; round < 20; round++) await write(hostWith(upTo(round % 2 === 0 ? 1 : 60), 2))
+    assert.ok(statSync(path).size < 150_000)
+    await assertHolds(last)
+  },
+)
+
+test(
+  'a file that cannot be written fails no container, and a stop leaves a file that an older skepd can read',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const { path, file } = newFile(t)
+    const [first, second] = [hostWith([1], 2), hostWith([1, 2], 2)]
+    await file.write(first, diffDns(emptyDnsConfig, first))
+    await file.write(second, diffDns(first, second))
+
+    const supervisor = new DnsSupervisor(new SimulatedEnv(), dirname(path))
+    mkdirSync(`${path}.new`)
+    await supervisor.update({ tables: undefined, networks: new Map(), endpoints: [], announced: new Set() })
+    assert.equal(supervisor.problem('/ns/1'), undefined)
+    rmSync(`${path}.new`, { recursive: true })
+    await supervisor.close()
+    assert.deepEqual(await new BootFile(path).read(), emptyDnsConfig)
+  },
+)

@@ -1,0 +1,156 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { zoneOf } from '../../../../../src/worker/dataplane/dns/config.js'
+import type { DnsQuery } from '../../../../../src/worker/dataplane/dns/server/messages.js'
+import { resolve, type DnsClient } from '../../../../../src/worker/dataplane/dns/server/resolve.js'
+import type { NetworkTable } from '../../../../../src/model/data-path.js'
+import { endpoint, networkTable, service } from '../../../../lib/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+
+const env = new SimulatedEnv()
+const ask = (
+  networks: readonly NetworkTable[],
+  name: string,
+  type: DnsQuery['type'] = 'A',
+  client?: Partial<DnsClient>,
+) => resolve({ zones: networks.map((table) => zoneOf(table)), ...client }, { name, type }, env)
+const askSorted = (
+  networks: readonly NetworkTable[],
+  name: string,
+  type: DnsQuery['type'] = 'A',
+  client?: Partial<DnsClient>,
+) => {
+  const found = ask(networks, name, type, client)
+  return typeof found === 'string' ? found : found.toSorted()
+}
+
+const shop = networkTable(
+  { id: 'shop-id', name: 'shop' },
+  [
+    endpoint('web.1', ['10.0.1.3', 'fd00::3'], { serviceId: 'web', names: ['web.1.x8s', 'abc123', 'Front'] }),
+    endpoint('web.2', ['10.0.1.4', 'fd00::4'], { serviceId: 'web' }),
+    endpoint('web.3', ['10.0.1.5', 'fd00::5'], { serviceId: 'web', serving: false }),
+    endpoint('db.1', ['10.0.1.6', 'fd00::6'], { serviceId: 'db', nodeId: 'node-2' }),
+    endpoint('db.2', ['10.0.1.7', 'fd00::7'], { serviceId: 'db' }),
+    endpoint('tool', ['10.0.1.8']),
+  ],
+  [service('web', ['10.0.1.2', 'fd00::2'], { names: ['web', 'WWW'] }), service('db', [])],
+)
+
+test('a service resolves to its virtual IP, by its name and its aliases', () => {
+  for (const name of ['web', 'www']) assert.deepEqual(ask([shop], name), ['10.0.1.2'])
+  assert.deepEqual(ask([shop], 'web', 'AAAA'), ['fd00::2'])
+})
+
+test('a service without a virtual IP resolves to its serving containers, and so does tasks.NAME', () => {
+  assert.deepEqual(askSorted([shop], 'db'), ['10.0.1.6', '10.0.1.7'])
+  assert.deepEqual(askSorted([shop], 'tasks.db', 'AAAA'), ['fd00::6', 'fd00::7'])
+  assert.deepEqual(askSorted([shop], 'tasks.web'), ['10.0.1.3', '10.0.1.4'])
+  assert.deepEqual(askSorted([shop], 'tasks.www'), ['10.0.1.3', '10.0.1.4'])
+})
+
+test('a task that does not listen yet is found by its peers, but gets no load', () => {
+  const started = endpoint('b', ['10.0.1.4'], { serviceId: 'db', serving: false, phase: 'started' })
+  const others = [
+    endpoint('a', ['10.0.1.3'], { serviceId: 'db' }),
+    endpoint('c', ['10.0.1.5'], { serviceId: 'db', serving: false, phase: 'starting' }),
+  ]
+  const table = networkTable({ id: 'n' }, [started, ...others], [service('db', [])])
+  assert.deepEqual(askSorted([table], 'tasks.db'), ['10.0.1.3', '10.0.1.4'])
+  assert.deepEqual(askSorted([table], 'db', 'A', { taskId: 'b' }), ['10.0.1.3', '10.0.1.4'])
+  assert.deepEqual(ask([table], 'db'), ['10.0.1.3'])
+  assert.deepEqual(ask([networkTable({ id: 'n' }, [started], [service('db', [])])], 'db'), ['10.0.1.4'])
+})
+
+test("a task's health check reaches it by its service's name, until a task of the service is healthy", () => {
+  const starting = endpoint('new', ['10.0.1.4'], { serviceId: 'web', serving: false, phase: 'starting' })
+  const healthy = endpoint('old', ['10.0.1.3'], { serviceId: 'web' })
+  const askWith = (tasks: readonly (typeof starting)[], taskId: string) =>
+    ask([networkTable({ id: 'n' }, tasks, [service('web', ['10.0.1.2'])])], 'web', 'A', { taskId })
+  assert.deepEqual(askWith([starting], 'new'), ['10.0.1.4'])
+  assert.deepEqual(askWith([starting], 'other'), ['10.0.1.2'])
+  assert.deepEqual(askWith([starting, healthy], 'new'), ['10.0.1.2'])
+})
+
+test('an alias does not hide the other records of a public domain', () => {
+  const table = networkTable({ id: 'n' }, [
+    endpoint('proxy', ['10.0.1.3'], { names: ['proxy', 'example.com'] }),
+  ])
+  assert.equal(ask([table], 'example.com', 'other'), 'unknown')
+  assert.deepEqual(ask([table], 'proxy', 'other'), [])
+})
+
+test('while a zone is missing, service names are neither denied nor sent outside', () => {
+  const results = ['web', 'tasks.web', 'example.com'].map((name) => ask([], name, 'A', { lacksZones: true }))
+  assert.deepEqual(results, ['unavailable', 'unavailable', 'unknown'])
+})
+
+test('each container comes first about equally often', () => {
+  const first = Array.from({ length: 400 }, () => ask([shop], 'db')[0])
+  const share = first.filter((address) => address === '10.0.1.6').length / first.length
+  assert.ok(share > 0.4 && share < 0.6, `${share}`)
+})
+
+test('containers are found by their own names, on all nodes and before they serve', () => {
+  assert.deepEqual(ask([shop], 'front'), ['10.0.1.3'])
+  assert.deepEqual(ask([shop], 'abc123', 'AAAA'), ['fd00::3'])
+  assert.deepEqual(ask([shop], 'db.1'), ['10.0.1.6'])
+  assert.deepEqual(ask([shop], 'web.3'), ['10.0.1.5'])
+})
+
+test('a hostname that moves from a container to its successor leads to the one that serves', () => {
+  const table = networkTable({ id: 'n' }, [
+    endpoint('old', ['10.0.1.3'], { names: ['old', 'db1'], serving: false }),
+    endpoint('new', ['10.0.1.4'], { names: ['new', 'db1'] }),
+  ])
+  assert.deepEqual(ask([table], 'db1'), ['10.0.1.4'])
+})
+
+test('containers with the hostname of their service do not hide its virtual IP', () => {
+  const table = networkTable(
+    { id: 'n' },
+    [endpoint('task', ['10.0.1.3'], { serviceId: 'web', names: ['web.1', 'web'] })],
+    [service('web', ['10.0.1.2'])],
+  )
+  assert.deepEqual(ask([table], 'web'), ['10.0.1.2'])
+})
+
+test('a known name without an address of that kind has an empty answer', () => {
+  assert.deepEqual(ask([shop], 'tool', 'AAAA'), [])
+  assert.deepEqual(ask([shop], 'web', 'MX'), [])
+})
+
+test('a virtual IP has a name as long as there are containers, even if none serves', () => {
+  const task = endpoint('t', ['10.0.1.3'], { serviceId: 'web', serving: false })
+  const virtual = service('web', ['10.0.1.2'])
+  const direct = service('web', [])
+  assert.deepEqual(ask([networkTable({ id: 'n' }, [task], [virtual])], 'web'), ['10.0.1.2'])
+  assert.equal(ask([networkTable({ id: 'n' }, [], [virtual])], 'web'), 'absent')
+  assert.equal(ask([networkTable({ id: 'n' }, [task], [direct])], 'web'), 'absent')
+  assert.equal(ask([networkTable({ id: 'n' }, [task], [virtual])], 'tasks.web'), 'absent')
+})
+
+test('the first network that knows a name answers, and the name can include the network', () => {
+  const first = networkTable({ id: 'a' }, [endpoint('db', ['10.0.1.3'])])
+  const second = networkTable({ id: 'b', name: 'Back.End' }, [
+    endpoint('db', ['10.0.2.3']),
+    endpoint('x.y', ['10.0.2.4']),
+  ])
+  const empty = networkTable({ id: 'c' }, [], [service('db', ['10.0.3.2'])])
+  assert.deepEqual(ask([first, second], 'db'), ['10.0.1.3'])
+  assert.deepEqual(ask([second, first], 'db'), ['10.0.2.3'])
+  assert.deepEqual(ask([empty, first], 'db'), ['10.0.1.3'])
+  assert.deepEqual(ask([first, second], 'db.back.end'), ['10.0.2.3'])
+  assert.deepEqual(ask([first, second], 'x.y.back.end'), ['10.0.2.4'])
+  assert.deepEqual(ask([first, second], 'x.y'), ['10.0.2.4'])
+  assert.equal(ask([first, second], 'x.y.a'), 'unknown')
+  assert.equal(ask([first], 'db.back.end'), 'unknown')
+})
+
+test('only addresses of containers have names; others are left to other servers', () => {
+  assert.deepEqual(ask([shop], '3.1.0.10.in-addr.arpa', 'PTR'), ['web.1.x8s.shop'])
+  const six = '3.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa'
+  assert.deepEqual(ask([shop], six, 'PTR'), ['web.1.x8s.shop'])
+  assert.equal(ask([shop], '2.1.0.10.in-addr.arpa', 'PTR'), 'unknown')
+  assert.equal(ask([shop], 'example.com'), 'unknown')
+})

@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { test } from 'node:test'
+import { withTunnel } from '../../../../../src/worker/dataplane/encryption/tunnel-plan.js'
+import type { WantedNamespace } from '../../../../../src/worker/dataplane/plan/wanted.js'
+import { needs } from '../../../../lib/needs.js'
+
+const host: WantedNamespace = {
+  name: undefined,
+  links: [],
+  sysctls: { 'net.ipv4.ip_forward': '1' },
+  addresses: [{ device: 'skg1', address: '242.0.0.1/32' }],
+  routes: [],
+  neighbours: [],
+  forwarding: [],
+  rules: [],
+  nftables: 'chain other {\n}\n',
+}
+const stray = { id: 'node-3', index: 3, addr: '10.77.0.3' }
+const plan = withTunnel(host, 2, { preferred: 1, strays: [stray] })
+
+test('encrypted packets take the preferred device, and the other one to nodes that answer only there', () => {
+  assert.deepEqual(plan.routes, [
+    { destination: '243.0.0.0/16', family: 4, device: 'skwg1' },
+    { destination: '243.0.0.3/32', family: 4, device: 'skwg0' },
+  ])
+  assert.deepEqual(plan.addresses, [
+    ...host.addresses,
+    { device: 'skwg0', address: '243.0.0.2/32' },
+    { device: 'skwg1', address: '243.0.0.2/32' },
+  ])
+})
+
+test(
+  'the rule against plain packets is loaded before the first tables arrive',
+  { skip: needs('nftables') },
+  () => {
+    const loaded = spawnSync('unshare', ['--net', 'sh', '-c', 'nft -f - && nft list ruleset'], {
+      encoding: 'utf8',
+      input: `table inet skep {\n${plan.nftables}}\n`,
+    })
+    assert.equal(loaded.stderr, '')
+    assert.equal(withTunnel(host, undefined, { preferred: 0, strays: [] }).nftables, plan.nftables)
+    assert.match(loaded.stdout, /oifname != \{ "skwg0", "skwg1" \} ip daddr 243\.0\.0\.0\/16 drop/)
+  },
+)

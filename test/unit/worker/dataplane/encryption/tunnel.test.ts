@@ -1,0 +1,228 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ProgramError, type Programs } from '../../../../../src/worker/dataplane/apply/programs.js'
+import { keyPairOf } from '../../../../../src/worker/dataplane/encryption/keys.js'
+import { periodMs, preferredSlot } from '../../../../../src/worker/dataplane/encryption/slots.js'
+import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
+import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/wanted.js'
+import type { NetworkTables } from '../../../../../src/model/data-path.js'
+import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
+import { SimulatedEnv } from '../../../../lib/simulated-env.js'
+
+const hourMs = 3_600_000
+
+interface FakeDevice {
+  key: string
+  port: string
+  readonly peers: Map<string, { endpoint: string; allowedIps: string; handshake: number }>
+}
+
+/** The host's devices as `ip`, `wg` and `wireguard-go` see them. */
+class FakeHost implements Programs {
+  readonly devices = new Map<string, FakeDevice>()
+  readonly commands: string[] = []
+
+  run(program: string, args: readonly string[], input = ''): Promise<string> {
+    const words = program === 'sh' ? ['wg', ...args.slice(3)] : [program, ...args]
+    const line = words.join(' ')
+    if (line === 'wg show all dump') return Promise.resolve(this.#dump())
+    this.commands.push(line)
+    if (input.includes('= bad'))
+      return Promise.reject(new ProgramError('wg', '', 1, 'Key is not the correct length or format'))
+    const device = this.devices.get(words[2] ?? '') ?? { key: '(none)', port: '0', peers: new Map() }
+    if (program === 'wireguard-go') this.devices.set(words[1] ?? '', device)
+    if (line.includes('private-key')) Object.assign(device, { key: clamped(input), port: words[4] })
+    if (words[1] === 'addconf') {
+      for (const [, key = '', endpoint = '', allowedIps = ''] of input.matchAll(
+        /= (.+)\n.*= (.+)\n.*= (.+)\n/g,
+      )) {
+        device.peers.set(key, { endpoint, allowedIps, handshake: 0 })
+      }
+    }
+    if (line.endsWith('remove')) device.peers.delete(words[4] ?? '')
+    return Promise.resolve('')
+  }
+
+  #dump(): string {
+    return [...this.devices]
+      .flatMap(([name, { key, port, peers }]) => [
+        [name, key, 'public', port, 'off'],
+        ...[...peers].map(([key, peer]) => [
+          name,
+          key,
+          '(none)',
+          peer.endpoint,
+          peer.allowedIps,
+          peer.handshake,
+          0,
+          0,
+          25,
+        ]),
+      ])
+      .map((fields) => `${fields.join('\t')}\n`)
+      .join('')
+  }
+}
+
+/** WireGuard sets some bits of each private key. */
+function clamped(key: string): string {
+  const bytes = Buffer.from(key, 'base64')
+  bytes[0] = (bytes[0] ?? 0) & 0xf8
+  bytes[31] = ((bytes[31] ?? 0) & 0x7f) | 0x40
+  return bytes.toString('base64')
+}
+
+const tablesWith = (...publicKeys: readonly string[]) => ({
+  ...networkTables([
+    networkTable({ id: 'safe', encrypted: true }, [endpoint('t', ['10.0.1.3'], { nodeId: 'node-2' })]),
+  ]),
+  nodes: new Map([
+    ['node-1', { id: 'node-1', index: 1, addr: '10.77.0.1' }],
+    ['node-2', { id: 'node-2', index: 2, addr: '10.77.0.2', publicKeys }],
+  ]),
+})
+
+const open = (env: SimulatedEnv, programs: FakeHost) => Tunnel.open({ env, programs, kind: 'userspace' })
+
+/** What `update` gets on a node with an encrypted network. */
+const input = (tables?: NetworkTables): TunnelInput => {
+  const { network } = networkTable({ id: 'safe', encrypted: true })
+  return { tables, networks: new Map([[network.id, network]]), mtu: 1420 }
+}
+
+const start = () => new SimulatedEnv(1, { startMs: 1000 * periodMs })
+
+test('devices get their keys, and the peer of each slot', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  const devices = [...host.devices]
+  assert.deepEqual(
+    devices.map(([name, { port }]) => [name, port]),
+    [
+      ['skwg0', '51820'],
+      ['skwg1', '51821'],
+    ],
+  )
+  assert.deepEqual(
+    devices.map(([, { key }]) => keyPairOf(key).publicKey),
+    tunnel.publicKeys,
+  )
+  assert.deepEqual(
+    devices.map(([, { peers }]) => [...peers.keys()]),
+    [['a='], ['b=']],
+  )
+  assert.ok(
+    !host.commands.some((line) => devices.some(([, { key }]) => line.includes(key))),
+    'private keys are no arguments',
+  )
+
+  host.commands.length = 0
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.deepEqual(host.commands, [], 'nothing is touched that is right')
+  await tunnel.update(input(tablesWith('a=', 'c=')))
+  assert.deepEqual(host.commands, ['wg addconf skwg1', 'wg set skwg1 peer b= remove'])
+})
+
+test('a deleted device is created again with its old key', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  const key = host.devices.get('skwg0')?.key
+  host.devices.delete('skwg0')
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.equal(host.devices.get('skwg0')?.key, key)
+})
+
+test('the next skepd continues with the keys of the devices', async () => {
+  const host = new FakeHost()
+  const first = await open(start(), host)
+  await first.update(input())
+  assert.deepEqual((await open(new SimulatedEnv(2), host)).publicKeys, first.publicKeys)
+})
+
+test('each key is replaced once a day, while the other slot carries the traffic', async () => {
+  const env = start()
+  const tunnel = await open(env, new FakeHost())
+  const changes: string[] = []
+  let before = tunnel.publicKeys ?? []
+  for (let hour = 0; hour < 48; hour++) {
+    await tunnel.update(input())
+    const now = tunnel.publicKeys ?? []
+    for (const slot of [0, 1]) {
+      if (now[slot] === before[slot]) continue
+      assert.notEqual(slot, preferredSlot(env.nowMs()))
+      changes.push(`slot ${slot} in period ${Math.floor(hour / 12)}`)
+    }
+    before = now
+    env.advance(hourMs)
+  }
+  assert.deepEqual(changes, ['slot 0 in period 1', 'slot 1 in period 2', 'slot 0 in period 3'])
+})
+
+test('a key on which a peer depends stays', async () => {
+  const env = start()
+  const host = new FakeHost()
+  const tunnel = await open(env, host)
+  const tables = tablesWith('a=', 'b=')
+  await tunnel.update(input(tables))
+  env.advance(periodMs)
+  const before = tunnel.publicKeys
+  const peer = host.devices.get('skwg0')?.peers.get('a=')
+  assert.ok(peer)
+  for (let hour = 0; hour < 12; hour++) {
+    peer.handshake = env.nowMs() / 1000
+    await tunnel.update(input(tables))
+    const [, stray] = tunnel.plan(emptyNamespace).routes
+    assert.deepEqual(stray, { destination: '243.0.0.2/32', family: 4, device: 'skwg0' })
+    env.advance(hourMs)
+  }
+  assert.deepEqual(tunnel.publicKeys, before)
+})
+
+test('a host without WireGuard says what to install, and lets no plain packets out', async () => {
+  const tunnel = await Tunnel.open({ env: start(), programs: new FakeHost(), kind: undefined })
+  assert.equal(tunnel.publicKeys, undefined)
+  assert.match(tunnel.problem ?? '', /install wireguard-tools/)
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  const { nftables, routes } = tunnel.plan(emptyNamespace)
+  assert.match(nftables, /ip daddr 243\.0\.0\.0\/16 drop/)
+  assert.deepEqual(routes, [])
+})
+
+test('the devices end with the last encrypted network', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  await tunnel.update(input())
+  await tunnel.update({ tables: undefined, networks: new Map(), mtu: 1420 })
+  assert.deepEqual(host.commands.slice(-2), ['ip link del skwg0', 'ip link del skwg1'])
+  assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
+})
+
+test('a peer that wg refuses fails alone', async () => {
+  const host = new FakeHost()
+  const tunnel = await open(start(), host)
+  const keys = ['a', 'bad', 'c', 'd']
+  const nodes = keys.map((key, at) => ({
+    id: key,
+    index: at + 2,
+    addr: `10.77.0.${at + 2}`,
+    publicKeys: [`${key}=`, `x${key}=`],
+  }))
+  const table = networkTable(
+    { id: 'safe', encrypted: true },
+    keys.map((nodeId) => endpoint(nodeId, [], { nodeId })),
+  )
+  await tunnel.update(
+    input({ ...networkTables([table]), nodes: new Map(nodes.map((node) => [node.id, node])) }),
+  )
+  assert.equal(tunnel.problem, undefined)
+  assert.deepEqual([...(host.devices.get('skwg0')?.peers.keys() ?? [])], ['a=', 'c=', 'd='])
+  assert.equal(host.devices.get('skwg1')?.peers.size, 4)
+  assert.match(
+    tunnel.refused.join(),
+    /^no encrypted traffic goes to the node at 10\.77\.0\.3:51820: wg: Key is not/,
+  )
+  await tunnel.update(input(tablesWith('a=', 'b=')))
+  assert.deepEqual(tunnel.refused, [])
+})

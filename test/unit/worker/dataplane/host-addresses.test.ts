@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { findHostAddresses } from '../../../../src/worker/dataplane/apply/host-addresses.js'
+import type { Programs } from '../../../../src/worker/dataplane/apply/programs.js'
+
+const global = (local: string) => ({ local, scope: 'global' })
+
+const host: Programs = {
+  run: (_program, args) => {
+    const answers: Readonly<Record<string, unknown>> = {
+      'addr show': [
+        { ifname: 'lo', mtu: 65536, addr_info: [{ local: '127.0.0.1', scope: 'host' }] },
+        { ifname: 'eth0', mtu: 9000, addr_info: [global('10.1.0.5'), { local: 'fe80::1', scope: 'link' }] },
+        { ifname: 'eth1', mtu: 1500, addr_info: [global('192.0.2.5'), global('2001:db8::5')] },
+        { ifname: 'docker0', mtu: 1500, addr_info: [global('172.17.0.1')] },
+      ],
+      'route show match 172.18.0.1': [
+        { dst: 'default', dev: 'eth1' },
+        { dst: '172.16.0.0/12', dev: 'docker0' },
+      ],
+      'route get 10.1.0.6': [{ dev: 'eth0', prefsrc: '10.1.0.5' }],
+    }
+    return Promise.resolve(JSON.stringify(answers[args.slice(1).join(' ')] ?? []))
+  },
+}
+
+test('the interface with the address of the data path sets the MTU', async () => {
+  assert.deepEqual(await findHostAddresses(host, '10.1.0.5', undefined), {
+    underlay: { address: '10.1.0.5', device: 'eth0', mtu: 9000 },
+    others: ['192.0.2.5', '2001:db8::5'],
+    isDockerGatewayFree: false,
+  })
+})
+
+test('behind address translation, packets leave from the address of the route to a peer', async () => {
+  const { underlay } = await findHostAddresses(host, '198.51.100.7', '10.1.0.6')
+  assert.deepEqual(underlay, { address: '10.1.0.5', mtu: 9000 })
+})

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { changesBetween } from '../../../../src/worker/dataplane/apply/compare.js'
+import { wantedEntries } from '../../../../src/worker/dataplane/apply/entries.js'
+import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
+import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
+import {
+  emptyNamespace,
+  type WantedEntries,
+  type WantedLink,
+  type WantedNamespace,
+} from '../../../../src/worker/dataplane/plan/wanted.js'
+
+type Group = Partial<WantedEntries>
+
+const vxlan = (vxlanId: number): WantedLink => ({
+  kind: 'vxlan',
+  name: 'skmesh',
+  vxlanId,
+  port: 4789,
+  local: '10.77.0.1',
+  mac: '02:53:00:00:00:01',
+  mtu: 1450,
+})
+
+const plan = (groups: readonly Group[], link = vxlan(1)): WantedNamespace => ({
+  ...emptyNamespace,
+  links: [link],
+  groups,
+})
+
+const group = (address: string, device: string): Group => ({
+  sysctls: { [`net.ipv4.conf.${device}.rp_filter`]: '2' },
+  addresses: [{ device, address: '242.0.0.1/32' }],
+  routes: [routeTo(address, device)],
+  neighbours: [{ device, address, mac: '02:42:00:00:00:01' }],
+})
+
+const remote = group('241.0.0.2', 'skmesh')
+const first = group('242.0.0.2', 'skg1')
+const successor = group('242.0.0.2', 'skg10')
+const none = new Set<string>()
+
+function knowing(wanted: WantedNamespace): KnownEntries {
+  const known = new KnownEntries(wantedEntries(plan([])))
+  known.advance(wanted, none)
+  return known
+}
+
+test('from each plan to each other, the changes are those of a full comparison', () => {
+  const plans = [[], [remote], [remote, first], [remote, successor], [{ ...remote }, first]].flatMap(
+    (groups) => [plan(groups), plan(groups, vxlan(2))],
+  )
+  for (const before of plans) {
+    for (const after of plans) {
+      const known = knowing(before)
+      const expected = changesBetween(wantedEntries(before), wantedEntries(after))
+      assert.deepEqual(known.advance(after, none), expected)
+      assert.deepEqual(known.entries, wantedEntries(after))
+    }
+  }
+})
+
+test('a container keeps its route when an earlier one with its address goes', () => {
+  const known = knowing(plan([first]))
+  known.advance(plan([first, successor]), none)
+  assert.doesNotMatch(known.advance(plan([successor]), none).remove.ip.join(), /route/)
+  assert.deepEqual(known.entries, wantedEntries(plan([successor])))
+})
+
+test('an unchanged group is not read', () => {
+  let reads = 0
+  const counting = {
+    get routes() {
+      reads++
+      return []
+    },
+  }
+  const known = knowing(plan([counting]))
+  reads = 0
+  known.advance(plan([counting, first]), none)
+  assert.equal(reads, 0)
+})
+
+test('a deleted device takes only its own entries with it', () => {
+  const other = group('242.0.0.3', 'skg10')
+  const known = knowing(plan([first, other]))
+  known.dropDevice('skg1')
+  assert.deepEqual(known.entries, wantedEntries(plan([other])))
+})

@@ -1,0 +1,245 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
+import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
+import { allEntries, type WantedRule } from '../../../../src/worker/dataplane/plan/wanted.js'
+import { localAddresses } from '../../../../src/worker/dataplane/ports/local-addresses.js'
+import type {
+  DataPathEndpoint,
+  DataPathNetwork,
+  DataPathNode,
+  DataPathService,
+} from '../../../../src/model/data-path.js'
+
+const ingress: DataPathNetwork = {
+  id: 'ingress',
+  name: 'ingress',
+  vxlanId: 0x800001,
+  subnets: [{ subnet: '10.0.0.0/16', gateway: '10.0.0.1' }],
+  ingress: true,
+  internal: false,
+  encrypted: false,
+}
+
+const web: DataPathService = {
+  id: 'web',
+  names: ['web'],
+  virtualIps: [],
+  ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'ingress' }],
+  options: { balancing: 'roundrobin', ingress: 'preserve', publishAddr: [] },
+}
+
+const node = (index: number, more: Partial<DataPathNode> = {}): DataPathNode => ({
+  id: `node${index}`,
+  index,
+  addr: `192.0.${Math.floor(index / 256)}.${index % 256}`,
+  ...more,
+})
+
+/** The task has the address 10.0.1.`last`. */
+const task = (last: number, host: number, more: Partial<DataPathEndpoint> = {}): DataPathEndpoint => ({
+  id: `task${last}`,
+  nodeId: `node${host}`,
+  serviceId: 'web',
+  addresses: [`10.0.1.${last}`],
+  names: [],
+  serving: true,
+  ...more,
+})
+
+const leg = (taskId: string): LocalEndpoint => ({
+  id: `${taskId}.gateway`,
+  networkId: 'gateway',
+  sandbox: taskId,
+  taskId,
+  device: `skg${taskId}`,
+  mac: '02:42:f2:00:00:02',
+  addresses: ['242.0.0.2', 'fd73:6b65:7000:2::2'],
+})
+
+interface Cluster {
+  readonly nodes: readonly DataPathNode[]
+  readonly tasks: readonly DataPathEndpoint[]
+  readonly legs?: readonly LocalEndpoint[]
+  readonly service?: DataPathService
+  readonly silent?: readonly string[]
+  readonly idleTimeouts?: boolean
+}
+
+/** As `node1` sees it. */
+function inputOf({
+  nodes,
+  tasks,
+  legs = [],
+  service = web,
+  silent = [],
+  idleTimeouts = true,
+}: Cluster): MeshInput {
+  return {
+    tables: {
+      nodeId: 'node1',
+      port: 4789,
+      nodes: new Map(nodes.map((one) => [one.id, one])),
+      networks: new Map([
+        [
+          ingress.id,
+          {
+            network: ingress,
+            endpoints: new Map(tasks.map((one) => [one.id, one])),
+            services: new Map([[service.id, service]]),
+          },
+        ],
+      ]),
+    },
+    networks: new Map(),
+    endpoints: legs,
+    silent: new Set(silent),
+    underlay: { address: '192.0.0.1', mtu: 1500 },
+    ipv6: false,
+    idleTimeouts,
+  }
+}
+
+const allHeld = (input: MeshInput): HeldPorts =>
+  new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
+
+/** The rule that the kernel would use for a mark, and how many it compares before. */
+function follow(rules: readonly WantedRule[], mark: number): { table: number | undefined; compared: number } {
+  const sorted = rules.toSorted((a, b) => a.priority - b.priority)
+  let compared = 0
+  let from = 0
+  for (const { priority, mark: value, mask, not, action } of sorted) {
+    if (priority < from) continue
+    compared++
+    const masked = Number(BigInt(mark) & BigInt(mask))
+    if ((masked === value) === (not === true) || action === 'nop') continue
+    if ('table' in action) return { table: action.table, compared }
+    from = action.goto
+  }
+  return { table: undefined, compared }
+}
+
+test('a reply finds its entry node among 10,000 in a few comparisons, other packets need one', () => {
+  const nodes = Array.from({ length: 10_000 }, (_, index) => node(index + 1))
+  const { rules, routes } = allEntries(
+    planMesh(inputOf({ nodes, tasks: [task(5, 1)], legs: [leg('task5')] }), new Map()),
+  )
+  const tables = new Map(routes.map(({ table, via }) => [table, via]))
+  let most = 0
+  for (const index of [2, 15, 16, 17, 255, 256, 257, 4095, 4096, 9_999, 10_000]) {
+    const { table, compared } = follow(rules, 0x5b000000 + index)
+    assert.equal(tables.get(table), `240.0.${Math.floor(index / 256)}.${index % 256}`)
+    most = Math.max(most, compared)
+  }
+  assert.ok(most <= 4 * 16 + 2, String(most))
+  // Before the table `main`, that is.
+  assert.equal(rules.filter(({ priority }) => priority < 32_766).length, 1)
+  assert.equal(follow(rules, 0).table, undefined)
+})
+
+test('a node without published containers has no routes for answers, and only peers that it needs', () => {
+  const nodes = [1, 2, 3, 4].map((index) => node(index))
+  const { rules, forwarding, routes } = allEntries(
+    planMesh(inputOf({ nodes, tasks: [task(5, 3)] }), new Map()),
+  )
+  assert.deepEqual(rules, [])
+  assert.deepEqual(forwarding, [{ device: 'skmesh', mac: '02:53:00:00:00:03', destination: '192.0.0.3' }])
+  assert.deepEqual(
+    routes.find(({ destination }) => destination === '241.0.1.5/32'),
+    { destination: '241.0.1.5/32', family: 4, device: 'skmesh', via: '240.0.0.3' },
+  )
+})
+
+test('one more container changes only its own groups of a plan', () => {
+  const nodes = Array.from({ length: 1000 }, (_, index) => node(index + 1))
+  const input = inputOf({ nodes, tasks: [task(5, 1), task(6, 2)], legs: [leg('task5')] })
+  const before = new Set(planMesh(input, new Map()).groups)
+  const { groups = [] } = planMesh({ ...input, endpoints: [...input.endpoints, leg('task7')] }, new Map())
+  const devices = groups
+    .filter((group) => !before.has(group))
+    .map(({ routes = [] }) => routes.map(({ device }) => device))
+  // The second one holds this node's own address and subnet.
+  assert.deepEqual(devices, [['skgtask7'], ['skmesh']])
+})
+
+test('new connections go to containers that serve, on real nodes that answer', () => {
+  const nodes = [node(1), node(2), node(3, { simulated: true }), node(4)]
+  const tasks = [
+    task(1, 1),
+    task(2, 2),
+    task(3, 3),
+    task(4, 4),
+    task(5, 2, { serving: false }),
+    // Its leg is not there yet.
+    task(6, 1),
+  ]
+  const [port] = portsOf(inputOf({ nodes, tasks, legs: [leg('task1')], silent: ['node4'] }))
+  assert.deepEqual(port?.targets, ['242.0.0.2', '241.0.1.2'])
+})
+
+test('a port that another program uses is not published', () => {
+  const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)] })
+  assert.match(planMesh(input, allHeld(input)).nftables, /tcp \. 8080 : goto/)
+  assert.doesNotMatch(planMesh(input, new Map()).nftables, /8080/)
+  const [port] = portsOf(input)
+  assert.ok(port)
+  const partly = planMesh(input, new Map([[claimKey(port), ['192.0.0.1']]])).nftables
+  assert.match(partly, /ip daddr \{ 192\.0\.0\.1 \} meta l4proto tcp dnat ip to 241\.0\.1\.2:80/)
+})
+
+test('each port of a service can have its own addresses', () => {
+  const port = (PublishedPort: number, TargetPort: number, Protocol = 'tcp') => ({
+    Protocol,
+    TargetPort,
+    PublishedPort,
+  })
+  const publishAddr = ['eth0', '53/udp=127.0.0.2', '53/udp=::1', ':80=127.0.0.1', '8080=10.0.0.0/8']
+  const ports = [port(53, 53), port(53, 53, 'udp'), port(30_000, 80), port(8080, 80)]
+  const service = { ...web, ports, options: { ...web.options, publishAddr } }
+  const places = portsOf(inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })).map(
+    ({ at }) => at,
+  )
+  assert.deepEqual(places, [['eth0'], ['127.0.0.2', '::1'], ['127.0.0.1'], ['10.0.0.0/8']])
+  assert.deepEqual(localAddresses({ lo: [] }, ['127.0.0.2', '192.0.2.7']), ['127.0.0.2'])
+})
+
+test('a service cannot inject rules', () => {
+  const service = {
+    ...web,
+    ports: [
+      { Protocol: 'tcp accept', TargetPort: 80, PublishedPort: 8080 },
+      { Protocol: 'tcp', TargetPort: 65_536, PublishedPort: 8081 },
+      { Protocol: 'sctp', TargetPort: 80, PublishedPort: 70_000 },
+    ],
+    options: { ...web.options, publishAddr: ['eth0" accept', '10.0.0.0/8 } accept'] },
+  }
+  const input = inputOf({ nodes: [node(1), node(2)], tasks: [task(2, 2)], service })
+  const [port, ...others] = portsOf(input)
+  assert.ok(port)
+  assert.deepEqual([port.protocol, port.port, others], ['tcp', 8080, []])
+  // What is held are addresses of the host.
+  const held = new Map([[claimKey(port), localAddresses({ lo: [] }, port.at)]])
+  assert.doesNotMatch(planMesh(input, held).nftables, /8081|70000|65536|eth0|10\.0\.0\.0/)
+})
+
+test('a kernel without timeouts for single connections gets no such rules', () => {
+  const service = { ...web, options: { ...web.options, idleMs: 5_000 } }
+  const cluster = { nodes: [node(1), node(2)], tasks: [task(2, 2)], service }
+  const input = inputOf(cluster)
+  assert.match(planMesh(input, allHeld(input)).nftables, /ct timeout sk_idle-5-tcp-ip /)
+  const poor = inputOf({ ...cluster, idleTimeouts: false })
+  assert.doesNotMatch(planMesh(poor, allHeld(poor)).nftables, /ct timeout/)
+})
+
+test('containers reach the outside before managers have sent tables', () => {
+  const input: MeshInput = { ...inputOf({ nodes: [], tasks: [], legs: [leg('task1')] }), tables: undefined }
+  const plan = planMesh(input, new Map())
+  const { links, routes, nftables } = { ...plan, ...allEntries(plan) }
+  assert.deepEqual(
+    links.map(({ name }) => name),
+    ['skhost'],
+  )
+  assert.deepEqual(routes, [{ destination: '242.0.0.2/32', family: 4, device: 'skgtask1' }])
+  assert.match(nftables, /masquerade/)
+})

@@ -1,0 +1,97 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  comparable,
+  nftObjects,
+  objectDifferences,
+  replacingScript,
+  updatingScript,
+} from '../../../../src/worker/dataplane/apply/nftables.js'
+import { nftChain, nftMap } from '../../../../src/worker/dataplane/plan/nft.js'
+
+const base = nftChain('sk_pre', ['type nat hook prerouting priority -100;', 'ip daddr vmap @sk_vips'])
+const vips = (...elements: readonly string[]) => nftMap('sk_vips', 'ipv4_addr : verdict', elements)
+
+test('a change of one service replaces only its chain', () => {
+  const before = nftObjects(
+    `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.11'])}${base}`,
+  )
+  const after = nftObjects(
+    `${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', ['dnat ip to 10.0.2.12'])}${base}`,
+  )
+  assert.equal(
+    updatingScript(before, after),
+    `flush chain inet skep sk_svc-a
+table inet skep {
+chain sk_svc-a {
+dnat ip to 10.0.2.12
+}
+}
+`,
+  )
+  assert.equal(updatingScript(after, after), '')
+})
+
+test('a service that is gone leaves the map before its chain is deleted', () => {
+  const before = nftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
+  const script = updatingScript(before, nftObjects(`${vips()}${base}`))
+  assert.match(
+    script ?? '',
+    /delete element inet skep sk_vips \{ 10.0.2.2 \}\n[^]*delete chain inet skep sk_svc-a\n$/,
+  )
+})
+
+test('a new service and a rule at the end of a chain delete nothing', () => {
+  const [a, b] = ['10.0.2.2 : goto sk_svc-a', '10.0.2.3 : goto sk_svc-b']
+  const before = nftObjects(`${vips(a)}${nftChain('sk_svc-a', ['accept'])}`)
+  const after = nftObjects(
+    `${vips(b, a)}${nftChain('sk_svc-a', ['accept', 'drop'])}${nftChain('sk_svc-b', [])}`,
+  )
+  assert.equal(
+    updatingScript(before, after),
+    `table inet skep {
+chain sk_svc-b {
+}
+}
+add element inet skep sk_vips { ${b} }
+add rule inet skep sk_svc-a drop
+`,
+  )
+})
+
+test('an element with another value is deleted, then added', () => {
+  const [before, after] = [nftObjects(vips('10.0.2.2 : accept')), nftObjects(vips('10.0.2.2 : drop'))]
+  assert.equal(
+    updatingScript(before, after),
+    'delete element inet skep sk_vips { 10.0.2.2 }\nadd element inet skep sk_vips { 10.0.2.2 : drop }\n',
+  )
+})
+
+test('listings of two namespaces may differ in the order of elements and in default timeouts', () => {
+  const listing = (elements: string, policy: string) =>
+    comparable(
+      nftObjects(`set sk_a {\nelements = { ${elements} }\n}\nct timeout sk_b {\npolicy = { ${policy} }\n}\n`),
+    )
+  const expected = listing('1, 2,\n3', 'established : 5s')
+  assert.deepEqual(objectDifferences(listing('3, 1,\n2', 'established : 5s, close : 1s'), expected), [])
+  assert.deepEqual(objectDifferences(listing('3, 1', 'established : 5s'), expected), [
+    'missing nftables set sk_a: 2',
+  ])
+})
+
+test('a change that is impossible in place replaces the whole table', () => {
+  const before = nftObjects(base)
+  const after = nftObjects(base.replace('-100', '-105'))
+  assert.equal(updatingScript(before, after), undefined)
+  assert.match(replacingScript(after), /^table inet skep\ndelete table inet skep\ntable inet skep \{\n/)
+})
+
+test('differences name the single rule', () => {
+  const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
+  assert.deepEqual(objectDifferences(listing('accept'), listing('drop')), [
+    'missing nftables chain sk_svc-a: drop',
+    'foreign nftables chain sk_svc-a: accept',
+  ])
+  assert.deepEqual(objectDifferences(new Map(), listing('drop')), ['missing nftables table inet skep'])
+  assert.deepEqual(objectDifferences(listing('drop'), listing('drop')), [])
+})

@@ -1,0 +1,229 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { planOverlay } from '../../../../src/worker/dataplane/plan/overlay.js'
+import type { OverlayInput } from '../../../../src/worker/dataplane/plan/overlay-input.js'
+import type { DataPathEndpoint, DataPathNode } from '../../../../src/model/data-path.js'
+import { dualStackNetwork, service } from '../../../lib/network-tables.js'
+
+const byId = <T extends { readonly id: string }>(...items: readonly T[]) =>
+  new Map(items.map((item) => [item.id, item]))
+
+const node = (index: number): DataPathNode => ({ id: `node${index}`, index, addr: `10.77.0.${index}` })
+
+const endpoint = (nodeIndex: number, last: number, changed: Partial<DataPathEndpoint> = {}) => ({
+  id: `task${last}`,
+  nodeId: `node${nodeIndex}`,
+  serviceId: 'web',
+  addresses: [`10.0.2.${last}`, `fd00:2::${last}`],
+  names: [],
+  serving: true,
+  ...changed,
+})
+
+const web = service('web', ['10.0.2.2', 'fd00:2::2'])
+
+const input: OverlayInput = {
+  network: dualStackNetwork,
+  endpoints: byId(endpoint(1, 11), endpoint(2, 12)),
+  services: byId(web),
+  nodes: byId(node(1), node(2), node(3)),
+  nodeId: 'node1',
+  port: 4789,
+  local: [
+    {
+      id: 'ep11',
+      networkId: dualStackNetwork.id,
+      sandbox: '/run/docker/netns/1',
+      device: 'sko11',
+      mac: '02:42:0a:00:02:0b',
+      addresses: ['10.0.2.11', 'fd00:2::11'],
+    },
+  ],
+  silent: new Set(),
+  underlay: { address: '10.77.0.1', mtu: 1500 },
+  ipv6: true,
+  idleTimeouts: true,
+}
+
+/** The rules of the service's chain. */
+function chain(changed: Partial<OverlayInput>): readonly string[] {
+  const { nftables } = planOverlay({ ...input, ...changed })
+  const body = /^chain sk_svc-web \{\n([^}]*(?:\{[^}]*\}[^}]*)*)^\}/m.exec(nftables)?.[1]
+  assert.ok(body !== undefined, nftables)
+  return body.split('\n').flatMap((line) => (line === '' ? [] : [line.trim()]))
+}
+
+test('a network connects a container here and one on another node', () => {
+  const { nftables, sysctls, ...wanted } = planOverlay(input)
+  assert.equal(sysctls['net.ipv4.ip_forward'], '1')
+  assert.deepEqual(wanted, {
+    name: 'sk-abcdefghijkl',
+    links: [
+      { kind: 'bridge', name: 'gw0' },
+      {
+        kind: 'vxlan',
+        name: 'vx0',
+        vxlanId: 8_000_001,
+        port: 4789,
+        local: '10.77.0.1',
+        mac: '02:53:00:00:00:01',
+        mtu: 1450,
+      },
+    ],
+    addresses: [
+      { device: 'gw0', address: '10.0.2.1/32' },
+      { device: 'gw0', address: 'fd00:2::1/128' },
+      { device: 'gw0', address: '10.0.2.2/32' },
+      { device: 'gw0', address: 'fd00:2::2/128' },
+      { device: 'sko11', address: '10.0.2.1/32' },
+      { device: 'sko11', address: 'fd00:2::1/128' },
+    ],
+    routes: [
+      { destination: '10.0.2.11/32', family: 4, device: 'sko11' },
+      { destination: 'fd00:2::11/128', family: 6, device: 'sko11' },
+      { destination: '10.0.2.12/32', family: 4, device: 'vx0', via: '240.0.0.2' },
+      { destination: 'fd00:2::12/128', family: 6, device: 'vx0', via: 'fd73:6b65:7000::2' },
+    ],
+    neighbours: [
+      { device: 'sko11', mac: '02:42:0a:00:02:0b', address: '10.0.2.11' },
+      { device: 'sko11', mac: '02:42:0a:00:02:0b', address: 'fd00:2::11' },
+      { device: 'vx0', address: '240.0.0.2', mac: '02:53:00:00:00:02' },
+      { device: 'vx0', address: 'fd73:6b65:7000::2', mac: '02:53:00:00:00:02' },
+    ],
+    forwarding: [{ device: 'vx0', mac: '02:53:00:00:00:02', destination: '10.77.0.2' }],
+    rules: [],
+    targets: ['10.0.2.11', 'fd00:2::11', '10.0.2.12', 'fd00:2::12'],
+    udpDestinations: [
+      { family: 'ipv4', address: '10.0.2.2' },
+      { family: 'ipv6', address: 'fd00:2::2' },
+    ],
+  })
+  assert.equal(
+    nftables,
+    `map sk_vips {
+  type ipv4_addr : verdict
+  elements = { 10.0.2.2 : goto sk_svc-web }
+}
+map sk_vips6 {
+  type ipv6_addr : verdict
+  elements = { fd00:2::2 : goto sk_svc-web }
+}
+set sk_self {
+  type ipv4_addr . ipv4_addr
+  elements = { 10.0.2.11 . 10.0.2.11 }
+}
+set sk_self6 {
+  type ipv6_addr . ipv6_addr
+  elements = { fd00:2::11 . fd00:2::11 }
+}
+chain sk_svc-web {
+  dnat ip to numgen inc mod 2 map { 0 : 10.0.2.11, 1 : 10.0.2.12 }
+  dnat ip6 to numgen inc mod 2 map { 0 : fd00:2::11, 1 : fd00:2::12 }
+}
+chain sk_pre {
+  type nat hook prerouting priority -100; policy accept;
+  meta l4proto { tcp, udp, sctp } ip daddr vmap @sk_vips
+  meta l4proto { tcp, udp, sctp } ip6 daddr vmap @sk_vips6
+}
+chain sk_post {
+  type nat hook postrouting priority 100; policy accept;
+  ip saddr . ip daddr @sk_self snat ip to 10.0.2.1
+  ip6 saddr . ip6 daddr @sk_self6 snat ip6 to fd00:2::1
+}
+chain sk_guard-addresses {
+  type filter hook prerouting priority -460; policy accept;
+  iifname != "vx0" fib saddr . iif oif missing drop
+}
+set sk_peers {
+  type classid
+  elements = { none, 5b01:2 }
+}
+chain sk_guard-peers {
+  type filter hook prerouting priority -470; policy accept;
+  iifname "vx0" meta priority != @sk_peers drop
+}
+`,
+  )
+})
+
+test('a draining container keeps its route but gets no new connections', () => {
+  const endpoints = byId(endpoint(1, 11), endpoint(2, 12, { serving: false }))
+  assert.deepEqual(chain({ endpoints }), ['dnat ip to 10.0.2.11', 'dnat ip6 to fd00:2::11'])
+  const { routes } = planOverlay({ ...input, endpoints })
+  assert.ok(routes.some(({ destination }) => destination === '10.0.2.12/32'))
+})
+
+test('a container that is listed for this node but does not run here is no target', () => {
+  assert.deepEqual(chain({ endpoints: byId(endpoint(1, 14)) }), [])
+})
+
+test('silent peers are targets only when there is no other', () => {
+  const endpoints = byId(endpoint(2, 12), endpoint(3, 13))
+  assert.deepEqual(chain({ endpoints, silent: new Set(['node2']) }), [
+    'dnat ip to 10.0.2.13',
+    'dnat ip6 to fd00:2::13',
+  ])
+  assert.deepEqual(chain({ endpoints, silent: new Set(['node2', 'node3']) }), chain({ endpoints }))
+})
+
+test('simulated containers get neither connections nor routes', () => {
+  const wanted = {
+    endpoints: byId(endpoint(2, 12)),
+    nodes: byId(node(1), { ...node(2), simulated: true as const }),
+  }
+  assert.deepEqual(chain(wanted), [])
+  const { forwarding, routes } = planOverlay({ ...input, ...wanted })
+  assert.deepEqual(forwarding, [])
+  assert.ok(routes.every(({ device }) => device !== 'vx0'))
+})
+
+test('the address of a local container stays here, whatever the table says', () => {
+  const { routes } = planOverlay({ ...input, endpoints: byId(endpoint(2, 11)) })
+  assert.deepEqual(
+    routes.map(({ device }) => device),
+    ['sko11', 'sko11'],
+  )
+})
+
+test('before the first table, only the gateway and local containers are reachable', () => {
+  const nothing = new Map<string, never>()
+  const { links, routes } = planOverlay({
+    ...input,
+    endpoints: nothing,
+    services: nothing,
+    nodes: nothing,
+    nodeId: '',
+  })
+  assert.deepEqual(links, [{ kind: 'bridge', name: 'gw0' }])
+  assert.equal(routes.length, 2)
+})
+
+test('an encrypted network travels through the tunnel, in smaller packets', () => {
+  const { links, forwarding } = planOverlay({ ...input, network: { ...input.network, encrypted: true } })
+  assert.deepEqual(links[1], {
+    kind: 'vxlan',
+    name: 'vx0',
+    vxlanId: 8_000_001,
+    port: 4789,
+    local: '243.0.0.1',
+    mac: '02:53:00:00:00:01',
+    mtu: 1370,
+  })
+  assert.deepEqual(
+    forwarding.map(({ destination }) => destination),
+    ['243.0.0.2'],
+  )
+})
+
+test('a host without IPv6 gets no IPv6 entry', () => {
+  const wanted = planOverlay({ ...input, ipv6: false })
+  assert.doesNotMatch(JSON.stringify({ ...wanted, nftables: '' }), /fd00|fd73|ipv6/)
+  assert.doesNotMatch(wanted.nftables, /fd00/)
+})
+
+test('a service can shorten the idle timeout of its connections', () => {
+  const services = byId({ ...web, options: { ...web.options, idleMs: 90_000 } })
+  const { nftables } = planOverlay({ ...input, services })
+  assert.match(nftables, /ip daddr 10\.0\.2\.2 meta l4proto tcp ct timeout set "sk_idle-90-tcp-ip"/)
+  assert.doesNotMatch(planOverlay({ ...input, services, idleTimeouts: false }).nftables, /ct timeout/)
+})

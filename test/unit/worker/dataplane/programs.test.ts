@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict'
+import { createHook } from 'node:async_hooks'
+import { execFileSync } from 'node:child_process'
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { Spawner } from '../../../../src/worker/dataplane/apply/spawn.js'
+import { loadLibc } from '../../../../src/worker/dataplane/netlink/libc.js'
+
+test('a killed program delays nobody, even if its children live on', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
+  const ended = join(folder, 'ended')
+  const script = '(sleep 20; : >"$1") & kill -KILL $$'
+  await assert.rejects(new HostPrograms().run('sh', ['-c', script, 'sh', ended]), {
+    message: /killed by SIGKILL$/,
+  })
+  assert.ok(!existsSync(ended))
+  rmSync(folder, { recursive: true })
+})
+
+test('programs run side by side without a fork of this process', async () => {
+  const created = new Set<string>()
+  const hook = createHook({ init: (_, type) => void created.add(type) }).enable()
+  const programs = new HostPrograms()
+  const inputs = Array.from({ length: 12 }, (_, index) => `ä${index}`.repeat(index * 50_000))
+  const outputs = await Promise.all(inputs.map((input) => programs.run('cat', [], input)))
+  hook.disable()
+  assert.ok(outputs.every((output, index) => output === inputs[index]))
+  assert.ok(!created.has('PROCESSWRAP'))
+})
+
+test('an error gives the exit code and stderr, or says that the program is missing', async () => {
+  const programs = new HostPrograms()
+  const unread = 'x'.repeat(1_000_000)
+  await assert.rejects(programs.run('sh', ['-c', 'echo no >&2; exit 3'], unread), {
+    exitCode: 3,
+    stderr: 'no\n',
+  })
+  for (const name of ['skep-missing', '/skep/missing'])
+    await assert.rejects(programs.run(name, []), { isMissing: true })
+})
+
+test('a program does not inherit that Node.js ignores SIGPIPE', async () => {
+  await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
+})
+
+test('a program that hangs is killed', async () => {
+  const request = { program: 'sleep', args: ['60'], input: '', env: process.env, timeoutMs: 1 }
+  assert.equal((await new Spawner(await loadLibc()).run(request)).status, 'SIGKILL')
+})
+
+test('a program that cannot start for lack of file descriptors is an error of that call only', async () => {
+  execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=100:'])
+  const files: number[] = []
+  try {
+    for (;;) files.push(openSync('/dev/null', 'r'))
+  } catch {
+    await assert.rejects(
+      new HostPrograms().run('true', []),
+      (error) => error instanceof ProgramError && /EMFILE/.test(error.message),
+    )
+  } finally {
+    for (const file of files) closeSync(file)
+  }
+  assert.equal(await new HostPrograms().run('echo', ['again']), 'again\n')
+})

@@ -1,0 +1,320 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Measurements } from '../../../../src/worker/doctor/checks/check.js'
+import { checks } from '../../../../src/worker/doctor/checks/index.js'
+import type { Facts, ManagerLink, Quorum } from '../../../../src/worker/doctor/facts.js'
+
+const gigabyte = 2 ** 30
+const day = 24 * 3600 * 1000
+
+const manager: ManagerLink = {
+  addr: '10.0.0.1:2377',
+  aheadMs: -400,
+  largestPacket: 1500,
+  mtu: 1500,
+  device: 'eth0',
+}
+const quorum: Quorum = {
+  hasLeader: true,
+  total: 3,
+  reachable: 3,
+  spare: 1,
+  silent: [],
+  lags: new Map([['b', 2]]),
+}
+const engine = { description: 'Docker 28.2.2 at unix:///run/docker.sock', url: 'unix:///run/docker.sock' }
+const network = { missingPackages: [], failures: [], firewalls: [], portWarnings: [] }
+const certificate = { nowMs: 10 * day, issuedMs: 0, expiresMs: 90 * day }
+
+const withRules = (...rules: readonly string[]) => ({
+  iptables: {
+    listings: { iptables: rules.map((rule) => `-A ${rule}\n`).join('') },
+    ports: [
+      { protocol: 'tcp', published: 8000, target: 80 },
+      { protocol: 'tcp', published: 443, target: 443 },
+    ],
+    isDockerGatewayFree: true,
+  },
+})
+
+const healthy: Facts = {
+  engine: { ...engine, answer: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
+  leftovers: new Map(),
+  network,
+  ...withRules(),
+  clusterPort: { port: 2377, isNeeded: true },
+  dataPort: { port: 4789, isNeeded: true },
+  peers: [{ addr: '10.0.0.2', isSilent: false, port: 4789 }],
+  swarmError: '',
+  managers: [manager],
+  certificate,
+  space: { path: '/var/lib/skep', freeBytes: 50 * gigabyte },
+  sync: { path: '/var/lib/skep', medianMs: 2.34 },
+  quorum,
+  openListeners: [],
+  clashes: [],
+  backup: { nowMs: 10 * day, swarmCreatedMs: 0, lastMs: 9.5 * day },
+  versions: 'skepd 1.0.0',
+}
+
+/** What the checks find in a healthy node with some other facts. */
+async function examine(faults: Partial<Facts>) {
+  const facts = { ...healthy, ...faults }
+  const measurements = Object.fromEntries(
+    Object.entries(facts).map(([name, value]) => [name, Promise.resolve(value)]),
+  ) as Measurements
+  return (await Promise.all(checks.map((check) => check.examine(measurements)))).flat()
+}
+
+/** `warn clock: 61 s behind manager … -> Set both …` of everything that is not ok. */
+async function faultsIn(facts: Partial<Facts>): Promise<readonly string[]> {
+  return (await examine(facts))
+    .filter(({ result }) => result !== 'ok')
+    .map(({ check, result, measured, fix }) => `${result} ${check}: ${measured} -> ${fix}`)
+}
+
+test('a healthy node has no faults, and every check says what it measured', async () => {
+  const findings = await examine({})
+  assert.deepEqual(
+    findings.map(({ check, result, measured, fix }) => `${result} ${check}: ${measured}${fix}`),
+    [
+      'ok engine: Docker 28.2.2 at unix:///run/docker.sock',
+      'ok engine swarm mode: off',
+      'ok cgroups: version 2, driver systemd',
+      'ok leftovers: no containers of another swarm',
+      'ok disk latency: a write to /var/lib/skep takes 2.3 ms',
+      'ok disk space: 51200 MB free in /var/lib/skep',
+      'ok API: open only to this host and clients with certificates',
+      'ok kernel and programs: this node can use overlay networks',
+      'ok cluster port: TCP port 2377 is free for skepd',
+      'ok data path port: UDP port 4789 is free for skepd',
+      'ok data path: 1 of 1 nodes answer',
+      'ok firewall: no firewall drops packets of containers',
+      'ok subnets: no network has addresses that this host uses',
+      'ok managers: 10.0.0.1:2377 can be reached',
+      'ok path MTU: packets of 1500 bytes arrive',
+      'ok clock: less than 5 s from the clocks of the managers',
+      'ok certificate: valid until 1970-04-01T00:00:00Z (80 days)',
+      'ok quorum: 3 of 3 managers answer, the swarm can lose 1',
+      'ok raft lag: at most 2 entries',
+      'ok backup: the last one is from 1970-01-10T12:00:00Z',
+      'ok bug report: skepd 1.0.0',
+    ],
+  )
+})
+
+/** By name of the test: facts that are not as they should be, and what is said of them. */
+const faults: Readonly<
+  Record<string, readonly (readonly [facts: Partial<Facts>, said: readonly RegExp[]])[]>
+> = {
+  'an engine that does not answer is one fault, not four': [
+    [
+      { engine: { ...engine, answer: { problem: 'ECONNREFUSED' } } },
+      [/^fail engine: Docker 28.2.2 .* does not answer: ECONNREFUSED -> .*`systemctl start docker`/],
+    ],
+    [
+      { engine: { description: 'Podman 5 at unix:///x', url: 'unix:///x', answer: { problem: 'ENOENT' } } },
+      [/^fail engine: .*`systemctl start podman.socket`/],
+    ],
+  ],
+  'an engine in swarm mode': [
+    [
+      { engine: { ...engine, answer: { Swarm: { LocalNodeState: 'active' } } } },
+      [
+        /^fail engine swarm mode: .*\(active\).*`docker --host unix:\/\/\/run\/docker.sock swarm leave --force`/,
+      ],
+    ],
+  ],
+  'an engine that cannot limit containers': [
+    [{ engine: { ...engine, answer: { MemoryLimit: false } } }, [/^warn cgroups: .*cannot limit memory -> /]],
+  ],
+  'containers of other swarms, by node': [
+    [
+      {
+        leftovers: new Map([
+          ['x', 1],
+          ['y', 2],
+        ]),
+      },
+      [
+        /^warn leftovers: 1 container of node x .*label=com.docker.swarm.node.id=x\)`/,
+        /^warn leftovers: 2 containers of node y /,
+      ],
+    ],
+  ],
+  'a slow disk': [
+    [{ sync: { path: '/d', medianMs: 100 } }, [/^warn disk latency: .*\/d takes 100.0 ms -> /]],
+    [{ sync: { path: '/d', medianMs: 1000 } }, [/^fail disk latency: /]],
+  ],
+  'a full disk': [
+    [{ space: { path: '/d', freeBytes: gigabyte - 1 } }, [/^warn disk space: 1023 MB free in \/d -> /]],
+    [{ space: { path: '/d', freeBytes: 5 * 2 ** 20 } }, [/^fail disk space: 5 MB free in \/d/]],
+  ],
+  'an API that is open to all': [
+    [{ openListeners: ['tcp://0.0.0.0:2375'] }, [/^warn API: .*tcp:\/\/0.0.0.0:2375 .*`--tlsverify /]],
+  ],
+  'a host that cannot carry networks': [
+    [
+      { network: { ...network, missingPackages: ['nftables'], problem: 'nft not found' } },
+      [/^fail kernel and programs: .*`apt-get install -y nftables && systemctl restart skepd`/],
+    ],
+    [
+      { network: { ...network, problem: 'the kernel of this host lacks VXLAN devices' } },
+      [/^fail kernel and programs: .*lacks VXLAN devices -> .*`systemctl restart skepd`/],
+    ],
+  ],
+  'ports that other programs have': [
+    [
+      { clusterPort: { port: 2377, isNeeded: false, holder: { program: 'perl', pid: 7 } } },
+      [/^warn cluster port: perl \(process 7\) uses TCP port 2377.*`kill 7`/],
+    ],
+    [
+      { dataPort: { port: 4789, isNeeded: true, holder: { program: 'perl', pid: 7 } } },
+      [/^fail data path port: perl \(process 7\) uses UDP port 4789 .*`kill 7`/],
+    ],
+  ],
+  'a closed port between nodes': [
+    [
+      { peers: [...healthy.peers, { addr: '10.0.0.3', isSilent: true, port: 4790 }] },
+      [/^fail data path: 10.0.0.3 .* UDP port 4790.*`iptables -I INPUT -p udp --dport 4790 -j ACCEPT`/],
+    ],
+  ],
+  'a plan that the host refuses': [
+    [
+      { network: { ...network, failures: ['cannot set up network front: nft: syntax error'] } },
+      [/^fail kernel and programs: cannot set up network front: nft: syntax error -> /],
+    ],
+  ],
+  'iptables rules that were written for Docker’s swarm': [
+    [
+      withRules(
+        'DOCKER-USER -j mine',
+        'mine -i lo -j RETURN',
+        'mine -p tcp -m multiport --dports 443,7000:9000 -j DROP',
+      ),
+      [
+        /sees port 80 instead of .* 8000\/tcp .*`iptables -I mine 2 -p tcp -m conntrack --ctorigdstport 8000 --ctdir ORIGINAL -j DROP`/,
+      ],
+    ],
+    [
+      withRules('DOCKER-USER -p tcp -m tcp ! --dport 8000 -j DROP'),
+      [
+        /`iptables -R DOCKER-USER 1 -p tcp -m tcp ! --dport 8000 -m conntrack ! --ctorigdstport 8000 -j DROP`/,
+      ],
+    ],
+    [
+      withRules(
+        'INPUT -s 172.18.0.0/16 -d 172.18.0.1/32 -j ACCEPT',
+        'DOCKER-USER -o docker_gwbridge -j DROP',
+      ),
+      [/-R INPUT 1 -s 242.0.0.0\/16 -d 242.0.0.1\/32 -j ACCEPT`/, /-R DOCKER-USER 1 -o skg\+ -j DROP`/],
+    ],
+    [
+      withRules(
+        'INPUT -p tcp -m tcp --dport 8000 -j DROP',
+        'DOCKER-USER -p udp -m udp --dport 8000 -j DROP',
+        'DOCKER-USER -p tcp -m tcp --dport 443 -j DROP',
+        'FORWARD -i docker_gwbridge -j ACCEPT',
+      ),
+      [],
+    ],
+  ],
+  'firewalls and taken ports that keep the mesh from working': [
+    [
+      { network: { ...network, firewalls: ['inet wall fwd'], portWarnings: ['port 22/tcp is taken'] } },
+      [
+        /^warn firewall: nftables chain inet wall fwd .*`nft 'insert rule inet wall fwd iifname "skg\*" accept; /,
+        /^warn published ports: port 22\/tcp is taken -> /,
+      ],
+    ],
+  ],
+  'a network with addresses of the host': [
+    [
+      { clashes: [{ network: 'shop', subnet: '10.0.1.0/24', route: '10.0.0.0/16', device: 'eth0' }] },
+      [/^warn subnets: network shop \(10.0.1.0\/24\) overlaps with 10.0.0.0\/16 on eth0, /],
+    ],
+  ],
+  'managers that cannot be reached': [
+    [
+      { managers: [manager, { ...manager, addr: '10.0.0.9:2378', error: 'ETIMEDOUT' }] },
+      [/^fail managers: manager 10.0.0.9:2378 .* ETIMEDOUT -> .*`iptables -I INPUT -p tcp --dport 2378 /],
+    ],
+    [
+      { managers: [{ ...manager, error: 'ECONNREFUSED' }] },
+      [/^fail managers: .* ECONNREFUSED -> .*`systemctl start skepd`/],
+    ],
+  ],
+  'a path that loses large packets': [
+    [
+      { managers: [{ ...manager, largestPacket: 1400 }] },
+      [/^fail path MTU: packets of 1500 bytes to 10.0.0.1:2377 .*`ip link set dev eth0 mtu 1400`/],
+    ],
+  ],
+  'clocks that differ': [
+    [
+      { managers: [manager, { ...manager, aheadMs: 61_000 }] },
+      [/^warn clock: 61 s behind manager 10.0.0.1:2377 -> .*`timedatectl set-ntp true`/],
+    ],
+    [{ managers: [{ ...manager, aheadMs: -2 * 3600_000 }] }, [/^fail clock: 7200 s ahead of manager /]],
+  ],
+  'a certificate that is not renewed': [
+    [{ certificate: { ...certificate, nowMs: 80 * day } }, [/^warn certificate: not renewed yet/]],
+    [{ certificate: { ...certificate, nowMs: 90 * day } }, [/^fail certificate: expired at 1970-04-01/]],
+  ],
+  'managers that may not fail': [
+    [
+      { quorum: { ...quorum, reachable: 2, spare: 0, silent: ['c'] } },
+      [/^warn quorum: 2 of 3 managers answer, and the swarm can lose none of them -> Start skepd on c: /],
+    ],
+    [
+      { swarmError: 'No manager answers at 10.0.0.9:2377' },
+      [/^fail swarm: .*: No manager answers at 10.0.0.9:2377 -> .*`docker swarm leave`/],
+    ],
+    [
+      { quorum: { ...quorum, total: 2, reachable: 2, spare: 0 } },
+      [/^warn quorum: .*`docker node promote NODE`/],
+    ],
+    [
+      { quorum: { ...quorum, hasLeader: false, reachable: 1, spare: -1, silent: ['b', 'c'] } },
+      [/^fail quorum: 1 of 3 managers answer, so the swarm accepts no changes -> .* b, c: .*`skep recover`/],
+    ],
+    [{ quorum: { ...quorum, total: 1, reachable: 1, spare: 0 } }, []],
+  ],
+  'a manager that is behind': [
+    [{ quorum: { ...quorum, lags: new Map([['b', 5000]]) } }, [/^warn raft lag: manager b is 5000 entries /]],
+  ],
+  'a backup is made every day, and a new swarm has one day for the first': [
+    [{ backup: { nowMs: 0.9 * day, swarmCreatedMs: 0 } }, []],
+    [
+      { backup: { nowMs: 3.5 * day, swarmCreatedMs: 0 } },
+      [/^warn backup: none yet, though the swarm is 3 days old -> .*`skep backup --output FILE`$/],
+    ],
+    [
+      { backup: { nowMs: 3.5 * day, swarmCreatedMs: 0, lastMs: 1 * day } },
+      [/^warn backup: the last one is from 1970-01-02T00:00:00Z \(2 days ago\) -> /],
+    ],
+  ],
+
+  'a node outside of a swarm has nothing more to be checked': [
+    [{ certificate: undefined, quorum: undefined, managers: [], peers: [], backup: undefined }, []],
+  ],
+}
+
+for (const [name, cases] of Object.entries(faults)) {
+  test(name, async () => {
+    for (const [facts, said] of cases) {
+      const found = await faultsIn(facts)
+      assert.equal(found.length, said.length, found.join('\n'))
+      for (const [at, pattern] of said.entries()) assert.match(found[at] ?? '', pattern)
+    }
+  })
+}
+
+test('a fact that could not be measured is a fault of its check', async () => {
+  const measurements = Object.fromEntries(
+    Object.keys(healthy).map((name) => [name, Promise.reject(new Error('EIO'))]),
+  ) as Measurements
+  const findings = (await Promise.all(checks.map((check) => check.examine(measurements)))).flat()
+  assert.equal(findings.length, checks.length)
+  assert.ok(findings.every(({ result, measured }) => result === 'fail' && measured.endsWith('EIO')))
+})

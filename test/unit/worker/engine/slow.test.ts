@@ -1,0 +1,144 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer, type ServerResponse } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js'
+import { eventually } from '../../../lib/eventually.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+/** An engine that keeps `GET /info` waiting as long as it is told to. */
+class SlowEngine {
+  readonly #dir = mkdtempSync(join(tmpdir(), 'skep-slow-'))
+  readonly socketPath = join(this.#dir, 'engine.sock')
+  readonly waiting: ServerResponse[] = []
+  isSlow = false
+  isPodman = false
+  cpus = 2
+  readonly #server = createServer(({ url = '' }, response) => {
+    const Components = this.isPodman ? [{ Name: 'Podman Engine' }] : []
+    if (this.isPodman) response.setHeader('Libpod-API-Version', '4.3.1')
+    if (url === '/version')
+      response.end(JSON.stringify({ Version: 'x', ApiVersion: '1.44', MinAPIVersion: '1.24', Components }))
+    else if (!url.endsWith('/info')) response.end('{}')
+    else if (this.isSlow) this.waiting.push(response)
+    else response.end(JSON.stringify({ NCPU: this.cpus }))
+  })
+
+  start(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#server.listen(this.socketPath, resolve)
+    })
+  }
+
+  answer(): void {
+    for (const response of this.waiting.splice(0)) response.end(JSON.stringify({ NCPU: this.cpus }))
+  }
+
+  stop(): void {
+    this.#server.closeAllConnections()
+    this.#server.close()
+    rmSync(this.#dir, { recursive: true, force: true })
+  }
+}
+
+function slowEngine(t: TestContext) {
+  const host = new SlowEngine()
+  t.after(() => host.stop())
+  const env = new SimulatedEnv()
+  /** Lets time pass once the engine has been asked. */
+  const late = async <T>(question: Promise<T>): Promise<T> => {
+    await eventually('the question', () => host.waiting.length > 0)
+    env.advance(5000)
+    return question
+  }
+  const cpusOf = async (engine: DockerEngine) => {
+    const { body, isOld } = await engine.ask('/info')
+    return { cpus: (JSON.parse(body.toString()) as { NCPU: number }).NCPU, isOld }
+  }
+  return { host, env, late, cpusOf }
+}
+
+const options = {
+  hostname: 'host',
+  labels: [],
+  dataRoot: '/nowhere',
+  simulated: { cpus: undefined, memoryBytes: undefined },
+}
+
+test('the previous answer is used while the engine is slow', async (t) => {
+  const { host, env, late, cpusOf } = slowEngine(t)
+  await host.start()
+  const engine = await DockerEngine.open(env, host.socketPath)
+  host.isSlow = true
+  host.cpus = 3
+  assert.deepEqual(await late(cpusOf(engine)), { cpus: 2, isOld: true })
+  // The next one does not wait, nor does the engine get another question.
+  assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: true })
+  assert.equal(host.waiting.length, 1)
+  host.isSlow = false
+  host.answer()
+  await eventually('a new answer', async () => !(await cpusOf(engine)).isOld)
+  assert.deepEqual(await cpusOf(engine), { cpus: 3, isOld: false })
+})
+
+test('a restart beside a slow engine uses the answers of the last run', async (t) => {
+  const { host, env, late, cpusOf } = slowEngine(t)
+  await host.start()
+  const { known } = await DockerEngine.open(env, host.socketPath)
+  host.isSlow = true
+  const engine = await late(DockerEngine.open(env, host.socketPath, known))
+  assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: true })
+  assert.equal((await engine.call({ method: 'GET', path: '/containers/json' })).status, 200)
+})
+
+test('skepd waits for an engine that has never described itself', async (t) => {
+  const { host, env, late, cpusOf } = slowEngine(t)
+  await host.start()
+  host.isSlow = true
+  const engine = await late(DockerEngine.open(env, host.socketPath))
+  const call = () => engine.call({ method: 'GET', path: '/containers/json' })
+  await assert.rejects(call(), { code: 'Unavailable', message: /has not answered GET \/info within 2 s/ })
+  host.isSlow = false
+  host.answer()
+  await eventually('the engine', async () => (await call()).status === 200)
+  assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: false })
+})
+
+test('skepd can start before an engine that its flags name', async (t) => {
+  const { host, env } = slowEngine(t)
+  const engine = await openEngine(env, { ...options, engine: `unix://${host.socketPath}` })
+  const call = () => engine.call({ method: 'GET', path: '/containers/json' })
+  await assert.rejects(call(), { code: 'Unavailable', message: /which does not answer yet/ })
+  await host.start()
+  assert.equal((await call()).status, 200)
+  assert.equal(engine.apiVersion, '1.44')
+})
+
+test('a restart does not wait for a known Podman, and reads its facts later', async (t) => {
+  const { host, env } = slowEngine(t)
+  host.isPodman = true
+  await host.start()
+  const { known } = await DockerEngine.open(env, host.socketPath)
+  host.isSlow = true
+  host.cpus = 3
+  const engine = await DockerEngine.open(env, host.socketPath, known)
+  assert.equal((await engine.lastingInfo()).body.toString(), '{"NCPU":2}')
+  const identified = new Promise<void>((resolve) => {
+    engine.onIdentified(resolve)
+  })
+  await eventually('the request', () => host.waiting.length > 0)
+  host.answer()
+  await identified
+  assert.deepEqual(engine.known.info, { NCPU: 3 })
+})
+
+test('a restart notices that Docker has replaced Podman', async (t) => {
+  const { host, env } = slowEngine(t)
+  host.isPodman = true
+  await host.start()
+  const { known } = await DockerEngine.open(env, host.socketPath)
+  host.isPodman = false
+  assert.equal((await DockerEngine.open(env, host.socketPath, known)).kind, 'docker')
+})

@@ -1,0 +1,173 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer, type Server } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { compareApiVersions } from '../../../../src/worker/engine/docker/api-version.js'
+import { containerRootOf } from '../../../../src/worker/engine/docker/facts.js'
+import { DockerEngine } from '../../../../src/worker/engine/index.js'
+import { silentLog } from '../../../../src/env/log.js'
+import { systemEnv } from '../../../../src/env/system.js'
+import { SwarmError } from '../../../../src/model/errors.js'
+import { EngineServer } from '../../../lib/engine-server.js'
+import { request } from '../../../lib/http-client.js'
+
+interface Versions {
+  readonly min: string
+  readonly max: string
+}
+
+/** An engine that answers in its versions only, and tells which one it was asked in. */
+class VersionedEngine {
+  readonly #dir = mkdtempSync(join(tmpdir(), 'skep-versions-'))
+  readonly socketPath = join(this.#dir, 'engine.sock')
+  /** Paths of the requests that reached it, `/version` and `/_ping` left out. */
+  readonly asked: string[] = []
+  #server: Server | undefined
+
+  async start({ min, max }: Versions): Promise<void> {
+    const server = createServer((incoming, response) => {
+      const { url = '' } = incoming
+      response.setHeader('Api-Version', max)
+      response.setHeader('Builder-Version', '2')
+      const answer = (status: number, body: unknown) => response.writeHead(status).end(JSON.stringify(body))
+      if (url === '/_ping') return answer(200, 'OK')
+      if (url === '/version') return answer(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
+      this.asked.push(url)
+      const version = /^\/v([\d.]+)\//.exec(url)?.[1] ?? max
+      if (compareApiVersions(version, max) > 0) return answer(400, { message: `${version} is too new` })
+      if (compareApiVersions(version, min) < 0) return answer(400, { message: `${version} is too old` })
+      return answer(200, { version })
+    })
+    this.#server = server
+    await new Promise<void>((resolve) => {
+      server.listen(this.socketPath, resolve)
+    })
+  }
+
+  async stop(): Promise<void> {
+    const server = this.#server
+    server?.closeAllConnections()
+    await new Promise((resolve) => server?.close(resolve))
+  }
+
+  async dispose(): Promise<void> {
+    await this.stop()
+    rmSync(this.#dir, { recursive: true, force: true })
+  }
+}
+
+const old = { min: '1.12', max: '1.30' }
+const today = { min: '1.24', max: '1.51' }
+const coming = { min: '1.44', max: '1.60' }
+
+async function engineOf(t: TestContext, versions: Versions) {
+  const host = new VersionedEngine()
+  await host.start(versions)
+  const engine = await DockerEngine.open(systemEnv(silentLog), host.socketPath)
+  const front = await EngineServer.start(engine)
+  t.after(async () => {
+    await front.stop()
+    await engine.close()
+    await host.dispose()
+  })
+  /** The version in which a client's request reaches the engine. */
+  const through = async (path: string) => {
+    const reply = await request({ socketPath: front.socketPath }, 'GET', path)
+    return (reply.json() as { version: string }).version
+  }
+  /** The version in which Skep's own call reaches the engine. */
+  const own = async () => {
+    const { body } = await engine.call({ method: 'GET', path: '/containers/json' })
+    return (JSON.parse(body.toString('utf8')) as { version: string }).version
+  }
+  return { host, engine, through, own }
+}
+
+test('an older engine is asked in its newest version', async (t) => {
+  const { own, through } = await engineOf(t, old)
+  assert.equal(await own(), '1.30')
+  assert.equal(await through('/v1.51/images/json'), '1.30')
+  assert.equal(await through('/v1.25/images/json'), '1.25')
+  assert.equal(await through('/images/json'), '1.30')
+})
+
+test('a newer engine is asked in the newest version that Skep knows', async (t) => {
+  const { engine, own, through } = await engineOf(t, coming)
+  assert.equal(await own(), '1.56')
+  assert.equal(await through('/v1.24/images/json'), '1.44')
+  assert.equal(await through('/v1.60/images/json'), '1.60')
+  assert.equal(await through('/v1.99/images/json'), '1.60')
+  assert.equal(engine.builderVersion, '2')
+})
+
+test('the version is negotiated again if the engine comes back older or newer', async (t) => {
+  const { host, engine, own, through } = await engineOf(t, today)
+  for (const next of [old, coming, today]) {
+    await host.stop()
+    await host.start(next)
+    // No request has met the engine while it was away.
+    assert.equal(await own(), next === coming ? '1.56' : next.max)
+    assert.equal(engine.apiVersion, next.max)
+    assert.equal(await through('/v1.44/images/json'), next === old ? '1.30' : '1.44')
+  }
+  assert.deepEqual(host.asked.filter((path) => !path.endsWith('/info')).slice(-2), [
+    '/v1.51/containers/json',
+    '/v1.44/images/json',
+  ])
+})
+
+test('an engine that was away is asked again for the next client', async (t) => {
+  const { host, engine, through } = await engineOf(t, today)
+  await host.stop()
+  await assert.rejects(engine.call({ method: 'GET', path: '/info' }), { code: 'Unavailable' })
+  await host.start(old)
+  assert.equal(await through('/v1.51/images/json'), '1.30')
+})
+
+test('skepd waits for an engine that comes back in an unusable version', async (t) => {
+  const { host, own, engine } = await engineOf(t, today)
+  await host.stop()
+  await host.start({ min: '1.12', max: '1.24' })
+  await assert.rejects(own(), (error: unknown) => {
+    assert.ok(error instanceof SwarmError)
+    assert.equal(error.code, 'Unavailable')
+    assert.match(error.message, /is too old: it supports Docker's API up to version 1\.24/)
+    return true
+  })
+  await host.stop()
+  await host.start(today)
+  assert.equal(await own(), '1.51')
+  assert.equal(engine.apiVersion, '1.51')
+})
+
+for (const [what, versions, text] of [
+  ['old', { min: '1.12', max: '1.24' }, /is too old: .* Skep needs 1\.25 or newer \(Docker 1\.13\): upgrade/],
+  [
+    'new',
+    { min: '1.60', max: '1.70' },
+    /is too new: .* from version 1\.60, .* up to version 1\.56: upgrade skepd/,
+  ],
+] as const) {
+  test(`an engine that is much too ${what} is refused`, async (t) => {
+    const host = new VersionedEngine()
+    await host.start(versions)
+    t.after(() => host.dispose())
+    await assert.rejects(DockerEngine.open(systemEnv(silentLog), host.socketPath), (error: unknown) => {
+      assert.ok(error instanceof SwarmError)
+      assert.equal(error.code, 'FailedPrecondition')
+      assert.match(error.message, text)
+      return true
+    })
+  })
+}
+
+test('an engine with user namespaces names the user that is root in its containers', () => {
+  const DockerRootDir = '/var/lib/docker/165536.165537'
+  const SecurityOptions = ['name=seccomp,profile=default', 'name=userns']
+  assert.deepEqual(containerRootOf({ DockerRootDir, SecurityOptions }), { uid: 165536, gid: 165537 })
+  for (const info of [{}, { DockerRootDir }, { DockerRootDir: '/var/lib/docker', SecurityOptions: null }]) {
+    assert.deepEqual(containerRootOf(info), { uid: 0, gid: 0 })
+  }
+})

@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import type { TSchema } from 'typebox'
+import { containerConfig } from '../../../../src/worker/executor/container-config.js'
+import { containerOptionLabels } from '../../../../src/model/container-options.js'
+import { TaskSpecSchema } from '../../../../src/model/spec/index.js'
+import { containerDifferences } from '../../../conformance/containers/accepted.js'
+import { cases } from '../../../conformance/containers/cases.js'
+import { newerCases } from '../../../conformance/containers/newer.js'
+import { dependencies, task } from './builders.js'
+
+for (const { name, container, template, config, hostConfig } of newerCases) {
+  test(`a container as a current Docker makes it: ${name}`, () => {
+    const serviceAnnotations = { name: 'web', labels: { path: '/of/label' } }
+    const made = task(container ?? {}, { serviceAnnotations }, template)
+    const { HostConfig, ...rest } = containerConfig(made, dependencies)
+    assertMembers(rest, config)
+    assertMembers(HostConfig ?? {}, hostConfig)
+  })
+}
+
+function assertMembers(actual: object, expected: object = {}): void {
+  const members = Object.entries(actual).filter(([key]) => key in expected)
+  assert.deepEqual(Object.fromEntries(members), expected)
+}
+
+interface Row {
+  readonly fields: readonly string[]
+  readonly container: string
+  readonly since: string
+}
+
+const page = readFileSync('docs/containers.md', 'utf8')
+/** `ContainerSpec.` goes without saying: no member of it is also one of the task template. */
+const rows: readonly Row[] = [
+  ...section('Field by field').matchAll(/^\| (`.*?`) \| (.*?) \| (.*?) \|/gm),
+].map(([, fields = '', container = '', since = '']) => ({
+  fields: [...fields.matchAll(/`([\w.]+)`/g)].map((match) => match[1] ?? ''),
+  container,
+  since,
+}))
+
+function section(title: string): string {
+  return page.split(/^## /m).find((text) => text.startsWith(title)) ?? ''
+}
+
+interface SchemaNode {
+  readonly type?: string
+  readonly properties?: Readonly<Record<string, SchemaNode>>
+  readonly items?: SchemaNode
+}
+
+function leavesOf({ properties, items }: SchemaNode, path = ''): readonly string[] {
+  if (items !== undefined) return leavesOf(items, path)
+  const members = Object.entries(properties ?? {})
+  if (members.length === 0) return [path]
+  return members.flatMap(([name, member]) =>
+    leavesOf(member, path === '' || path === 'ContainerSpec' ? name : `${path}.${name}`),
+  )
+}
+
+function rowOf(leaf: string): Row | undefined {
+  const covers = (field: string) => leaf === field || leaf.startsWith(`${field}.`)
+  const longest = ({ fields }: Row) => Math.max(...fields.filter(covers).map((field) => field.length))
+  return rows.filter(({ fields }) => fields.some(covers)).sort((a, b) => longest(b) - longest(a))[0]
+}
+
+/** The fields that a spec sets, in the words of the page. */
+function fieldsIn(value: unknown, path = ''): readonly string[] {
+  if (Array.isArray(value)) return value.flatMap((item) => fieldsIn(item, path))
+  if (typeof value !== 'object' || value === null) return value === undefined ? [] : [path]
+  const members = Object.entries(value).flatMap(([name, member]) =>
+    fieldsIn(member, path === '' ? name : `${path}.${name}`),
+  )
+  return [path, ...members]
+}
+
+const taskSpec: TSchema = TaskSpecSchema
+const leaves = leavesOf(taskSpec)
+
+test('docs/containers.md has a row for each field of a task, and none that is no field', () => {
+  assert.deepEqual(
+    leaves.filter((leaf) => rowOf(leaf) === undefined),
+    [],
+  )
+  const isField = (field: string) => leaves.some((leaf) => leaf === field || leaf.startsWith(`${field}.`))
+  const known = rows.flatMap(({ fields }) => fields).filter((field) => !field.startsWith('EndpointSpec'))
+  assert.deepEqual(
+    known.filter((field) => !isField(field)),
+    [],
+  )
+})
+
+test('a case covers each field that reaches the container, with a real engine if that knows the field', () => {
+  const shownBy = (list: readonly { container?: object; template?: object }[]) =>
+    new Set(list.flatMap(({ container, template }) => [...fieldsIn(container), ...fieldsIn(template)]))
+  const live = shownBy(cases)
+  const newer = shownBy(newerCases)
+  const unseen = leaves.filter((leaf) => {
+    const { container = '', since = '' } = rowOf(leaf) ?? {}
+    return !container.startsWith('nothing') && !(since === '' ? live : newer).has(leaf)
+  })
+  assert.deepEqual(unseen, [])
+})
+
+test('docs/containers.md has a row for each accepted difference, and no old ones', () => {
+  const named = [...section('Differences').matchAll(/^\| `([a-z0-9-]+)` \|/gm)].map((match) => match[1] ?? '')
+  const accepted = [...containerDifferences, ...newerCases.flatMap((one) => one.accepted ?? [])]
+  assert.deepEqual(named.toSorted(), accepted.map(({ name }) => name).toSorted())
+})
+
+test('docs/containers.md has the labels that stand for flags of docker run', () => {
+  const named = [...section('What Swarm lacks').matchAll(/^\| `(skep\.[a-z-]+)` \|/gm)].map(
+    (match) => match[1],
+  )
+  assert.deepEqual(named, containerOptionLabels)
+})

@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { silentLog } from '../../../../src/env/log.js'
+import { systemEnv } from '../../../../src/env/system.js'
+import { Images, type ImagesOptions } from '../../../../src/worker/executor/dockerd/images.js'
+import { TaskError } from '../../../../src/worker/executor/index.js'
+import { registryAuthHeader } from '../../../../src/worker/executor/registry/credentials.js'
+import { aTask } from '../../../contract/executor-suite.js'
+
+const never = new AbortController().signal
+const image = 'registry.example.com/app:1'
+const refused = 'unauthorized: authentication required'
+
+/** A registry that takes some logins, and has the image or not. */
+class FakeApi {
+  readonly logins: (string | undefined)[] = []
+  local = false
+  /** What a pull with this login fails with. */
+  readonly answer: (login: string | undefined) => string | undefined
+
+  constructor(answer: FakeApi['answer']) {
+    this.answer = answer
+  }
+
+  hasImage(): Promise<boolean> {
+    return Promise.resolve(this.local)
+  }
+
+  pullImage(_image: string, login: string | undefined): Promise<void> {
+    this.logins.push(login)
+    const error = this.answer(login)
+    return error === undefined ? Promise.resolve() : Promise.reject(new Error(error))
+  }
+}
+
+const ensure = (api: FakeApi, options: ImagesOptions = {}, name = image, signal = never) =>
+  new Images(systemEnv(silentLog), api, options).ensure(
+    name,
+    { ...aTask({ Image: name }), registryAuth: 'of the service' },
+    signal,
+  )
+const fails = (attempt: Promise<void>, text: string) => assert.rejects(attempt, new TaskError(text))
+
+describe('images of tasks', () => {
+  const login = { username: 'node', password: 'secret' }
+  const header = registryAuthHeader(login)
+
+  it('are pulled with the login of the service, without asking the node for one', async () => {
+    const api = new FakeApi(() => undefined)
+    await ensure(api, { credentials: { find: () => assert.fail('asked') } })
+    assert.deepEqual(api.logins, ['of the service'])
+  })
+
+  it('are pulled once for all tasks that ask at the same time with the same login', async () => {
+    const api = new FakeApi(() => undefined)
+    const images = new Images(systemEnv(silentLog), api, {})
+    const ask = (registryAuth: string) =>
+      images.ensure(image, { ...aTask({ Image: image }), registryAuth }, never)
+    await Promise.all(['a', 'a', 'b', 'a'].map(ask))
+    assert.deepEqual(api.logins, ['a', 'b'])
+    await ask('a')
+    assert.deepEqual(api.logins, ['a', 'b', 'a'], 'the tag may have moved')
+  })
+
+  it('are pulled with the login of the node if the registry refuses that of the service', async () => {
+    const api = new FakeApi((used) => (used === header ? undefined : refused))
+    const asked: string[] = []
+    const credentials = {
+      find: (registry: string) => {
+        asked.push(registry)
+        return Promise.resolve(login)
+      },
+    }
+    await ensure(api, { credentials })
+    assert.deepEqual(api.logins, ['of the service', header])
+    assert.deepEqual(asked, ['registry.example.com'])
+  })
+
+  it('are not requested again if another login cannot help', async () => {
+    const api = new FakeApi(() => 'dial tcp 10.0.0.1:443: connect: connection refused')
+    await fails(
+      ensure(api, { credentials: { find: () => assert.fail('asked') } }),
+      `No such image: ${image} (dial tcp 10.0.0.1:443: connect: connection refused)`,
+    )
+  })
+
+  it('fail with the reason: refused, refused twice, or a broken helper', async () => {
+    const api = new FakeApi(() => refused)
+    await fails(ensure(api), `No such image: ${image} (${refused})`)
+    await fails(
+      ensure(api, { credentials: { find: () => Promise.resolve(login) } }),
+      `No such image: ${image} (with this node's own login: ${refused})`,
+    )
+    await fails(
+      ensure(api, { credentials: { find: () => Promise.reject(new Error('docker-credential-x failed')) } }),
+      `No such image: ${image} (${refused}; docker-credential-x failed)`,
+    )
+  })
+
+  it('are used as they are if the registry does not answer', async () => {
+    const api = new FakeApi(() => 'no route to host')
+    api.local = true
+    await ensure(api)
+    assert.equal(api.logins.length, 1)
+  })
+
+  it('are not pulled again if their digest matches', async () => {
+    const api = new FakeApi(() => undefined)
+    api.local = true
+    await ensure(api, {}, `${image}@sha256:${'0'.repeat(64)}`)
+    assert.deepEqual(api.logins, [])
+  })
+
+  it('do not wait for a helper when the task is aborted', async () => {
+    const stop = new AbortController()
+    const reason = new Error('given up')
+    const find = () => {
+      stop.abort(reason)
+      return new Promise<never>(() => undefined)
+    }
+    const ensuring = ensure(new FakeApi(() => refused), { credentials: { find } }, image, stop.signal)
+    await assert.rejects(ensuring, (error) => error === reason)
+  })
+})

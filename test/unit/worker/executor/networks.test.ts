@@ -1,0 +1,289 @@
+import assert from 'node:assert/strict'
+import { setMaxListeners } from 'node:events'
+import { afterEach, beforeEach, describe, it } from 'node:test'
+import { gatewayNetworkId } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { DockerEngine, SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
+import type { NetworkCreateBody } from '../../../../src/worker/engine/types.js'
+import { silentLog } from '../../../../src/env/log.js'
+import { systemEnv } from '../../../../src/env/system.js'
+import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
+import { EngineApi } from '../../../../src/worker/executor/dockerd/api.js'
+import { GatewayNetwork } from '../../../../src/worker/executor/dockerd/gateway-network.js'
+import { EngineNetworks } from '../../../../src/worker/executor/dockerd/networks.js'
+import { TaskError } from '../../../../src/worker/executor/index.js'
+import { nodeLocalNetwork } from '../../../../src/worker/executor/task-networks.js'
+import { aTask, attached } from '../../../contract/executor-suite.js'
+import { EngineServer } from '../../../lib/engine-server.js'
+import { eventually } from '../../../lib/eventually.js'
+import { MemoryDataPath } from '../../../lib/memory-data-path.js'
+
+const never = new AbortController().signal
+// Many tasks share it.
+setMaxListeners(0, never)
+
+/** The simulated engine has no plugins. */
+class ApiWithPlugin extends EngineApi {
+  readonly made: NetworkCreateBody[] = []
+
+  override createNetwork(body: NetworkCreateBody): Promise<void> {
+    this.made.push(body)
+    return Promise.resolve()
+  }
+}
+
+describe('networks of the swarm on an engine', () => {
+  const env = systemEnv(silentLog)
+  let world: SimWorld
+  let server: EngineServer
+  let engine: DockerEngine
+  let api: EngineApi
+  let networks: EngineNetworks
+
+  beforeEach(async () => {
+    world = new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1 })
+    server = await EngineServer.start(new SimulatedEngine(env, world))
+    engine = await DockerEngine.open(env, server.socketPath)
+    api = new EngineApi(engine)
+    await api.pullImage('busybox', undefined, never)
+    networks = new EngineNetworks(env, api, {
+      hostSubnets: () => [{ subnet: '10.50.0.9/16', what: 'interface eth0' }],
+    })
+  })
+  afterEach(async () => {
+    await engine.close()
+    await server.stop()
+  })
+
+  const custom = () =>
+    world.networks.list().flatMap(({ builtin, name }) => (builtin || name === 'mine' ? [] : [name]))
+  const taskIn = (...places: Parameters<typeof attached>[]) =>
+    aTask({ Image: 'busybox' }, { networks: places.map((place) => attached(...place)) })
+  const mine = (subnet: string) =>
+    world.networks.create({
+      name: 'mine',
+      driver: 'bridge',
+      internal: false,
+      attachable: false,
+      labels: {},
+      options: {},
+      ipam: { Config: [{ Subnet: subnet }] },
+    })
+  const refused = (message: string, temporary: boolean) => (error: unknown) => {
+    assert.ok(error instanceof TaskError)
+    assert.deepEqual([error.message, error.temporary], [message, temporary])
+    return true
+  }
+
+  it('are created once, even if several tasks need them at the same time', async () => {
+    const plans = await Promise.all([2, 3, 4].map((host) => networks.plan(taskIn(['web', 60, host]), never)))
+    assert.deepEqual(
+      plans.map(({ NetworkMode }) => NetworkMode),
+      ['web', 'web', 'web'],
+    )
+    assert.deepEqual(custom(), ['web'])
+    assert.deepEqual(world.networks.find('web')?.ipam.Config, [
+      { Subnet: '10.60.0.0/24', Gateway: '10.60.0.1', IPRange: '10.60.0.1/32' },
+    ])
+  })
+
+  it('are listed a few times for many tasks, and containers only after the last task', async (t) => {
+    await networks.tidy()
+    const [lists, containerLists] = [t.mock.method(api, 'listNetworks'), t.mock.method(api, 'listContainers')]
+    const last = taskIn(['web', 60, 2])
+    const others = Array.from({ length: 4 }, (_, index) => taskIn(['web', 60, 3 + index]))
+    await Promise.all([last, ...others].map((task) => networks.plan(task, never)))
+    for (const task of others) await networks.release(task, never)
+    assert.deepEqual([lists.mock.callCount(), containerLists.mock.callCount()], [3, 0])
+    await networks.release(last, never)
+    assert.deepEqual(custom(), [])
+  })
+
+  it('are created and found while the engine creates another one', async (t) => {
+    await networks.plan(taskIn(['web', 60, 2]), never)
+    const creation = t.mock.method(api, 'createNetwork', () => new Promise<void>(() => undefined))
+    void networks.plan(taskIn(['slow', 61, 2]), never)
+    await eventually('the creation to begin', () => creation.mock.callCount() > 0)
+    creation.mock.restore()
+    assert.equal((await networks.plan(taskIn(['web', 60, 3]), never)).NetworkMode, 'web')
+    assert.equal((await networks.plan(taskIn(['back', 62, 3]), never)).NetworkMode, 'back')
+  })
+
+  it('with the same subnet are not created at the same time', async () => {
+    const first = networks.plan(taskIn(['web', 60, 2]), never)
+    await assert.rejects(
+      networks.plan(taskIn(['other', 60, 3]), never),
+      refused(
+        'cannot create network other on this node: its subnet 10.60.0.0/24 overlaps with 10.60.0.0/24 of network web',
+        true,
+      ),
+    )
+    await first
+  })
+
+  it('are removed after the last task of an earlier daemon, and after a standalone container', async () => {
+    const [adopted, attachment] = [taskIn(['web', 60, 2]), taskIn(['back', 61, 2])]
+    const run = async (task: typeof adopted, Labels: Record<string, string>) => {
+      const { NetworkMode = '' } = await networks.plan(task, never)
+      const id = await api.createContainer(
+        task.id,
+        { Image: 'busybox', Labels, HostConfig: { NetworkMode } },
+        never,
+      )
+      await api.startContainer(id, never)
+      return id
+    }
+    const containers = [
+      [attachment, await run(attachment, {}), ['web']],
+      [adopted, await run(adopted, { [taskIdLabel]: adopted.id }), []],
+    ] as const
+    const later = new EngineNetworks(env, api)
+    await later.tidy()
+    for (const [task, id, left] of containers) {
+      await api.stopContainer(id, 0, never)
+      await later.release(task, never)
+      assert.deepEqual(custom(), left)
+    }
+  })
+
+  it('are not listed while containers use them and the gateway network', async (t) => {
+    const withPlugin = new ApiWithPlugin(engine)
+    const lists = t.mock.method(withPlugin, 'listNetworks', () =>
+      Promise.resolve(
+        withPlugin.made.map(({ Name, Driver, Labels }) => ({ Id: Name, Name, Driver, Labels })),
+      ),
+    )
+    const dataPath = new MemoryDataPath()
+    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const joined = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+    const listsForTask = async () => {
+      lists.mock.resetCalls()
+      assert.equal((await joined.plan(taskIn(['web', 60, 2]), never)).NetworkMode, 'web')
+      return lists.mock.callCount()
+    }
+    await listsForTask()
+    for (const networkId of ['netweb', gatewayNetworkId]) {
+      assert.equal(await listsForTask(), 1, 'someone may have pruned a network')
+      await dataPath.attach({ id: networkId, networkId, sandbox: '', device: '', mac: '', addresses: [] })
+    }
+    assert.equal(await listsForTask(), 0)
+  })
+
+  it('get another name if the engine already has a network of that name', async () => {
+    mine('192.168.0.0/24')
+    const { NetworkMode } = await networks.plan(taskIn(['mine', 60, 2]), never)
+    assert.equal(NetworkMode, 'mine.netmine')
+    // Found again by a daemon that has not made it.
+    const again = await new EngineNetworks(env, api).plan(taskIn(['mine', 60, 3]), never)
+    assert.equal(again.NetworkMode, 'mine.netmine')
+  })
+
+  it('are refused if their subnet is in use, with the name of the other network', async () => {
+    mine('10.60.0.0/16')
+    await assert.rejects(
+      networks.plan(taskIn(['web', 60, 2]), never),
+      refused(
+        'cannot create network web on this node: its subnet 10.60.0.0/24 overlaps with 10.60.0.0/16 of network mine',
+        false,
+      ),
+    )
+    await assert.rejects(
+      networks.plan(taskIn(['web', 50, 2]), never),
+      refused(
+        'cannot create network web on this node: its subnet 10.50.0.0/24 overlaps with 10.50.0.9/16 of interface eth0',
+        false,
+      ),
+    )
+  })
+
+  it('have the subnet that the user chose if each node creates them by itself', () => {
+    const { network } = attached('lan', 60, 2)
+    const Config = [{ Subnet: '10.1.0.0/24' }]
+    const spec = { ...network.spec, Driver: 'macvlan', IPAM: { Config } }
+    assert.deepEqual(nodeLocalNetwork({ ...network, spec }, undefined, 'lan').IPAM.Config, Config)
+  })
+
+  it('wait for an earlier network of the same name or subnet', async () => {
+    const former = taskIn(['web', 60, 2])
+    await networks.plan(former, never)
+    const { network, ...place } = attached('web', 60, 3)
+    const next = aTask({}, { networks: [{ ...place, network: { ...network, id: 'next' } }] })
+    await assert.rejects(
+      networks.plan(next, never),
+      refused('an earlier network web is still in use on this node', true),
+    )
+    await assert.rejects(networks.plan(taskIn(['other', 60, 3]), never), (error) => {
+      return error instanceof TaskError && error.temporary
+    })
+    await networks.release(former, never)
+    assert.equal((await networks.plan(next, never)).NetworkMode, 'web')
+  })
+
+  it('are created again before a start if somebody has removed them', async () => {
+    const task = taskIn(['web', 60, 2])
+    const { NetworkMode = '', NetworkingConfig = {} } = await networks.plan(task, never)
+    const body = { Image: 'busybox', HostConfig: { NetworkMode }, NetworkingConfig }
+    const id = await api.createContainer('c', body, never)
+    const [web] = world.networks.list().filter(({ name }) => name === 'web')
+    assert.ok(web !== undefined)
+    world.networks.remove(web)
+    await networks.join(task, await api.inspectContainer(id), never)
+    assert.deepEqual(custom(), ['web'])
+  })
+
+  it('connect only containers of this node if the engine cannot join the data path, and say why', async () => {
+    const problemOf = async (isLocal: boolean) => {
+      const gateway = new GatewayNetwork(env, api, () => Promise.resolve(isLocal))
+      const joined = new EngineNetworks(env, api, { dataPath: new MemoryDataPath(), gateway })
+      const { NetworkMode, Dns } = await joined.plan(taskIn(['web', 60, 2]), never)
+      assert.deepEqual([NetworkMode, Dns], ['web', undefined])
+      assert.equal(world.networks.find('web')?.driver, 'bridge')
+      return joined.problem(never)
+    }
+    assert.match((await problemOf(false)) ?? '', /^the container engine is in another network namespace/)
+    assert.match(
+      (await problemOf(true)) ?? '',
+      /^the container engine cannot use skepd's network driver: .+skep/,
+    )
+  })
+
+  it('are created beside a bridge network from before the data path while containers use that', async () => {
+    const old = taskIn(['web', 60, 2])
+    const { NetworkMode = '', NetworkingConfig = {} } = await networks.plan(old, never)
+    const id = await api.createContainer(
+      'old',
+      { Image: 'busybox', HostConfig: { NetworkMode }, NetworkingConfig },
+      never,
+    )
+    const withPlugin = new ApiWithPlugin(engine)
+    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    const upgraded = new EngineNetworks(env, withPlugin, { dataPath: new MemoryDataPath(), gateway })
+    const next = taskIn(['web', 60, 3])
+    const plan = await upgraded.plan(next, never)
+    assert.equal(plan.NetworkMode, 'web.netweb')
+    assert.deepEqual(
+      withPlugin.made.slice(1).map(({ Name, Driver, IPAM }) => ({ Name, Driver, IPAM })),
+      [{ Name: 'web.netweb', Driver: 'skep', IPAM: { Driver: 'null', Config: [] } }],
+    )
+    assert.deepEqual(plan.NetworkingConfig?.EndpointsConfig?.['web.netweb'], {
+      DriverOpts: { 'skep.task': next.id, 'skep.address': '10.60.0.3/24' },
+    })
+    await upgraded.join(old, await api.inspectContainer(id), never)
+    assert.deepEqual(Object.keys((await api.inspectContainer(id)).NetworkSettings.Networks ?? {}), ['web'])
+  })
+
+  it('are removed when no container or task needs them, also those of an earlier daemon', async () => {
+    const task = taskIn(['web', 60, 2], ['back', 61, 2])
+    await networks.plan(task, never)
+    await networks.tidy()
+    assert.deepEqual(custom(), ['web', 'back'], 'a task whose container is still to be made needs them')
+    const body = { Image: 'busybox', HostConfig: { NetworkMode: 'web' } }
+    const id = await api.createContainer('c', body, never)
+    await api.startContainer(id, never)
+    const later = new EngineNetworks(env, api)
+    await later.tidy()
+    assert.deepEqual(custom(), ['web'])
+    await api.stopContainer(id, 0, never)
+    await later.tidy()
+    assert.deepEqual(custom(), [])
+  })
+})

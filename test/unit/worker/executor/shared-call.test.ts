@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { SharedCall } from '../../../../src/worker/executor/dockerd/shared-call.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const never = new AbortController().signal
+
+function setup() {
+  const calls: { readonly signal: AbortSignal; readonly answer: (text: string) => void }[] = []
+  const env = new SimulatedEnv()
+  const shared = new SharedCall(
+    env,
+    (signal) => new Promise<string>((answer) => calls.push({ signal, answer })),
+  )
+  return { env, calls, shared }
+}
+
+describe('a shared call', () => {
+  it('gives nobody the result of a call that began before the request', async () => {
+    const { calls, shared } = setup()
+    const early = shared.run(never)
+    await setImmediate()
+    const late = [shared.run(never), shared.run(never)]
+    calls[0]?.answer('old')
+    await setImmediate()
+    calls[1]?.answer('new')
+    assert.equal(calls.length, 2)
+    assert.deepEqual(await Promise.all([early, ...late]), ['old', 'new', 'new'])
+    assert.equal(shared.hasCallers, false)
+  })
+
+  it('lets later callers pass a call that hangs', async () => {
+    const { env, calls, shared } = setup()
+    void shared.run(never)
+    await setImmediate()
+    const late = [shared.run(never), shared.run(never)]
+    await env.advanceAsync(10_000)
+    assert.equal(calls.length, 2)
+    calls[1]?.answer('new')
+    assert.deepEqual(await Promise.all(late), ['new', 'new'])
+    void shared.run(never)
+    await setImmediate()
+    assert.equal(calls.length, 3)
+  })
+
+  it('goes on until its last caller gives up, and then holds up nobody', async () => {
+    const { calls, shared } = setup()
+    const [a, b] = [new AbortController(), new AbortController()]
+    const [ofA, ofB] = [shared.run(a.signal), shared.run(b.signal)]
+    await setImmediate()
+    a.abort(new Error('a'))
+    await assert.rejects(ofA, /a/)
+    assert.equal(calls[0]?.signal.aborted, false)
+    b.abort(new Error('b'))
+    await assert.rejects(ofB, /b/)
+    assert.equal(calls[0]?.signal.aborted, true)
+    const next = shared.run(never)
+    await setImmediate()
+    calls[1]?.answer('next')
+    assert.equal(await next, 'next')
+  })
+
+  it('does not fail for a new caller because an earlier one gave up while it waited', async () => {
+    const { calls, shared } = setup()
+    const first = shared.run(never)
+    await setImmediate()
+    const impatient = new AbortController()
+    const given = shared.run(impatient.signal)
+    impatient.abort(new Error('given up'))
+    await assert.rejects(given, /given up/)
+    const last = shared.run(never)
+    calls[0]?.answer('first')
+    await setImmediate()
+    calls[1]?.answer('last')
+    assert.deepEqual(await Promise.all([first, last]), ['first', 'last'])
+  })
+})

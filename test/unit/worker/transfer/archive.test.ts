@@ -1,0 +1,148 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import {
+  closeSync,
+  constants,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, test } from 'node:test'
+import {
+  writeRecord,
+  type ArchiveRecord,
+  type ArchiveEntry,
+} from '../../../../src/worker/transfer/archive/format.js'
+import { pack } from '../../../../src/worker/transfer/archive/pack.js'
+import {
+  measureDirectories,
+  packDirectory,
+  unpackDirectory,
+} from '../../../../src/worker/transfer/archive/process.js'
+import { unpack } from '../../../../src/worker/transfer/archive/unpack.js'
+import { describeTree, fillTree } from '../../../lib/file-tree.js'
+
+const { S_IFDIR, S_IFREG, S_IFLNK, S_IFIFO } = constants
+let folder: string
+const at = (path: string) => join(folder, path)
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'skep-archive-'))
+  mkdirSync(at('source'))
+})
+afterEach(() => rmSync(folder, { recursive: true }))
+
+function withArchive(flags: 'r' | 'w', work: (fd: number) => void): void {
+  const fd = openSync(at('archive'), flags)
+  try {
+    work(fd)
+  } finally {
+    closeSync(fd)
+  }
+}
+const packSource = () => withArchive('w', (fd) => pack(at('source'), fd))
+const unpackCopy = () => withArchive('r', (fd) => unpack(fd, at('copy')))
+
+test('a copy equals its source, and replaces an earlier attempt', async () => {
+  await fillTree(at('source'), 3)
+  packSource()
+  unpackCopy()
+  writeFileSync(at('copy/leftover'), '')
+  unpackCopy()
+  assert.equal(await describeTree(at('copy')), await describeTree(at('source')))
+})
+
+test('sizes leave out holes, and are unknown for a missing directory', async ({ signal }) => {
+  await fillTree(at('source'), 1)
+  const [missing, size = 0] = await measureDirectories([at('missing'), at('source')], signal)
+  assert.deepEqual([missing, Math.round(size / 2 ** 20)], [undefined, 3])
+})
+
+test('a changed byte fails the verification, and a cut archive can be retried', () => {
+  writeFileSync(at('source/alpha'), 'precious', { mode: 0o600 })
+  packSource()
+  const good = readFileSync(at('archive'), 'latin1')
+  for (const [right, wrong] of [
+    ['precious', 'previous'],
+    ['alpha', 'alphb'],
+    [':33152', ':33153'],
+  ] as const) {
+    writeFileSync(at('archive'), good.replace(right, wrong), 'latin1')
+    assert.throws(unpackCopy, /verification failed/)
+  }
+  for (const length of [0, good.indexOf('cious'), good.length - 1]) {
+    writeFileSync(at('archive'), good.slice(0, length), 'latin1')
+    assert.throws(unpackCopy, { code: 'Unavailable' })
+  }
+})
+
+test('a write to the source during the copy makes it fail', async ({ signal }) => {
+  writeFileSync(at('source/a'), 'old')
+  writeFileSync(at('source/larger-than-a-pipe'), Buffer.alloc(8 * 2 ** 20))
+  const archive = packDirectory(at('source'), signal)
+  await once(archive, 'readable')
+  writeFileSync(at('source/a'), 'new')
+  await assert.rejects(unpackDirectory(archive, at('copy'), signal), {
+    code: 'FailedPrecondition',
+    message: /files changed during the copy/,
+  })
+})
+
+test('a hostile archive changes nothing outside its root', () => {
+  const victim = at('source/victim')
+  writeFileSync(victim, 'safe')
+  const { uid, gid } = statSync(victim)
+  const entry = (depth: number, name: string, type: number, target = ''): ArchiveEntry => ({
+    type: 'entry',
+    depth,
+    name,
+    mode: type | 0o777,
+    uid,
+    gid,
+    mtimeNs: '0',
+    attributes: [],
+    size: 4,
+    device: 0,
+    target,
+    linkId: depth,
+  })
+  const root = entry(0, 'root', S_IFDIR)
+  const data = { type: 'data', offset: 0, length: 4 } as const
+  const link = (name: string, linkId: number) => ({ type: 'link', depth: 1, name, linkId }) as const
+  const toFolder = entry(1, 'x', S_IFLNK, at('source'))
+  const toFile = entry(1, 'x', S_IFLNK, victim)
+  const names = ['..', '.', '', '../source/new', at('source/new'), '..\u012fsource\u012fnew', '..\0']
+  const attacks: (readonly [RegExp, ...ArchiveRecord[]])[] = [
+    ...names.map((name) => [/invalid/, root, entry(1, name, S_IFREG), data] as const),
+    [/invalid/, root, toFile, link('../source/new', 1)],
+    [/no directory/, { ...toFolder, depth: 0 }, entry(1, 'new', S_IFREG)],
+    [/no directory/, root, toFolder, entry(2, 'new', S_IFREG)],
+    [/no directory/, root, toFolder, link('y', 1), entry(2, 'new', S_IFREG)],
+    [/EEXIST/, root, toFolder, entry(1, 'x', S_IFDIR), entry(2, 'new', S_IFREG)],
+    [/EEXIST/, root, toFile, entry(1, 'x', S_IFREG), data],
+    [/EEXIST/, root, root],
+    [/data has no file/, root, toFile, data],
+    [/data has no file/, root, toFile, link('y', 1), data],
+    [/data has no file/, root, entry(1, 'x', S_IFIFO), data],
+    [/link has no file/, root, link('y', 7)],
+    [/lsetxattr/, root, { ...toFile, attributes: [['user.evil', '']] }],
+    [/verification/, root, toFile],
+  ]
+  const outside = () => [readdirSync(at('source')), readFileSync(victim, 'utf8'), statSync(victim).ctimeMs]
+  const before = outside()
+  for (const [reason, ...records] of attacks) {
+    withArchive('w', (fd) => {
+      for (const record of records) writeRecord(fd, record, record === data ? Buffer.from('evil') : undefined)
+      writeRecord(fd, { type: 'end', checksum: '' })
+    })
+    assert.throws(unpackCopy, reason, JSON.stringify(records))
+    assert.deepEqual(outside(), before)
+  }
+})

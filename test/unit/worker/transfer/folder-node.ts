@@ -1,0 +1,83 @@
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
+import type { EngineRequest } from '../../../../src/worker/engine/index.js'
+import type { Env } from '../../../../src/env/env.js'
+import { serveCall } from '../../../../src/wire/transfer/calls.js'
+import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
+
+/** A node's real side of a move, on an engine whose volumes are plain folders. */
+export class FolderNode {
+  containers: readonly object[] = []
+  securityOptions: readonly string[] = []
+  /** Runs when a call has done its work, before the manager learns of that. */
+  afterCall: (name: string) => unknown = () => undefined
+  readonly #root: string
+  readonly #server = createServer()
+
+  constructor(env: Env, root: string) {
+    this.#root = root
+    mkdirSync(root)
+    const { handlers } = new NodeVolumes(env, {
+      kind: 'docker',
+      call: (request) =>
+        Promise.resolve({
+          status: 200,
+          headers: {},
+          body: Buffer.from(JSON.stringify(this.#respond(request))),
+        }),
+    })
+    this.#server.on('upgrade', ({ url = '' }, tunnel) => {
+      for (const { name, run } of handlers.filter((handler) => url.endsWith(handler.name))) {
+        const observed: typeof run = (...args) => run(...args).finally(() => this.afterCall(name))
+        serveCall({ name, run: observed }, tunnel).catch(() => undefined)
+      }
+    })
+  }
+
+  serve(tunnel: Duplex): void {
+    this.#server.emit(
+      'connection',
+      tunnel.on('error', () => undefined),
+    )
+  }
+
+  path(volume: string): string {
+    return join(this.#root, volume, '_data')
+  }
+
+  names(): readonly string[] {
+    return readdirSync(this.#root)
+  }
+
+  write(volume: string, content: string): void {
+    mkdirSync(this.path(volume), { recursive: true })
+    writeFileSync(join(this.path(volume), 'file'), content)
+  }
+
+  /** The content of each volume's file. */
+  contents(): Record<string, string> {
+    return Object.fromEntries(
+      this.names().map((name) => [name, readFileSync(join(this.path(name), 'file'), 'utf8')]),
+    )
+  }
+
+  remove(volume: string): void {
+    rmSync(join(this.#root, volume), { recursive: true })
+  }
+
+  #respond({ path, body }: EngineRequest): object {
+    const describe = (Name: string) => ({ Name, Driver: 'local', Mountpoint: this.path(Name) })
+    if (path === '/info') return { SecurityOptions: this.securityOptions }
+    if (path.startsWith('/containers')) return this.containers
+    if (path === '/volumes') return { Volumes: this.names().map(describe) }
+    if (path === '/volumes/create') {
+      const { Name } = body as { Name: string }
+      mkdirSync(this.path(Name), { recursive: true })
+      return describe(Name)
+    }
+    this.remove(path.slice('/volumes/'.length))
+    return {}
+  }
+}

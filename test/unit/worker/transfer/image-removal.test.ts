@@ -1,0 +1,100 @@
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { test } from 'node:test'
+import { localImageTag } from '../../../../src/model/local-images.js'
+import { NodeImages } from '../../../../src/worker/transfer/index.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+
+const id = `sha256:${'a'.repeat(64)}`
+const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), localImageTag(id, 'unused')]
+const minute = 60_000
+
+/** A node whose engine has the classic store and one image. */
+function setUp(tags: readonly string[], isBuilt: boolean) {
+  const env = new SimulatedEnv()
+  const image = { tags: [...tags], exists: true, hasContainer: false, lastTagTime: '1' }
+  function respond(method: string, { pathname, searchParams: query }: URL): unknown {
+    if (pathname === '/info') return {}
+    if (pathname === '/containers/json') return image.hasContainer ? [{ ImageID: id }] : []
+    if (pathname === '/images/json')
+      return image.exists
+        ? [{ Id: id, RepoTags: image.tags, Labels: isBuilt ? { 'skep.built': 'true' } : null }]
+        : []
+    if (method === 'GET')
+      return { Id: id, Os: 'linux', Architecture: 'amd64', Metadata: { LastTagTime: image.lastTagTime } }
+    if (method === 'POST') {
+      image.tags = [...new Set([...image.tags, `${query.get('repo')}:${query.get('tag')}`])]
+      return {}
+    }
+    assert.equal(query.size, 0, 'a removal must not be forced')
+    image.tags = image.tags.filter((tag) => pathname !== `/images/${tag}`)
+    image.exists = image.tags.length > 0
+    return []
+  }
+  const images = new NodeImages(env, {
+    kind: 'docker',
+    call: ({ method, path }) => {
+      const body = Buffer.from(JSON.stringify(respond(method, new URL(path, 'http://engine'))))
+      return Promise.resolve({ status: 200, headers: {}, body })
+    },
+    stream: () => Promise.reject(new Error('not expected')),
+  })
+  /** Sweeps after a pause. @returns the tags that are left. */
+  async function sweep(afterMs: number, used: readonly string[] = []) {
+    env.advance(afterMs)
+    const context = { input: Readable.from([]), signal: new AbortController().signal }
+    const response = await images.handlers.find(({ name }) => name === 'sweep-images')?.run({ used }, context)
+    assert.deepEqual(response?.result, image.tags.includes(ours) ? [id] : [])
+    return image.exists ? image.tags : 'gone'
+  }
+  return { image, images, sweep }
+}
+
+const cases: readonly (readonly [string, string[], isBuilt: boolean, afterMs: number, string[] | 'gone'])[] =
+  [
+    ['a copy goes', [ours, copy], false, 0, 'gone'],
+    ['half a copy goes', [copy], false, 0, 'gone'],
+    ['a copy that a user has tagged stays', [ours, copy, 'mine:1'], true, 0, ['mine:1']],
+    ['a former build goes', [ours], true, 0, 'gone'],
+    ['the latest build goes after five minutes', ['web:latest', ours], true, 5 * minute, 'gone'],
+    [
+      'a build that a user has tagged stays',
+      ['web:latest', 'mine:1', ours],
+      true,
+      0,
+      ['web:latest', 'mine:1'],
+    ],
+    ['a build that was replaced before any deployment goes after an hour', [], true, 60 * minute, 'gone'],
+    ['a build that waits for its deployment stays', ['web:latest'], true, 0, ['web:latest']],
+    ["a user's image stays", ['mine:1', ours], false, 0, ['mine:1']],
+    ["a user's image stays after its tag has moved", [ours], false, 0, [unused]],
+    ["a user's image without a tag stays", [], false, 0, []],
+  ]
+for (const [name, tags, isBuilt, afterMs, expected] of cases) {
+  test(`without a revision, ${name}`, async () => {
+    const { sweep } = setUp(tags, isBuilt)
+    if (afterMs > 0) assert.deepEqual([await sweep(0), await sweep(afterMs - 1)], [tags, tags])
+    assert.deepEqual(await sweep(1), expected)
+    assert.deepEqual(await sweep(1000 * minute), expected)
+  })
+}
+
+test('a copy stays while a revision or a container uses it', async () => {
+  const { image, sweep } = setUp([ours, copy], false)
+  assert.deepEqual(await sweep(minute, [id]), [ours, copy])
+  image.hasContainer = true
+  assert.deepEqual(await sweep(minute), [ours, copy])
+})
+
+test('an image stays while its deployment is being committed', async () => {
+  const { images, sweep } = setUp([ours], true)
+  await images.find(id, true)
+  assert.deepEqual([await sweep(29_000), await sweep(1000)], [[ours], 'gone'])
+})
+
+test('a build from the cache starts the five minutes again', async () => {
+  const { image, sweep } = setUp(['web:latest', ours], true)
+  await sweep(0)
+  image.lastTagTime = '2'
+  assert.deepEqual([await sweep(5 * minute), await sweep(5 * minute)], [['web:latest', ours], 'gone'])
+})
