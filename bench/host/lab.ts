@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import type { EngineKind } from '../../test/lib/engine-command.js'
-import { eventually, patienceMs } from '../../test/lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../../test/lib/eventually.js'
 import type { Host } from '../../test/lib/host.js'
 import { Hosts } from '../../test/lib/hosts.js'
 import type { Machine } from '../../test/lib/machine.js'
@@ -87,7 +87,7 @@ export class Lab {
     [event, count]: readonly ['start' | 'destroy', number],
     isDone: () => Promise<boolean> = () => Promise.resolve(true),
   ): Promise<number> {
-    const signal = AbortSignal.timeout(3 * patienceMs)
+    const signal = AbortSignal.timeout(3 * waitTimeoutMs)
     const path = `/events?${filters({ type: ['container'], event: [event] })}`
     const subscription = get({ socketPath: this.host.socketPath, path, signal })
     try {

@@ -8,7 +8,7 @@ import { median, restMs, timeStarts } from './steps.js'
 
 /** Figures of a host that is a worker of Skep, and of a large host. */
 
-const crowdProgram = fileURLToPath(new URL('crowd-program.js', import.meta.url))
+const fleetProgram = fileURLToPath(new URL('fleet-program.js', import.meta.url))
 const large = { nodes: 1000, networks: 100, replicas: 2, portsPerService: 2 }
 
 export async function measureWorkerMemory(lab: Lab, idleMs: number): Promise<Figures> {
@@ -25,11 +25,11 @@ export async function measureWorkerGrowth(lab: Lab, idleMs: number): Promise<Fig
   const IPAM = { Config: [{ Subnet: '10.99.0.0/20' }] }
   await lab.manager('POST', '/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true, IPAM })
   const empty = await measureEmptyHost(lab)
-  const line = [crowdProgram, String(large.nodes), outsideAddress, await lab.workerToken()]
-  const crowd = lab.outside.spawn('crowd', process.execPath, line)
-  await eventually('the simulated workers to join', () => crowd.log().includes('joined'))
+  const line = [fleetProgram, String(large.nodes), outsideAddress, await lab.workerToken()]
+  const fleet = lab.outside.spawn('crowd', process.execPath, line)
+  await eventually('the simulated workers to join', () => fleet.log().includes('joined'))
   const figures = await measureLargeHost(lab, empty, idleMs)
-  crowd.assertRunning()
+  fleet.assertRunning()
   return { ...figures, largeRepair: await measureRepair(lab) }
 }
 

@@ -25,9 +25,9 @@ export interface ExternalCaOptions {
 /** The profile under which a CA certificate is asked for. */
 const crossSignProfile = 'CA'
 const requestTimeoutMs = 5000
-const maxAnswerBytes = 256 * 1024
+const maxResponseBytes = 256 * 1024
 
-const AnswerSchema = Type.Object({
+const ResponseSchema = Type.Object({
   success: Type.Boolean(),
   result: Type.Optional(Type.Unknown()),
   errors: Type.Optional(Type.Unknown()),
@@ -105,7 +105,7 @@ export class ExternalCa {
     let last: unknown = new SwarmError('Unavailable', 'no external CA URLs')
     for (const url of this.#options.urls) {
       try {
-        const pem = readAnswer(await this.#post(url, JSON.stringify(body)))
+        const pem = readResponse(await this.#post(url, JSON.stringify(body)))
         parseCertificates(pem)
         return pem.endsWith('\n') ? pem : `${pem}\n`
       } catch (error) {
@@ -162,7 +162,7 @@ export class ExternalCa {
         let length = 0
         response.on('data', (chunk: Buffer) => {
           length += chunk.length
-          if (length > maxAnswerBytes) request.destroy(new Error('the answer is too long'))
+          if (length > maxResponseBytes) request.destroy(new Error('the answer is too long'))
           else chunks.push(chunk)
         })
         response.on('error', fail)
@@ -184,14 +184,15 @@ function namesOf({ organization, organizationalUnit: unit }: DistinguishedName):
 }
 
 /** @throws {SwarmError} Unavailable for what is no answer of CFSSL's; Unknown where it refuses. */
-function readAnswer(text: string): string {
+function readResponse(text: string): string {
   let answer: unknown
   try {
     answer = JSON.parse(text)
   } catch (error) {
     throw new SwarmError('Unavailable', 'unable to parse JSON response', { cause: error })
   }
-  if (!Value.Check(AnswerSchema, answer)) throw new SwarmError('Unavailable', 'unable to parse JSON response')
+  if (!Value.Check(ResponseSchema, answer))
+    throw new SwarmError('Unavailable', 'unable to parse JSON response')
   const { success, result, errors } = answer
   if (!success || result === undefined || result === null) {
     const reasons = Value.Check(ErrorsSchema, errors) ? errors : []

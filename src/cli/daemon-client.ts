@@ -45,7 +45,7 @@ export class DaemonClient {
     headers: Readonly<Record<string, string>> = {},
     signal?: AbortSignal,
   ): Promise<IncomingMessage> {
-    const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const json = body !== undefined && 'json' in body ? Buffer.from(JSON.stringify(body.json)) : undefined
       const mediaType = body === undefined || 'json' in body ? 'application/json' : body.mediaType
       const { url, options, tls } = this.#endpoint
@@ -73,9 +73,9 @@ export class DaemonClient {
       if (body === undefined || 'json' in body) outgoing.end(json)
       else body.stream.once('error', (error) => outgoing.destroy(error)).pipe(outgoing)
     })
-    const status = answer.statusCode ?? 0
-    if (status >= 200 && status < 300) return answer
-    const message = messageOf((await readAll(answer)).toString())
+    const status = response.statusCode ?? 0
+    if (status >= 200 && status < 300) return response
+    const message = messageOf((await readAll(response)).toString())
     if (status === 404 && message === 'page not found') {
       throw new Error(
         `the daemon at ${this.#endpoint.url} is not skepd: name yours with --host or DOCKER_HOST`,
@@ -98,9 +98,9 @@ export class DaemonClient {
 }
 
 /** The whole body of an answer. */
-export async function readAll(answer: IncomingMessage): Promise<Buffer> {
+export async function readAll(response: IncomingMessage): Promise<Buffer> {
   const pieces: Buffer[] = []
-  for await (const piece of answer as AsyncIterable<Buffer>) pieces.push(piece)
+  for await (const piece of response as AsyncIterable<Buffer>) pieces.push(piece)
   return Buffer.concat(pieces)
 }
 

@@ -28,7 +28,7 @@ import {
   trackEngineOfTasks,
   type EngineChoice,
 } from './known-engine.js'
-import { endOnErrors } from './last-words.js'
+import { endOnErrors } from './fatal-errors.js'
 import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
 import { trimAtRest } from './memory-trimmer.js'
@@ -131,12 +131,12 @@ async function prepare(
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
   const isInSwarm = new SwarmDirectory(config.dataRoot).holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
-  const wanted = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
-  const network = await openNetwork(env, wanted.engine, config.dataRoot)
+  const desired = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
+  const network = await openNetwork(env, desired.engine, config.dataRoot)
   if (network !== undefined) base.add('the network', () => network.close())
-  const socketMounts = await openSocketMounts(env, wanted.engine, config)
+  const socketMounts = await openSocketMounts(env, desired.engine, config)
   if (socketMounts !== undefined) base.add('the socket mounts', () => socketMounts.close())
-  if (config.spawn === undefined) return { engine: wanted, network, socketMounts }
+  if (config.spawn === undefined) return { engine: desired, network, socketMounts }
   const binary = config.spawn.dockerd ?? invocation.dockerd
   if (binary === undefined)
     throw new OptionError('no dockerd found in PATH: name one with --engine spawn:/path/to/dockerd')
@@ -155,7 +155,7 @@ async function prepare(
   base.add('reloading', () => {
     process.off('SIGHUP', reload)
   })
-  return { engine: { ...wanted, engine: engine.url }, network, socketMounts, spawned: engine }
+  return { engine: { ...desired, engine: engine.url }, network, socketMounts, spawned: engine }
 }
 
 /** @returns undefined if containers are simulated, or run in a virtual machine that cannot mount this host's sockets. */
@@ -173,11 +173,11 @@ async function openSocketMounts(
 async function createNode(
   env: Env,
   config: DaemonConfig,
-  { engine: wanted, network: opened, socketMounts, spawned }: Prepared,
+  { engine: desired, network: opened, socketMounts, spawned }: Prepared,
   cleanup: Cleanup,
 ) {
   const engine = await openEngine(env, {
-    ...wanted,
+    ...desired,
     hostname: config.hostname,
     labels: config.labels,
     dataRoot: config.dataRoot,

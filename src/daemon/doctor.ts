@@ -24,7 +24,7 @@ const defaultDataPort = 4789
 const leaderTimeoutMs = 3000
 
 /** The parts of this daemon that the doctor examines. */
-export interface Patient {
+export interface DoctorTarget {
   readonly config: Pick<DaemonConfig, 'dataRoot' | 'listeners' | 'tls'>
   readonly engine: HostEngine
   /** Undefined with the simulated engine. */
@@ -32,7 +32,7 @@ export interface Patient {
   readonly node: LocalNode
 }
 
-export function createDoctor(env: Env, { config, engine, network, node }: Patient): Doctor {
+export function createDoctor(env: Env, { config, engine, network, node }: DoctorTarget): Doctor {
   const programs = new HostPrograms()
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''
   return new Doctor(env, {
@@ -151,7 +151,7 @@ function backupTimes(env: Env, node: LocalNode): Facts['backup'] {
   return { nowMs: env.nowMs(), swarmCreatedMs, ...(lastMs !== undefined && { lastMs }) }
 }
 
-function openListeners({ listeners, tls }: Patient['config']): readonly string[] {
+function openListeners({ listeners, tls }: DoctorTarget['config']): readonly string[] {
   if (tls?.clientCa !== undefined) return []
   return listeners.filter((one) => one.kind === 'tcp' && !isLoopback(one.host)).map(formatAddress)
 }

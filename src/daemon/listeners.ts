@@ -12,7 +12,7 @@ import { OptionError } from './options.js'
 /** For a TLS handshake. Afterwards the HTTP server's own limits hold. */
 const handshakeTimeoutMs = 20_000
 /** Behaviour: Go net/http, as dockerd serves it. */
-const plainHttpAnswer = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
+const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
 /**
  * All addresses of the API at once: each is a socket server that hands its connections to one HTTP
@@ -102,7 +102,7 @@ function secured(
       const start: unknown = socket.read()
       if (!(start instanceof Buffer)) socket.destroy()
       // The rest of the request is read too: closing before would cut off the answer.
-      else if (isPlainHttp(start)) socket.resume().end(plainHttpAnswer)
+      else if (isPlainHttp(start)) socket.resume().end(plainHttpResponse)
       else {
         socket.setTimeout(0)
         socket.unshift(start)

@@ -44,7 +44,7 @@ export const CertificateRequestSchema = Type.Object({
 export type CertificateRequest = Static<typeof CertificateRequestSchema>
 
 /** The node that asks for a certificate. */
-interface Asker {
+interface Requester {
   readonly id: string
   readonly role: Role
   readonly isWitness: boolean
@@ -88,13 +88,13 @@ export class CaServer {
     const newNodeId = newId(this.#env)
     const seen = clusterIn(this.#store.view)
     const external = this.#externalCa(seen)
-    const planned = askerIn(this.#store.view, args, peer, newNodeId)
+    const planned = requesterIn(this.#store.view, args, peer, newNodeId)
     const signedPem =
       external && (await this.#signExternally(external, seen, planned, args.csrPem, publicKeyDer))
     const issued = await this.#store.update((tx) => {
       const cluster = clusterIn(tx)
-      const asker = askerIn(tx, args, peer, newNodeId)
-      const { id, role, isWitness, isNew } = asker
+      const requester = requesterIn(tx, args, peer, newNodeId)
+      const { id, role, isWitness, isNew } = requester
       const known = tx.nodes.get(id)?.certificate?.certificatePem
       if (signedPem !== undefined && (id !== planned.id || role !== planned.role)) {
         throw clusterError('Unavailable', `node ${id} changed while its certificate was signed`)
@@ -103,7 +103,7 @@ export class CaServer {
         signedPem ??
         issueNodeCertificate(this.#env, this.#signerOf(cluster), {
           nodeId: id,
-          role: certificateRole(asker),
+          role: certificateRole(requester),
           clusterId: cluster.id,
           publicKeyDer,
           expiryMs: expiryMs(cluster),
@@ -124,7 +124,7 @@ export class CaServer {
           ...(isWitness && { witness: true }),
         })
       } else tx.update('nodes', id, { certificate })
-      return { nodeId: id, role: certificateRole(asker), certificatePem }
+      return { nodeId: id, role: certificateRole(requester), certificatePem }
     })
     const cluster = clusterIn(this.#store.view)
     return {
@@ -154,12 +154,12 @@ export class CaServer {
   async #signExternally(
     external: ExternalCa,
     { id: clusterId, rootCa }: Cluster,
-    asker: Asker,
+    requester: Requester,
     csrPem: string,
     publicKeyDer: Buffer,
   ): Promise<string> {
-    const nodeId = asker.id
-    const identity = { nodeId, role: certificateRole(asker), clusterId }
+    const nodeId = requester.id
+    const identity = { nodeId, role: certificateRole(requester), clusterId }
     try {
       const pem = (await external.signNode(csrPem, identity)) + (rootCa.rotation?.crossSignedPem ?? '')
       const [leaf, ...intermediates] = parseCertificates(pem)
@@ -196,12 +196,12 @@ export class CaServer {
  * The known node that asks, or the new one.
  * @throws {SwarmError} InvalidArgument for a wrong token; NotFound; Unknown for a manager whose port is taken.
  */
-function askerIn(
+function requesterIn(
   view: Pick<View, 'clusters' | 'nodes'>,
   request: CertificateRequest,
   peer: NodeIdentity | undefined,
   newNodeId: string,
-): Asker {
+): Requester {
   const cluster = clusterIn(view)
   // A removed node is nobody, and may join again.
   if (peer !== undefined && !(peer.nodeId in cluster.blacklistedCertificates)) {
@@ -243,7 +243,7 @@ function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
   }
 }
 
-function certificateRole({ role, isWitness }: Asker): NodeIdentity['role'] {
+function certificateRole({ role, isWitness }: Requester): NodeIdentity['role'] {
   return isWitness ? 'witness' : role
 }
 

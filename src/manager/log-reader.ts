@@ -28,7 +28,7 @@ export interface LogReaderHost {
 const firstRetryMs = 20
 const maxRetryMs = 500
 /** So long a reader that does not follow waits for a leader. */
-const patienceMs = 20_000
+const waitTimeoutMs = 20_000
 
 /**
  * Reads logs whoever leads: when the leader changes, the next one is told where this reader is in each log.
@@ -65,7 +65,7 @@ export async function* readLogs(
       if (!stopped.aborted && !leaderChanged.aborted) return
     } catch (error) {
       if (!hasCode(error, 'Unavailable')) throw error
-      if (!options.follow && env.monotonicMs() - heardMs > patienceMs)
+      if (!options.follow && env.monotonicMs() - heardMs > waitTimeoutMs)
         throw incompleteLogs(['the swarm has no leader'])
     } finally {
       until.release()

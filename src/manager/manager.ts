@@ -274,7 +274,7 @@ export class Manager {
   }
 
   /** Whether a request can skip `ready` and `readBarrier`. */
-  get canAnswerNow(): boolean {
+  get canRespondNow(): boolean {
     return !this.#stopped.signal.aborted && this.#isServing() && this.#raft.canReadNow
   }
 

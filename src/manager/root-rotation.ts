@@ -25,7 +25,7 @@ export class RootRotator {
   readonly #unwatch: () => void
   readonly #askedAtMs = new Map<string, number>()
   /** Certificate of the issuer that the nodes were asked for. */
-  #wantedPem = ''
+  #desiredPem = ''
   #cancelTimer: (() => void) | undefined
   /** When that timer fires. */
   #lookAtMs = Infinity
@@ -76,9 +76,9 @@ export class RootRotator {
     const cluster = clusterOf(this.#store.view)
     if (cluster === undefined || this.#isStopped) return
     const { rotation, certPem } = cluster.rootCa
-    const wantedPem = rotation?.certPem ?? certPem
-    if (wantedPem !== this.#wantedPem) this.#askedAtMs.clear()
-    this.#wantedPem = wantedPem
+    const desiredPem = rotation?.certPem ?? certPem
+    if (desiredPem !== this.#desiredPem) this.#askedAtMs.clear()
+    this.#desiredPem = desiredPem
     const others = unconvergedNodes(this.#store.view)
     if (rotation !== undefined && others.length === 0) {
       await this.#finish(cluster.id, cluster.rootCa)
@@ -150,14 +150,14 @@ export class RootRotator {
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = clusterOf(view)
   if (cluster === undefined) return []
-  const wanted = clusterTlsInfo(cluster)
+  const desired = clusterTlsInfo(cluster)
   return view.nodes
     .list()
     .filter(({ description }) => {
       const shown = description?.TLSInfo
       return (
-        shown?.CertIssuerSubject !== wanted.CertIssuerSubject ||
-        shown.CertIssuerPublicKey !== wanted.CertIssuerPublicKey
+        shown?.CertIssuerSubject !== desired.CertIssuerSubject ||
+        shown.CertIssuerPublicKey !== desired.CertIssuerPublicKey
       )
     })
     .toSorted((a, b) => (a.id < b.id ? -1 : 1))

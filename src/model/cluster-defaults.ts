@@ -23,17 +23,17 @@ export const defaultSubnetSize = 24
 export const defaultDataPathPort = 4789
 
 /** The spec of a new cluster: what is said replaces the defaults. */
-export function initialSwarmSpec(wanted: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
-  return mergedSwarmSpec(defaultSwarmSpec, wanted, autoLock)
+export function initialSwarmSpec(desired: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
+  return mergedSwarmSpec(defaultSwarmSpec, desired, autoLock)
 }
 
 /**
- * Members of `wanted` that are not zero in Go's sense replace those of `spec`. Autolock is turned on, never off.
+ * Members of `desired` that are not zero in Go's sense replace those of `spec`. Autolock is turned on, never off.
  * Behaviour: moby daemon/cluster/convert/swarm.go, MergeSwarmSpecToGRPC.
  */
 export function mergedSwarmSpec(
   spec: SwarmSpec,
-  wanted: SwarmSpec | undefined,
+  desired: SwarmSpec | undefined,
   autoLock: boolean,
 ): SwarmSpec {
   const section = <T extends object>(present: T | undefined, given: T | undefined): T =>
@@ -42,13 +42,13 @@ export function mergedSwarmSpec(
   const isLocked = (of: SwarmSpec | undefined) => of?.EncryptionConfig?.AutoLockManagers ?? false
   return {
     ...spec,
-    Labels: { ...(isEmpty(wanted?.Labels) ? spec.Labels : wanted?.Labels) },
-    Orchestration: section(spec.Orchestration, wanted?.Orchestration),
-    Raft: section(spec.Raft, wanted?.Raft),
-    Dispatcher: section(spec.Dispatcher, wanted?.Dispatcher),
-    CAConfig: section(spec.CAConfig, wanted?.CAConfig),
-    TaskDefaults: section(spec.TaskDefaults, wanted?.TaskDefaults),
-    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(wanted) || isLocked(spec) },
+    Labels: { ...(isEmpty(desired?.Labels) ? spec.Labels : desired?.Labels) },
+    Orchestration: section(spec.Orchestration, desired?.Orchestration),
+    Raft: section(spec.Raft, desired?.Raft),
+    Dispatcher: section(spec.Dispatcher, desired?.Dispatcher),
+    CAConfig: section(spec.CAConfig, desired?.CAConfig),
+    TaskDefaults: section(spec.TaskDefaults, desired?.TaskDefaults),
+    EncryptionConfig: { AutoLockManagers: autoLock || isLocked(desired) || isLocked(spec) },
   }
 }
 

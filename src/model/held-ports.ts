@@ -8,9 +8,9 @@ import type { PortConfig } from './spec/index.js'
 export function heldPorts({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
   const names = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>
     (ports ?? []).some((other) => isSameNumber(other, port))
-  const wanted = spec.EndpointSpec?.Ports
-  if (endpoint === undefined || endpoint.spec.Ports === wanted) return endpoint?.ports ?? []
-  return endpoint.ports.filter((port) => !names(endpoint.spec.Ports, port) || names(wanted, port))
+  const desired = spec.EndpointSpec?.Ports
+  if (endpoint === undefined || endpoint.spec.Ports === desired) return endpoint?.ports ?? []
+  return endpoint.ports.filter((port) => !names(endpoint.spec.Ports, port) || names(desired, port))
 }
 
 function isSameNumber(a: PortConfig, b: PortConfig): boolean {

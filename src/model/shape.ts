@@ -13,12 +13,12 @@ export class Shape<S extends TSchema = TSchema> {
     this.schema = schema
   }
 
-  fits(value: unknown): value is Static<S> {
+  validate(value: unknown): value is Static<S> {
     return this.#compiled().Check(value)
   }
 
   /** Where and why a value does not fit, behind a colon. */
-  misfit(value: unknown): string {
+  errors(value: unknown): string {
     const [error] = this.#compiled().Errors(value)
     return error === undefined ? '' : `: ${error.instancePath} ${error.message}`
   }

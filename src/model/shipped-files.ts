@@ -71,7 +71,7 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
   const plain = await promisify(brotliDecompress)(archive, { maxOutputLength: 2 * shippingLimits.bytes })
   let at = plain.indexOf('\n') + 1
   const headers = parseJson(plain.toString('utf8', 0, at))
-  if (!headersShape.fits(headers)) throw new Error('the secret is not an archive of skep deploy')
+  if (!headersShape.validate(headers)) throw new Error('the secret is not an archive of skep deploy')
   const kinds = new Map<string, string>()
   return headers.map(({ size, ...header }) => {
     const { path, kind } = header
@@ -124,7 +124,7 @@ export function shippedTargets(labels: Readonly<Record<string, string>> = {}): r
   const value = labels[shippedFilesLabel]
   if (value === undefined) return []
   const targets = parseJson(value)
-  if (targetsShape.fits(targets)) return targets
+  if (targetsShape.validate(targets)) return targets
   throw new SwarmError(
     'InvalidArgument',
     `invalid label ${shippedFilesLabel}=${value}: want a JSON array of paths`,

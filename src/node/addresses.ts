@@ -42,7 +42,7 @@ export interface ResolvedAddresses {
  * @throws {SwarmError} InvalidArgument with Docker's text.
  */
 export function resolveAddresses(
-  wanted: {
+  desired: {
     readonly listenAddr: string
     readonly advertiseAddr: string
     readonly dataPathAddr: string
@@ -51,13 +51,14 @@ export function resolveAddresses(
   interfaces: readonly NetworkInterface[],
   names: HostNames = new Map(),
 ): ResolvedAddresses {
-  const listen = resolveListen(wanted.listenAddr, interfaces)
-  const wantedHost = wanted.advertiseAddr === '' ? (wanted.defaultAdvertiseAddr ?? '') : wanted.advertiseAddr
-  const advertise = resolveAdvertise(wantedHost, listen, interfaces, names)
+  const listen = resolveListen(desired.listenAddr, interfaces)
+  const desiredHost =
+    desired.advertiseAddr === '' ? (desired.defaultAdvertiseAddr ?? '') : desired.advertiseAddr
+  const advertise = resolveAdvertise(desiredHost, listen, interfaces, names)
   const advertisedIp = names.get(advertise.host) ?? advertise.host
   const local = localAddress(listen, advertisedIp, interfaces)
-  dataPathAddress(wanted.dataPathAddr, interfaces)
-  return { listen, advertise, dataPath: wanted.dataPathAddr, local }
+  dataPathAddress(desired.dataPathAddr, interfaces)
+  return { listen, advertise, dataPath: desired.dataPathAddr, local }
 }
 
 /** An address of each name. */
@@ -92,13 +93,13 @@ function resolveListen(text: string, interfaces: readonly NetworkInterface[]): H
 }
 
 function resolveAdvertise(
-  wanted: string,
+  desired: string,
   listen: HostPort,
   interfaces: readonly NetworkInterface[],
   names: HostNames,
 ): HostPort {
-  if (wanted !== '') {
-    const parsed = parseHostPort(wanted, listen.port)
+  if (desired !== '') {
+    const parsed = parseHostPort(desired, listen.port)
     if (parsed === undefined || parsed.host === '') throw invalid(advertiseHint)
     const host = interfaceAddress(parsed.host, interfaces) ?? parsed.host
     const isAddress = isIP(host) !== 0 && !isWildcard(host)
@@ -174,11 +175,11 @@ function presentHost(
   const isHere = interfaces.some(({ addresses }) => addresses.includes(known))
   // A user's own address may be one that only the others can see.
   const text = defaultAdvertiseAddr ?? (isHere ? undefined : from)
-  const wanted = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
+  const desired = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
   try {
     if (text === '') return isIP(known) === 0 || isWildcard(known) ? known : detectAddress(interfaces)
-    if (wanted === undefined || wanted === '') return known
-    const host = interfaceAddress(wanted, interfaces) ?? wanted
+    if (desired === undefined || desired === '') return known
+    const host = interfaceAddress(desired, interfaces) ?? desired
     return isIP(host) === 0 || isWildcard(host) ? known : host
   } catch (error) {
     if (error instanceof SwarmError) return known

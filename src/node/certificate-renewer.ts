@@ -35,7 +35,7 @@ export class CertificateRenewer {
   #cancelTimer: () => void = () => undefined
   #running: Promise<void> | undefined
   #failures = 0
-  #wantedRole: NodeRole | undefined
+  #desiredRole: NodeRole | undefined
   #isForced = false
   #isStopped = false
 
@@ -56,8 +56,8 @@ export class CertificateRenewer {
 
   /** The role that the managers gave this node; another one than the certificate's makes it renew at once. */
   roleIs(role: NodeRole): void {
-    if (this.#wantedRole === role) return
-    this.#wantedRole = role
+    if (this.#desiredRole === role) return
+    this.#desiredRole = role
     if (role !== this.#role()) this.renewNow()
   }
 
@@ -99,7 +99,7 @@ export class CertificateRenewer {
     try {
       await this.#renew()
       this.#failures =
-        this.#wantedRole !== undefined && this.#wantedRole !== this.#role() ? this.#failures + 1 : 0
+        this.#desiredRole !== undefined && this.#desiredRole !== this.#role() ? this.#failures + 1 : 0
     } catch (error) {
       this.#failures++
       this.#env.log.warn({ err: errorText(error) }, 'could not renew the certificate; retrying')

@@ -76,17 +76,17 @@ export async function joinCluster(
     ...(witness && { witness }),
     ...(cannotListen !== undefined && { cannotListen }),
   }
-  const answer = await insist(env, signal, () =>
+  const response = await insist(env, signal, () =>
     callNode(env, address, certificateCall, request, {
       tls: joinTlsOptions(rootPem),
       timeoutMs: certificateTimeoutMs,
     }),
   )
-  const issued = readIssued(answer.result)
+  const issued = readIssued(response.result)
   checkIssued(env, issued, key, rootPem)
   const credentials = { key, certificatePem: issued.certificatePem, rootPem }
   const keys = await KeyReadWriter.create(directory.certificates, credentials, unlockKeyOf(issued))
-  return { keys, managers: managersOf(issued, address), localAddress: answer.localAddress }
+  return { keys, managers: managersOf(issued, address), localAddress: response.localAddress }
 }
 
 /** Also the manager at `address`, which a node may reach only there. */

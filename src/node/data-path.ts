@@ -6,11 +6,11 @@ import { dataPathAddress, type NetworkInterface } from './addresses.js'
 /**
  * The data path at the address that the user chose for it. An interface is looked up whenever the node describes
  * itself, because its address may change; while it has none, the last one counts.
- * @param wanted what the user said: an address, an interface, or nothing.
+ * @param desired what the user said: an address, an interface, or nothing.
  */
 export function addressedDataPath(
   dataPath: NetworkConsumer,
-  wanted: string,
+  desired: string,
   interfaces: () => readonly NetworkInterface[],
 ): NetworkConsumer {
   let addr = ''
@@ -20,10 +20,10 @@ export function addressedDataPath(
       const problems: string[] = []
       try {
         // The agent asks after each change of the tables, and the list has an interface for each container.
-        addr = dataPathAddress(wanted, wanted === '' || isIP(wanted) !== 0 ? [] : interfaces())
+        addr = dataPathAddress(desired, desired === '' || isIP(desired) !== 0 ? [] : interfaces())
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error
-        problems.push(`data path address ${wanted}: ${error.message}`)
+        problems.push(`data path address ${desired}: ${error.message}`)
       }
       const all = [...warnings, ...problems]
       return { ...description, addr, ...(all.length > 0 && { warnings: all }) }

@@ -164,8 +164,8 @@ export class LocalNode {
         const manifest = await unpackBackup(directory, archive)
         const state = directory.readState()
         if (state === undefined) throw new SwarmError('Internal', 'the backup holds no state')
-        const wanted = restoredAddresses(state, request, interfaces())
-        directory.writeState({ ...state, ...(await this.#resolveAddresses(wanted)) })
+        const desired = restoredAddresses(state, request, interfaces())
+        directory.writeState({ ...state, ...(await this.#resolveAddresses(desired)) })
         directory.complete()
         await this.#runner.resume(undefined)
         return manifest
@@ -221,7 +221,7 @@ export class LocalNode {
   async manager(): Promise<Manager> {
     const manager = this.localManager()
     if (manager === undefined) throw this.#noManager()
-    if (manager.canAnswerNow) return manager
+    if (manager.canRespondNow) return manager
     try {
       await manager.ready()
       await Promise.all([manager.readBarrier(), this.#runner.run?.refreshReachability()])
@@ -268,15 +268,15 @@ export class LocalNode {
     return new SwarmError('Unavailable', noManagerText(this.#runner.state, this.#runner.run?.role), options)
   }
 
-  async #resolveAddresses(wanted: {
+  async #resolveAddresses(desired: {
     readonly listenAddr: string
     readonly advertiseAddr: string
     readonly dataPathAddr: string
   }): Promise<NodeAddresses> {
     const { defaultAdvertiseAddr, interfaces } = this.#options
-    const names = await this.#namesIn(wanted.advertiseAddr)
-    const resolved = resolveAddresses({ ...wanted, defaultAdvertiseAddr }, interfaces(), names)
-    return toNodeAddresses(resolved, wanted.advertiseAddr)
+    const names = await this.#namesIn(desired.advertiseAddr)
+    const resolved = resolveAddresses({ ...desired, defaultAdvertiseAddr }, interfaces(), names)
+    return toNodeAddresses(resolved, desired.advertiseAddr)
   }
 
   #namesIn(advertiseAddr = ''): Promise<HostNames> {

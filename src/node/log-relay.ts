@@ -55,9 +55,9 @@ async function sendLogs(
   read: ReadLogs,
   signal: AbortSignal,
 ): Promise<void> {
-  const wanted: unknown = JSON.parse(request.toString())
-  if (!requestShape.fits(wanted)) throw clusterError('InvalidArgument', 'malformed request for logs')
-  const { selector, options, starts } = wanted
+  const desired: unknown = JSON.parse(request.toString())
+  if (!requestShape.validate(desired)) throw clusterError('InvalidArgument', 'malformed request for logs')
+  const { selector, options, starts } = desired
   for await (const batch of read({ selector, options, starts: decodeLogStarts(starts) }, signal)) {
     if (signal.aborted) return
     const sent = send(socket, encodeLogFrame({ subscriptionId: '', ...batch }))

@@ -6,7 +6,7 @@ import { Shape } from '../model/shape.js'
 import { applyForwarded } from '../manager/forwarding-control.js'
 import { repeatable } from '../manager/leader-access.js'
 import { defaultClusterPort, parseHostPort } from './addresses.js'
-import { attachmentAnswers } from './attachments/calls.js'
+import { attachmentResponses } from './attachments/calls.js'
 import { certificateCall, rootCaCall } from './certificates.js'
 import { callNode, type Caller } from './cluster-port/cluster-calls.js'
 import type { CallHandler } from './cluster-port/cluster-server.js'
@@ -35,12 +35,12 @@ interface ManagerCallOptions {
   readonly leader: LeaderCalls
 }
 
-type LeaderAnswer = (args: unknown, caller: Caller, run: ManagerRun) => Promise<unknown>
+type LeaderResponse = (args: unknown, caller: Caller, run: ManagerRun) => Promise<unknown>
 
 /** The calls that managers answer. */
 export function managerCalls(env: Env, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
   const { keys, identity } = options
-  const onLeader = (name: string, answer: LeaderAnswer): [string, CallHandler] => [
+  const onLeader = (name: string, answer: LeaderResponse): [string, CallHandler] => [
     name,
     leaderOnly(options, name, answer),
   ]
@@ -67,10 +67,10 @@ export function managerCalls(env: Env, options: ManagerCallOptions): ReadonlyMap
     }),
     onLeader(tunnelCall, (args, caller, { manager }) => {
       const { nodeId } = managerOf(caller).identity
-      if (!tunnelShape.fits(args)) throw clusterError('InvalidArgument', 'malformed request for a tunnel')
+      if (!tunnelShape.validate(args)) throw clusterError('InvalidArgument', 'malformed request for a tunnel')
       return Promise.resolve(manager.openTunnel(args, nodeId))
     }),
-    ...Object.entries(attachmentAnswers).map(([name, answer]) =>
+    ...Object.entries(attachmentResponses).map(([name, answer]) =>
       onLeader(name, (args, caller, { manager }) => answer(manager, memberOf(caller).nodeId, args)),
     ),
     onLeader(reachabilityCall, (_args, caller, { manager }) => {
@@ -81,7 +81,7 @@ export function managerCalls(env: Env, options: ManagerCallOptions): ReadonlyMap
 }
 
 /** Answers a call on the leader; any other manager passes it on, once. */
-function leaderOnly({ run, leader }: ManagerCallOptions, name: string, answer: LeaderAnswer): CallHandler {
+function leaderOnly({ run, leader }: ManagerCallOptions, name: string, answer: LeaderResponse): CallHandler {
   return async (args, caller) => {
     const here = run()
     if (here?.leads === true) return answer(args, caller, here)
@@ -120,7 +120,7 @@ async function probe(env: Env, keys: KeyReadWriter, addr: string, nodeId: string
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
   const tls = nodeTlsOptions(keys.credentials, nodeId)
-  const { result } = await callNode(env, address, probeCall, {}, { tls, maxAnswerBytes: 1024 })
-  const answers = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
-  if (answers !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
+  const { result } = await callNode(env, address, probeCall, {}, { tls, maxResponseBytes: 1024 })
+  const responses = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
+  if (responses !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
 }

@@ -4,7 +4,7 @@
  */
 export { createBackup } from './backup/backup.js'
 export { unpackBackup } from './backup/restore.js'
-export { foundCluster } from './founding.js'
+export { bootstrapCluster } from './bootstrap.js'
 export { planInit } from './init-request.js'
 export { ManagerRun } from './manager-run.js'
 export { Replica } from './replica.js'

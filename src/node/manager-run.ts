@@ -9,7 +9,7 @@ import type { HostPort } from './addresses.js'
 import { bind } from './cluster-port/bind.js'
 import { certificateCall } from './certificates.js'
 import { ClusterServer } from './cluster-port/cluster-server.js'
-import type { Founding } from './founding.js'
+import type { Bootstrap } from './bootstrap.js'
 import { hostProbeOf } from './host-probes.js'
 import { LeaderCalls } from './leader-calls.js'
 import { managerCalls, reachabilityCall, tunnelCall, writeCall } from './manager-calls.js'
@@ -23,7 +23,7 @@ export interface ManagerRunOptions {
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
   /** Only at the founding of the swarm. */
-  readonly founding?: Founding
+  readonly bootstrap?: Bootstrap
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   /** The other members removed this one. May be called again. */
@@ -71,7 +71,7 @@ export class ManagerRun {
    * @throws {SwarmError} if the port is taken or the state is damaged.
    */
   static async start(env: Env, directory: SwarmDirectory, options: ManagerRunOptions): Promise<ManagerRun> {
-    const { keys, identity, founding } = options
+    const { keys, identity, bootstrap } = options
     let started: ManagerRun | undefined
     const run = () => started
     const leader = new LeaderCalls(env, keys, () => run()?.replica.leader)
@@ -92,8 +92,8 @@ export class ManagerRun {
     const { listen, state } = await bind(server, options.state)
     directory.writeState(state)
     try {
-      const isFounder = founding !== undefined
-      const replica = await Replica.open(env, directory, { ...options, state, isFounder })
+      const isBootstrapping = bootstrap !== undefined
+      const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
       const manager = newManager(env, replica, { leader, tunnels }, { ...options, state })
       followUnlockKey(env, replica.store, keys)
       replica.connect()
@@ -156,17 +156,17 @@ function newManager(
   env: Env,
   replica: Replica,
   { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
-  { keys, identity, state, founding, findLocalNetwork, images, isAgentAlive }: ManagerRunOptions,
+  { keys, identity, state, bootstrap, findLocalNetwork, images, isAgentAlive }: ManagerRunOptions,
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
     node: {
       id: identity.nodeId,
-      availability: founding?.availability ?? 'active',
+      availability: bootstrap?.availability ?? 'active',
       managerAddr: state.advertiseAddr,
       certificate: { role: 'manager', status: 'issued', certificatePem: keys.credentials.certificatePem },
     },
-    newCluster: founding?.newCluster,
+    newCluster: bootstrap?.newCluster,
     openTunnel: (nodeId, purpose) => tunnels.open(nodeId, purpose),
     findLocalNetwork,
     images,

@@ -24,7 +24,7 @@ export interface NodeRunnerOptions {
   readonly defaultAdvertiseAddr: string | undefined
 }
 
-const engineAnswerMs = 10_000
+const engineTimeoutMs = 10_000
 /** How long a join is waited for. Behaviour: moby daemon/cluster, swarmConnectTimeout. */
 const joinTimeoutMs = 20_000
 /** Behaviour: moby daemon/cluster/noderunner.go: the wait before a start that failed is tried again doubles. */
@@ -179,16 +179,16 @@ export class NodeRunner {
 
   /** Makes a new swarm, whole or not at all. Resolves when this node is a ready member of it. */
   async found(plan: InitPlan, addresses: NodeAddresses): Promise<SwarmRun> {
-    const { foundCluster } = await import('./manager-code.js')
+    const { bootstrapCluster } = await import('./manager-code.js')
     const { directory, host } = this.#options
     directory.begin()
     let run: SwarmRun | undefined
     try {
-      const founding = await foundCluster(this.#env, directory, plan)
+      const bootstrap = await bootstrapCluster(this.#env, directory, plan)
       run = await SwarmRun.start(this.#env, host, directory, {
-        keys: founding.keys,
+        keys: bootstrap.keys,
         state: { ...addresses, raftMemberId: newId(this.#env) },
-        founding,
+        bootstrap,
         interfaces: this.#options.interfaces,
         onRemoved: (reason) => this.#onRemoved(reason),
         onUnsupported: (error) => this.#onUnsupported(error),
@@ -278,7 +278,7 @@ export class NodeRunner {
     const { executor, network } = this.#options.host
     // A node can leave its swarm even if the engine is away or hangs.
     const removed = Promise.resolve(executor.removeNetworks?.()).then(() => true)
-    const outcome = await inTime(this.#env, engineAnswerMs, removed).catch(errorText)
+    const outcome = await inTime(this.#env, engineTimeoutMs, removed).catch(errorText)
     if (outcome !== true)
       this.#env.log.warn(
         { err: outcome ?? 'the engine is slow to answer' },

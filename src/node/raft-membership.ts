@@ -12,14 +12,14 @@ export const leaveRaftCall = 'leave-raft'
 /** Whose manager answers at an address. */
 export const probeCall = 'probe'
 
-const AnswerSchema = Type.Object({ addr: Type.String() })
+const ResponseSchema = Type.Object({ addr: Type.String() })
 
 const firstRetryMs = 100
 const maxRetryMs = 5000
 
 /** How long a manager that leaves asks the others for their consent, and how long it waits for each answer. */
 const leaveTimeoutMs = 12_000
-const leaveAnswerMs = 4000
+const leaveCallTimeoutMs = 4000
 
 /**
  * Makes a manager known to the leader as a member of raft, under its present address, however long that takes.
@@ -44,12 +44,12 @@ export async function joinRaft(
   for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
     if (isMember()) return { addr }
     try {
-      const answer = await callManagers(joinRaftCall, {
+      const response = await callManagers(joinRaftCall, {
         memberId,
         addr,
         clusterVersion: latestClusterVersion,
       })
-      if (Value.Check(AnswerSchema, answer)) return answer
+      if (Value.Check(ResponseSchema, response)) return response
     } catch (error) {
       const text = errorText(error)
       if (text.includes(memberRemovedText)) return 'removed'
@@ -75,7 +75,7 @@ export async function leaveRaft(
   for (;;) {
     await ready()
     try {
-      await callManagers(leaveRaftCall, leaveAnswerMs)
+      await callManagers(leaveRaftCall, leaveCallTimeoutMs)
       return
     } catch (error) {
       // It is no longer a manager, but the answer that said so was lost.

@@ -29,7 +29,7 @@ export interface ReplicaOptions {
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
   /** This node founds the swarm: its log begins with itself as the only member. */
-  readonly isFounder: boolean
+  readonly isBootstrapping: boolean
   /** Another member says that this one was removed. May be called again. */
   readonly onRemoved: () => void
   /** The swarm's state needs a newer build. This member applies nothing more. May be called again. */
@@ -78,7 +78,7 @@ export class Replica {
   static async open(env: Env, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
     const path = directory.managerDatabase
     const sealer = sealerOf(options.keys)
-    const database = await openManagerDatabase(env, path, sealer, options.isFounder)
+    const database = await openManagerDatabase(env, path, sealer, options.isBootstrapping)
     try {
       return new Replica(env, await openParts(env, database, sealer, options))
     } catch (error) {
@@ -149,7 +149,7 @@ async function openParts(
   env: Env,
   { db, stored, events }: ManagerDatabase,
   sealer: Sealer,
-  { state, identity, keys, isFounder, onRemoved, onUnsupported }: ReplicaOptions,
+  { state, identity, keys, isBootstrapping, onRemoved, onUnsupported }: ReplicaOptions,
 ): Promise<Parts> {
   // The store proposes to the log and the log applies to the store: the log comes second.
   const log: { raft?: RaftDriver } = {}
@@ -184,7 +184,7 @@ async function openParts(
     storage,
     stateMachine: stateMachineOf(store, persistence, onUnsupported),
     transport,
-    ...(isFounder && { bootstrap: { context: context() } }),
+    ...(isBootstrapping && { bootstrap: { context: context() } }),
     // Going on could acknowledge what is not on disk, or make members differ.
     onFatal: (error) => {
       if (!(error.cause instanceof UnsupportedStateError)) throw error

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { Agent, EngineGate, type NetworkConsumer } from '../worker/agent/index.js'
+import { Agent, EngineProxy, type NetworkConsumer } from '../worker/agent/index.js'
 import {
   certificateIdentity,
   issuerOf,
@@ -28,7 +28,7 @@ import { CertificateRenewer } from './certificate-renewer.js'
 import { certificateCall, certificateTimeoutMs, readIssued } from './certificates.js'
 import { addressedDataPath } from './data-path.js'
 import { taskDatabaseFailure } from './damage.js'
-import type { Founding } from './founding.js'
+import type { Bootstrap } from './bootstrap.js'
 import { attachmentClient } from './attachments/calls.js'
 import { ContainerAttachments } from './attachments/container-attachments.js'
 import type { ManagerRun } from './manager-run.js'
@@ -62,7 +62,7 @@ export interface RunOptions {
   readonly keys: KeyReadWriter
   readonly state: SavedNodeState
   /** Only at the founding; later the recorded addresses are used. */
-  readonly founding?: Founding
+  readonly bootstrap?: Bootstrap
   readonly interfaces: () => readonly NetworkInterface[]
   /** The managers removed this node from the swarm: it takes part no longer. */
   readonly onRemoved: (reason: string) => void
@@ -98,14 +98,14 @@ export class SwarmRun {
   readonly #remotes: Remotes
   readonly #managers: ManagerAccess
   readonly #agent: Agent
-  readonly #gate: EngineGate
+  readonly #gate: EngineProxy
   readonly #images: NodeImages
   readonly #renewer: CertificateRenewer
   readonly #stopping = new AbortController()
   readonly #onRegistered: () => void
   readonly #onUnsupported: RunOptions['onUnsupported']
   /** Until the manager has started once: a swarm is founded once. */
-  #founding: Founding | undefined
+  #bootstrap: Bootstrap | undefined
   #state: SavedNodeState
   #managerRun: ManagerRun | undefined
   #membership: Promise<void> = Promise.resolve()
@@ -137,7 +137,7 @@ export class SwarmRun {
     this.registered = new Promise((resolve) => (onRegistered = resolve))
     this.#onRegistered = onRegistered
     this.#onUnsupported = options.onUnsupported
-    this.#founding = options.founding
+    this.#bootstrap = options.bootstrap
     this.#agent = new Agent(env, {
       nodeId: this.nodeId,
       hostname: host.hostname,
@@ -159,7 +159,7 @@ export class SwarmRun {
     })
     void this.registered.then(() => this.attachments.sweep())
     this.#images = new NodeImages(env, host.engine)
-    this.#gate = new EngineGate(
+    this.#gate = new EngineProxy(
       env,
       host.engine,
       (containerId) => this.#agent.taskOfContainer(containerId),
@@ -193,7 +193,7 @@ export class SwarmRun {
     try {
       if (run.role === 'manager') await run.#startManager()
       // A swarm is founded whole; later the manager does not wait for the engine.
-      await run.#agent.startInTime(options.founding !== undefined)
+      await run.#agent.startInTime(options.bootstrap !== undefined)
     } catch (error) {
       await run.#stopManager()
       throw taskDatabaseFailure(directory.workerDatabase, error)
@@ -448,7 +448,7 @@ export class SwarmRun {
     const code = await import('./manager-code.js')
     this.#directory.create()
     if (this.#keys.dataKey === undefined) await this.#keys.createDataKey(this.#env)
-    const founding = this.#founding
+    const bootstrap = this.#bootstrap
     if (this.#state.raftMemberId === undefined) await this.#becomeNewMember()
     const { raftMemberId } = this.#state
     this.#managerRun = await code.ManagerRun.start(this.#env, this.#directory, {
@@ -460,9 +460,9 @@ export class SwarmRun {
       onRemoved: () => this.#onEvicted(raftMemberId),
       onUnsupported: this.#onUnsupported,
       isAgentAlive: () => this.#agent.isAtWork,
-      ...(founding !== undefined && { founding }),
+      ...(bootstrap !== undefined && { bootstrap }),
     })
-    this.#founding = undefined
+    this.#bootstrap = undefined
     const { newCluster, ...state } = this.#managerRun.state
     this.#state = state
     // It is one by now, and must not be made one again: others may join.
@@ -470,14 +470,14 @@ export class SwarmRun {
     const self = { nodeId: this.nodeId, addr: this.#state.advertiseAddr }
     const others = this.#remotes.managers.filter(({ nodeId }) => nodeId !== this.nodeId)
     this.#remotes.learn([...others, self])
-    this.#membership = founding === undefined ? this.#becomeMember(this.#managerRun) : Promise.resolve()
+    this.#membership = bootstrap === undefined ? this.#becomeMember(this.#managerRun) : Promise.resolve()
   }
 
   /** The others learn of this manager, or of its new address; in the background, since it may take long. */
   async #becomeMember(run: ManagerRun): Promise<void> {
     const { raftMemberId, advertiseAddr } = this.#state
     const ended = anySignal([this.#stopping.signal, run.stopped]).signal
-    const answer = await joinRaft(
+    const response = await joinRaft(
       this.#env,
       {
         memberId: raftMemberId ?? '',
@@ -488,9 +488,9 @@ export class SwarmRun {
       },
       ended,
     )
-    if (answer === 'removed') this.#onEvicted(raftMemberId)
-    else if (answer !== 'stopped' && answer.addr !== advertiseAddr)
-      this.#saveState({ advertiseAddr: answer.addr })
+    if (response === 'removed') this.#onEvicted(raftMemberId)
+    else if (response !== 'stopped' && response.addr !== advertiseAddr)
+      this.#saveState({ advertiseAddr: response.addr })
   }
 
   /**

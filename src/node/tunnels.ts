@@ -28,7 +28,7 @@ export function serveTunnel(
 const greetingShape = new Shape(Type.Object({ tunnelId: Type.String() }))
 
 /** A session that moves to another manager, or to another leader, is back by then; what is gone is not. */
-const patienceMs = 3000
+const waitTimeoutMs = 3000
 const askAgainMs = 100
 /** A node answers at once, or has lost its session without anybody noticing. */
 const openTimeoutMs = 10_000
@@ -86,7 +86,7 @@ export class Tunnels {
   }
 
   async #insist(request: TunnelRequest): Promise<void> {
-    const untilMs = this.#env.monotonicMs() + patienceMs
+    const untilMs = this.#env.monotonicMs() + waitTimeoutMs
     for (;;) {
       try {
         await this.#ask(request)
@@ -126,7 +126,7 @@ export class Tunnels {
     if (greeting.length > maxGreetingBytes) return undefined
     try {
       const said: unknown = JSON.parse(greeting.toString())
-      const awaited = greetingShape.fits(said) ? this.#awaited.get(said.tunnelId) : undefined
+      const awaited = greetingShape.validate(said) ? this.#awaited.get(said.tunnelId) : undefined
       return awaited?.nodeId === nodeId ? awaited : undefined
     } catch {
       // No JSON, no tunnel.

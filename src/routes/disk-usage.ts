@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import { engineJson } from './http/engine.js'
 import { lenientBoolean } from './http/query.js'
 import { isOlderThan } from './http/versions.js'
@@ -45,11 +45,11 @@ export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: Ro
         const usage = (await engineJson(engine, request.url)) as Usage
         const isVerbose = lenientBoolean(request.query, 'verbose')
         const types = new URLSearchParams(request.url.split('?')[1]).getAll('type')
-        const wanted = Object.entries(sums(usage, isVerbose)).filter(
+        const desired = Object.entries(sums(usage, isVerbose)).filter(
           ([, { type }]) => types.length === 0 || types.includes(type),
         )
-        const answer = Object.fromEntries(wanted.map(([name, { sum }]) => [name, sum]))
-        return sendJson(reply, isVerbose ? answer : { ...usage, ...answer })
+        const response = Object.fromEntries(desired.map(([name, { sum }]) => [name, sum]))
+        return sendJson(reply, isVerbose ? response : { ...usage, ...response })
       },
     },
     (_request, reply) => reply,

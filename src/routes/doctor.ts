@@ -11,7 +11,7 @@ import { Shape } from '../model/shape.js'
 import { plain } from '../wire/index.js'
 import type { SwarmBackend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
 import { inTurns } from './in-turns.js'
 import { doctorOperation, FindingSchema } from './schema/doctor.js'
@@ -79,25 +79,25 @@ function removal({ id, role }: Node): string {
 }
 
 /** Nodes are not trusted: what they say is bounded and checked, and cannot steer a terminal. */
-const maxAnswerBytes = 256 * 1024
-const AnswerSchema = Type.Array(FindingSchema)
-const answerShape = new Shape(AnswerSchema)
+const maxResponseBytes = 256 * 1024
+const ResponseSchema = Type.Array(FindingSchema)
+const answerShape = new Shape(ResponseSchema)
 
 async function ask(swarm: SwarmBackend, nodeId: string, signal: AbortSignal): Promise<readonly Finding[]> {
-  const door = {
+  const dialer = {
     connect: () => swarm.connectToEngine(nodeId, 'skep doctor'),
     unreachable: (error: unknown) => new SwarmError('Unavailable', errorText(error), { cause: error }),
   }
-  const { status, body } = await sendThrough(door, { method: 'GET', path: doctorPath }, signal)
+  const { status, body } = await sendThrough(dialer, { method: 'GET', path: doctorPath }, signal)
   const chunks: Buffer[] = []
   let size = 0
   for await (const chunk of body as AsyncIterable<Buffer>) {
     size += chunk.length
-    if (size > maxAnswerBytes) throw new Error('its answer is too long')
+    if (size > maxResponseBytes) throw new Error('its answer is too long')
     chunks.push(chunk)
   }
   if (status === 403) throw new Error('its skepd is too old for `skep doctor`')
-  const answer: unknown = JSON.parse(Buffer.concat(chunks).toString())
-  if (!answerShape.fits(answer)) throw new Error('its answer is malformed')
-  return plain(AnswerSchema, answer) as readonly Finding[]
+  const response: unknown = JSON.parse(Buffer.concat(chunks).toString())
+  if (!answerShape.validate(response)) throw new Error('its answer is malformed')
+  return plain(ResponseSchema, response) as readonly Finding[]
 }

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { fileIdentity } from '../env/file-identity.js'
 import type { Plain, RouteContext } from './context.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import { pathOperation } from './schema/path.js'
 
 /** Tells `skep deploy` whether this node has the client's files. */

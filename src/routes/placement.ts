@@ -4,7 +4,7 @@ import { taskName, type Task } from '../model/objects.js'
 import { TaskState, taskStateName } from '../model/task-state.js'
 import type { View } from '../store/store.js'
 import type { Plain, RouteContext, WithId } from './context.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
 import { placementOperations as operations } from './schema/placement.js'
 

@@ -4,7 +4,7 @@ import type { HostEngine } from '../worker/engine/interface.js'
 import { SwarmError } from '../model/errors.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import { engineJson, EngineError } from './http/engine.js'
 import { Filters, matchesLabels } from './http/filters.js'
 import { isOlderThan } from './http/versions.js'
@@ -103,10 +103,10 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
   const sizes = new Map((usage.Volumes ?? []).map(({ Name, UsageData }) => [Name, UsageData?.Size ?? 0]))
   const deleted: string[] = []
   for (const { Name } of chosen) {
-    const answer = await engine.call({ method: 'DELETE', path: `/volumes/${encodeURIComponent(Name)}` })
-    if (answer.status < 300) deleted.push(Name)
+    const response = await engine.call({ method: 'DELETE', path: `/volumes/${encodeURIComponent(Name)}` })
+    if (response.status < 300) deleted.push(Name)
     // A container has taken it meanwhile, or somebody else has removed it.
-    else if (answer.status !== 409 && answer.status !== 404) throw new EngineError(answer)
+    else if (response.status !== 409 && response.status !== 404) throw new EngineError(response)
   }
   const SpaceReclaimed = deleted.reduce((sum, name) => sum + Math.max(0, sizes.get(name) ?? 0), 0)
   return { VolumesDeleted: deleted, SpaceReclaimed }

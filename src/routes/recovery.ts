@@ -4,7 +4,7 @@ import type { FastifyInstance } from 'fastify'
 import { errorText, SwarmError } from '../model/errors.js'
 import type { Spec } from '../model/spec/schema.js'
 import type { Plain, RouteContext } from './context.js'
-import { sendJson } from './http/answer.js'
+import { sendJson } from './http/response.js'
 import {
   archiveType,
   recoveryOperations as operations,

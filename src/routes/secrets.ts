@@ -5,7 +5,7 @@ import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
 import type { Plain, RouteContext, WithId } from './context.js'
 import { encodeConfig, encodeSecret } from './convert/secret.js'
-import { sendJson, sendList, sendNothing, sendObject } from './http/answer.js'
+import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from './http/filters.js'
 import { dataVersion } from './http/query.js'
 import { isOlderThan } from './http/versions.js'
@@ -120,12 +120,12 @@ function selectByName<T extends Secret | Config>(objects: readonly T[], filters:
   const prefixes = filters.get('name').map((name) => name.toLowerCase())
   const selected = objects.filter(({ id, spec }) => {
     const name = spec.Name ?? ''
-    const isWanted =
+    const isDesired =
       !isNamed ||
       filters.get('id').some((prefix) => id.startsWith(prefix)) ||
       filters.get('names').includes(name) ||
       prefixes.some((prefix) => name.toLowerCase().startsWith(prefix))
-    return isWanted && filters.allowsLabels('label', spec.Labels)
+    return isDesired && filters.allowsLabels('label', spec.Labels)
   })
   return filters.has('name') || filters.has('names') ? selected.sort(byName) : selected
 }

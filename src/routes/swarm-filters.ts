@@ -33,8 +33,8 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const all = await withEngineNetworks(env, engine, filters)
   const { 'is-task': _isTask, ...others } = all
   const label = [...filters.get('label'), taskIdLabel]
-  const wanted = isTask === undefined ? all : isTask ? { ...others, label } : others
-  parameters.set('filters', JSON.stringify(wanted))
+  const desired = isTask === undefined ? all : isTask ? { ...others, label } : others
+  parameters.set('filters', JSON.stringify(desired))
   if (isTask !== false) return { path: `${pathname}?${parameters.toString()}` }
   // Engines cannot be asked for what lacks a label. They would count the tasks, too.
   const limit = Number(parameters.get('limit') ?? 0)
@@ -55,12 +55,12 @@ export async function withEngineNetworks(
   engine: HostEngine,
   filters: Filters,
 ): Promise<Readonly<Record<string, readonly string[]>>> {
-  const wanted = filters.get('network')
-  if (wanted.length === 0) return filters.all
+  const desired = filters.get('network')
+  if (desired.length === 0) return filters.all
   const carriers = (await localNetworks(env, engine)).filter(
     ({ network, engineId }) =>
       network.Id !== engineId &&
-      wanted.some((value) => value === network.Name || network.Id.startsWith(value)),
+      desired.some((value) => value === network.Name || network.Id.startsWith(value)),
   )
-  return { ...filters.all, network: [...wanted, ...carriers.map(({ engineId }) => engineId)] }
+  return { ...filters.all, network: [...desired, ...carriers.map(({ engineId }) => engineId)] }
 }

@@ -10,7 +10,7 @@ import type {
 import type { Plain, RouteContext } from './context.js'
 import { toSwarm } from './convert/swarm.js'
 import { gateSwarmInit } from './decode/gates.js'
-import { sendJson, sendNothing } from './http/answer.js'
+import { sendJson, sendNothing } from './http/response.js'
 import { lenientBoolean, objectVersion, rotateFlag } from './http/query.js'
 import { swarmOperations as operations } from './schema/swarm.js'
 

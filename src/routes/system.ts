@@ -5,8 +5,8 @@ import { brakeWarnings } from '../model/brake.js'
 import type { Backend, DaemonFacts, SwarmBackend, SwarmStatus } from './backend.js'
 import type { RouteContext } from './context.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
-import { sendJson } from './http/answer.js'
-import { contentOf, latestAnswer } from './http/engine.js'
+import { sendJson } from './http/response.js'
+import { contentOf, latestResponse } from './http/engine.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
 
@@ -48,12 +48,13 @@ function swarmHeader({ state, controlAvailable }: SwarmStatus): string {
 }
 
 async function version({ engine, daemon }: Backend): Promise<Json> {
-  const latest = await latestAnswer(engine, '/version')
-  const answer = latest === undefined ? { Version: daemon.version, Os: 'linux' } : (contentOf(latest) as Json)
+  const latest = await latestResponse(engine, '/version')
+  const response =
+    latest === undefined ? { Version: daemon.version, Os: 'linux' } : (contentOf(latest) as Json)
   const versions = { ApiVersion: maxApiVersion, MinAPIVersion: minApiVersion }
-  const components = Array.isArray(answer.Components) ? (answer.Components as readonly Json[]) : []
+  const components = Array.isArray(response.Components) ? (response.Components as readonly Json[]) : []
   return {
-    ...answer,
+    ...response,
     Platform: { Name: `Skep ${daemon.version}` },
     Components: [
       ...components.map((component) =>
@@ -68,10 +69,10 @@ async function version({ engine, daemon }: Backend): Promise<Json> {
 }
 
 async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
-  const [latest] = await Promise.all([latestAnswer(engine, '/info'), swarm.settled()])
+  const [latest] = await Promise.all([latestResponse(engine, '/info'), swarm.settled()])
   const own = swarmInfo(swarm)
-  const answer = latest === undefined ? withoutEngine(daemon) : (contentOf(latest) as Json)
-  const { Swarm: _engines, Warnings: engineWarnings, ...rest } = answer
+  const response = latest === undefined ? withoutEngine(daemon) : (contentOf(latest) as Json)
+  const { Swarm: _engines, Warnings: engineWarnings, ...rest } = response
   const warnings = [
     ...(Array.isArray(engineWarnings) ? (engineWarnings as readonly string[]) : []),
     ...(latest === undefined

@@ -8,8 +8,8 @@ import type { Backend } from './backend.js'
 import type { Plain, RouteContext } from './context.js'
 import { toVolume } from './convert/volume.js'
 import { handOver } from './engine.js'
-import { sendJson, sendNothing } from './http/answer.js'
-import { contentOf, latestAnswer, relay } from './http/engine.js'
+import { sendJson, sendNothing } from './http/response.js'
+import { contentOf, latestResponse, relay } from './http/engine.js'
 import { Filters } from './http/filters.js'
 import { lenientBoolean, volumeVersion } from './http/query.js'
 import { isOlderThan } from './http/versions.js'
@@ -38,7 +38,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     '/volumes',
     { schema: operations.list, onRequest: unless(({ volumes }) => volumes.size > 0) },
     async ({ url, query }, reply) => {
-      const answer = await latestAnswer(engine, url)
+      const answer = await latestResponse(engine, url)
       const local = (answer === undefined ? { Warnings: [engineIsSilent] } : contentOf(answer)) as {
         readonly Volumes?: readonly object[] | null
       }
@@ -52,7 +52,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     '/volumes/*',
     { schema: operations.inspect, onRequest: unless(isShared) },
     async ({ url, params }, reply) => {
-      const response = await latestAnswer(engine, url)
+      const response = await latestResponse(engine, url)
       if (response !== undefined && response.status !== 404) return relay(reply, response)
       const { view } = await swarm.manager()
       return sendJson(reply, toVolume(findVolume(view, params['*'])))
@@ -153,7 +153,7 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
       (!filters.has('name') || filters.get('name').some((part) => spec.Name.includes(part))) &&
       (!filters.has('driver') || filters.get('driver').includes(spec.Driver.Name)) &&
       filters.allowsLabels('label', spec.Labels) &&
-      dangling.every((wanted) => wanted !== isMounted)
+      dangling.every((desired) => desired !== isMounted)
     )
   })
 }

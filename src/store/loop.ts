@@ -72,7 +72,7 @@ class LoopRun {
   #removeCompleter: (() => void) | undefined
   #cancelTimer: (() => void) | undefined
   #running: Promise<void> | undefined
-  #wanted = false
+  #desired = false
   #failures = 0
   /** How long the ticks so far last, at one in each period. Monotonic ms. */
   #spentUntilMs = 0
@@ -84,8 +84,8 @@ class LoopRun {
   }
 
   get state() {
-    const [isRunning, isWanted] = [this.#running !== undefined, this.#wanted]
-    return { loop: this.#loop.name, isRunning, isWanted, failures: this.#failures }
+    const [isRunning, isDesired] = [this.#running !== undefined, this.#desired]
+    return { loop: this.#loop.name, isRunning, isDesired, failures: this.#failures }
   }
 
   start(): void {
@@ -112,7 +112,7 @@ class LoopRun {
    * never fire under load, and after a failure it is the pause before the next try.
    */
   #wake(delayMs = 0): void {
-    this.#wanted = true
+    this.#desired = true
     if (this.#running !== undefined || this.#cancelTimer !== undefined || this.#abort.signal.aborted) return
     const pacedMs = this.#spentUntilMs - this.#env.monotonicMs() - (ticksAtOnce - 1) * tickPeriodMs
     this.#cancelTimer = this.#env.after(Math.max(delayMs, pacedMs, 0), () => {
@@ -122,7 +122,7 @@ class LoopRun {
   }
 
   async #run(): Promise<void> {
-    this.#wanted = false
+    this.#desired = false
     this.#spentUntilMs = Math.max(this.#spentUntilMs, this.#env.monotonicMs()) + tickPeriodMs
     try {
       await this.#loop.tick(this.#abort.signal)
@@ -130,12 +130,12 @@ class LoopRun {
     } catch (error) {
       if (!this.#abort.signal.aborted) {
         this.#failures++
-        this.#wanted = true
+        this.#desired = true
         this.#env.log.warn({ loop: this.#loop.name, err: errorText(error) }, 'control loop failed; retrying')
       }
     }
     this.#running = undefined
-    if (this.#wanted)
+    if (this.#desired)
       this.#wake(this.#failures === 0 ? 0 : Math.min(retryDelayMs * 2 ** this.#failures, maxRetryDelayMs))
   }
 }

@@ -85,7 +85,7 @@ const indexes = {
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
     /** By what one replica is. */
     slot: {
-      isFiledAlike: (a: Task, b: Task) =>
+      hasSameKeys: (a: Task, b: Task) =>
         a.slot === b.slot && a.nodeId === b.nodeId && a.serviceId === b.serviceId,
       keysOf: (task: Task) => {
         const key = slotKey(task)
@@ -98,7 +98,7 @@ const indexes = {
     ),
     /** By the `volumeKey` of each data mount. */
     localVolume: {
-      isFiledAlike: (a: Task, b: Task) => a.spec === b.spec,
+      hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
       keysOf: (task: Task) => {
         const keys = dataMountsOf(task).map(volumeKey)
         return keys.length > 1 ? [...new Set(keys)] : keys

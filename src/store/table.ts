@@ -19,7 +19,7 @@ export interface ReadTable<T extends Meta, I extends string = string> {
 /** How an index files objects: under keys that follow from some part of them. Most changes leave that part alone. */
 export interface IndexRule<T> {
   /** Whether both are filed under the same keys. May be false where they are: then the keys are compared. */
-  readonly isFiledAlike: (a: T, b: T) => boolean
+  readonly hasSameKeys: (a: T, b: T) => boolean
   /** None, one, or several. */
   readonly keysOf: (object: T) => readonly string[]
 }
@@ -35,11 +35,11 @@ export function indexBy<T, P>(
     const found = keys(partOf(object)) ?? none
     return typeof found === 'string' ? [found] : found
   }
-  return { isFiledAlike: (a, b) => partOf(a) === partOf(b), keysOf }
+  return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf }
 }
 
 /** Where an object is filed, whatever its version. A new version takes the place, and no index has to know. */
-interface Place<T> {
+interface Row<T> {
   readonly id: string
   object: T
 }
@@ -48,39 +48,38 @@ interface Place<T> {
  * Places by ID that can be read in order. The sorted list is made when somebody asks; from then on, what comes and goes
  * is noted and worked into a new list at the next question, so that a list of 100,000 is not sorted again for a few.
  */
-class SortedPlaces<T> {
-  readonly #places = new Map<string, Place<T>>()
+class SortedRows<T> {
+  readonly #rows = new Map<string, Row<T>>()
   readonly #changedIds = new Set<string>()
-  #list: readonly Place<T>[] | undefined
+  #list: readonly Row<T>[] | undefined
 
   get size(): number {
-    return this.#places.size
+    return this.#rows.size
   }
 
-  get(id: string): Place<T> | undefined {
-    return this.#places.get(id)
+  get(id: string): Row<T> | undefined {
+    return this.#rows.get(id)
   }
 
-  add(place: Place<T>): void {
-    this.#places.set(place.id, place)
-    this.#noteChange(place.id)
+  add(row: Row<T>): void {
+    this.#rows.set(row.id, row)
+    this.#noteChange(row.id)
   }
 
   delete(id: string): void {
-    if (this.#places.delete(id)) this.#noteChange(id)
+    if (this.#rows.delete(id)) this.#noteChange(id)
   }
 
   /** Sorted by ID. */
-  list(): readonly Place<T>[] {
-    if (this.#list === undefined)
-      this.#list = [...this.#places.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
+  list(): readonly Row<T>[] {
+    if (this.#list === undefined) this.#list = [...this.#rows.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
     else if (this.#changedIds.size > 0) this.#list = this.#merge(this.#list)
     this.#changedIds.clear()
     return this.#list
   }
 
-  unsorted(): Iterable<Place<T>> {
-    return this.#places.values()
+  unsorted(): Iterable<Row<T>> {
+    return this.#rows.values()
   }
 
   #noteChange(id: string): void {
@@ -93,14 +92,14 @@ class SortedPlaces<T> {
     }
   }
 
-  #merge(list: readonly Place<T>[]): readonly Place<T>[] {
-    const merged: Place<T>[] = []
+  #merge(list: readonly Row<T>[]): readonly Row<T>[] {
+    const merged: Row<T>[] = []
     let at = 0
     for (const id of [...this.#changedIds].sort()) {
       const position = lowerBound(list, id)
       for (; at < position; at++) push(merged, list[at])
       if (list[at]?.id === id) at++
-      push(merged, this.#places.get(id))
+      push(merged, this.#rows.get(id))
     }
     for (; at < list.length; at++) push(merged, list[at])
     return merged
@@ -118,12 +117,12 @@ const maxFew = 32
  * The objects under one key of an index. Most keys have one or two (the tasks of a slot), and there are as many
  * keys as tasks: so those are one small array each, made again when it gains or loses one, and only a long one gets maps.
  */
-class Filed<T> {
-  #few: readonly Place<T>[]
-  #many: SortedPlaces<T> | undefined
+class IndexBucket<T> {
+  #few: readonly Row<T>[]
+  #many: SortedRows<T> | undefined
   #list: readonly T[] = none
 
-  constructor(first: Place<T>) {
+  constructor(first: Row<T>) {
     this.#few = [first]
   }
 
@@ -133,26 +132,26 @@ class Filed<T> {
 
   /** The same list for as long as nothing in it changes, so that others can tell. A single object is no list to keep. */
   list(): readonly T[] {
-    const places = this.#many?.list() ?? this.#few
-    if (places.length < 2) return places.map(({ object }) => object)
+    const rows = this.#many?.list() ?? this.#few
+    if (rows.length < 2) return rows.map(({ object }) => object)
     const isSame =
-      places.length === this.#list.length && places.every(({ object }, at) => object === this.#list[at])
-    if (!isSame) this.#list = places.map(({ object }) => object)
+      rows.length === this.#list.length && rows.every(({ object }, at) => object === this.#list[at])
+    if (!isSame) this.#list = rows.map(({ object }) => object)
     return this.#list
   }
 
-  add(place: Place<T>): void {
+  add(row: Row<T>): void {
     if (this.#many === undefined && this.#few.length >= maxFew) {
-      this.#many = new SortedPlaces()
+      this.#many = new SortedRows()
       for (const one of this.#few) this.#many.add(one)
       this.#few = []
     }
-    const at = lowerBound(this.#few, place.id)
-    if (this.#many !== undefined) this.#many.add(place)
-    else if (this.#few[at] !== place) this.#few = this.#few.toSpliced(at, 0, place)
+    const at = lowerBound(this.#few, row.id)
+    if (this.#many !== undefined) this.#many.add(row)
+    else if (this.#few[at] !== row) this.#few = this.#few.toSpliced(at, 0, row)
   }
 
-  delete({ id }: Place<T>): void {
+  delete({ id }: Row<T>): void {
     if (this.#many !== undefined) this.#many.delete(id)
     else this.#few = this.#few.filter((other) => other.id !== id)
   }
@@ -160,7 +159,7 @@ class Filed<T> {
 
 interface Index<T> {
   readonly rule: IndexRule<T>
-  readonly entries: Map<string, Filed<T>>
+  readonly entries: Map<string, IndexBucket<T>>
 }
 
 /**
@@ -168,7 +167,7 @@ interface Index<T> {
  * committed, and what it will be once the entries in flight are.
  */
 export class Table<T extends Meta, I extends string> implements ReadTable<T, I> {
-  readonly #places = new SortedPlaces<T>()
+  readonly #rows = new SortedRows<T>()
   readonly #indexes: ReadonlyMap<string, Index<T>>
   /** Since the last change. */
   #list: readonly T[] | undefined
@@ -180,19 +179,19 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
   }
 
   get size(): number {
-    return this.#places.size
+    return this.#rows.size
   }
 
   get(id: string): T | undefined {
-    return this.#places.get(id)?.object
+    return this.#rows.get(id)?.object
   }
 
   list(): readonly T[] {
-    return (this.#list ??= this.#places.list().map(({ object }) => object))
+    return (this.#list ??= this.#rows.list().map(({ object }) => object))
   }
 
   unsorted(): readonly T[] {
-    return this.#list ?? Array.from(this.#places.unsorted(), ({ object }) => object)
+    return this.#list ?? Array.from(this.#rows.unsorted(), ({ object }) => object)
   }
 
   byIdPrefix(prefix: string): readonly T[] {
@@ -213,15 +212,15 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
 
   /** Puts `object` in the place of what has its ID; undefined removes it. */
   set(id: string, object: T | undefined): void {
-    const known = this.#places.get(id)
+    const known = this.#rows.get(id)
     const old = known?.object
-    const place = known ?? (object && { id, object })
-    if (place === undefined || old === object) return
+    const row = known ?? (object && { id, object })
+    if (row === undefined || old === object) return
     this.#list = undefined
-    if (object === undefined) this.#places.delete(id)
-    else if (known === undefined) this.#places.add(place)
+    if (object === undefined) this.#rows.delete(id)
+    else if (known === undefined) this.#rows.add(row)
     else known.object = object
-    for (const index of this.#indexes.values()) refile(index, place, old, object)
+    for (const index of this.#indexes.values()) refile(index, row, old, object)
   }
 
   clear(): void {
@@ -231,24 +230,24 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
 
 function refile<T>(
   { rule, entries }: Index<T>,
-  place: Place<T>,
+  row: Row<T>,
   old: T | undefined,
   object: T | undefined,
 ): void {
-  if (old !== undefined && object !== undefined && rule.isFiledAlike(old, object)) return
+  if (old !== undefined && object !== undefined && rule.hasSameKeys(old, object)) return
   const oldKeys = old === undefined ? none : rule.keysOf(old)
   const newKeys = object === undefined ? none : rule.keysOf(object)
   for (const key of oldKeys) {
     if (newKeys.includes(key)) continue
-    const filed = entries.get(key)
-    filed?.delete(place)
-    if (filed?.size === 0) entries.delete(key)
+    const bucket = entries.get(key)
+    bucket?.delete(row)
+    if (bucket?.size === 0) entries.delete(key)
   }
   for (const key of newKeys) {
     if (oldKeys.includes(key)) continue
-    const filed = entries.get(key)
-    if (filed === undefined) entries.set(key, new Filed(place))
-    else filed.add(place)
+    const bucket = entries.get(key)
+    if (bucket === undefined) entries.set(key, new IndexBucket(row))
+    else bucket.add(row)
   }
 }
 

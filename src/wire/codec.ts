@@ -66,10 +66,10 @@ function decode(
   if (typeof type !== 'string') throw new SwarmError('InvalidArgument', 'malformed message: it has no type')
   const shape = shapes.get(type)
   if (shape === undefined) return undefined
-  if (shape.fits(value)) return { schema: shape.schema, value }
+  if (shape.validate(value)) return { schema: shape.schema, value }
   throw new SwarmError(
     'InvalidArgument',
-    `malformed ${type} message${isSmall(text) ? shape.misfit(value) : ''}`,
+    `malformed ${type} message${isSmall(text) ? shape.errors(value) : ''}`,
   )
 }
 

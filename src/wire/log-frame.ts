@@ -106,7 +106,7 @@ export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame 
   } catch (error) {
     throw malformed('the header is no JSON', { cause: error })
   }
-  if (!header.fits(content)) throw malformed('unknown header')
+  if (!header.validate(content)) throw malformed('unknown header')
   const { subscriptionId, count, sources, positions, absent } = plain(HeaderSchema, content) as typeof content
   if (count > maxMessages) throw malformed('too many messages')
   let dataAt = headEnd + count * recordBytes

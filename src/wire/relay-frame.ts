@@ -76,7 +76,7 @@ export function decodeRelayFrame(data: Buffer): RelayFrame | undefined {
   switch (data[0]) {
     case kinds.open: {
       const peer = readJson(content)
-      if (!checks.open.fits(peer)) throw malformed('unknown peer')
+      if (!checks.open.validate(peer)) throw malformed('unknown peer')
       return { kind: 'open', channel, peer }
     }
     case kinds.text:
@@ -85,17 +85,17 @@ export function decodeRelayFrame(data: Buffer): RelayFrame | undefined {
       return { kind: 'message', channel, data: content }
     case kinds.close: {
       const end = readJson(content)
-      if (!checks.close.fits(end)) throw malformed('unknown end')
+      if (!checks.close.validate(end)) throw malformed('unknown end')
       return { kind: 'close', channel, ...end }
     }
     case kinds.buffered: {
       const state = readJson(content)
-      if (!checks.buffered.fits(state)) throw malformed('unknown number of bytes')
+      if (!checks.buffered.validate(state)) throw malformed('unknown number of bytes')
       return { kind: 'buffered', channel, ...state }
     }
     case kinds.lost: {
       const list = readJson(content)
-      if (!checks.lost.fits(list)) throw malformed('unknown list of nodes')
+      if (!checks.lost.validate(list)) throw malformed('unknown list of nodes')
       return { kind: 'lost', channel, ...list }
     }
     default:

@@ -39,13 +39,13 @@ export async function runScript(target: Target, steps: readonly Step[]): Promise
       exchanges.push({ name: step.name, answer: normalise(reply, names, step.pick) })
     } catch (error) {
       if (isGone(error)) throw new Error(`the daemon is gone before or at: ${step.name}`, { cause: error })
-      exchanges.push({ name: step.name, answer: noAnswer, failure: failureText(error) })
+      exchanges.push({ name: step.name, answer: noResponse, failure: failureText(error) })
     }
   }
   return exchanges
 }
 
-const noAnswer: Answer = { status: 0, contentType: null, headers: [], finalNewline: false, body: null }
+const noResponse: Answer = { status: 0, contentType: null, headers: [], finalNewline: false, body: null }
 
 function contextOf(target: Target, ids: Map<string, string>, names: Map<string, string>): Context {
   const get = async (path: string): Promise<unknown> => {

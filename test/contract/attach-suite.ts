@@ -13,7 +13,7 @@ import { systemEnv } from '../../src/env/system.js'
 import { EngineApi } from '../../src/worker/executor/dockerd/api.js'
 import { DockerExecutor, type AssignedTask, type Controller } from '../../src/worker/executor/index.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
-import { eventually, patienceMs } from '../lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import { openAnsweringEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
@@ -162,8 +162,9 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       const stranger = await start([place(72, 12)])
       await peer.inside('ping', '-c1', '-W5', '10.71.0.12')
       await assert.rejects(stranger.inside('ping', '-c1', '-W1', '10.71.0.12'))
-      const leg = /eth1 +inet ([\d.]+)/.exec(await web.inside('ip', '-o', '-4', 'addr', 'show'))?.[1] ?? ''
-      await assert.rejects(stranger.inside('ping', '-c1', '-W1', leg))
+      const gatewayEndpoint =
+        /eth1 +inet ([\d.]+)/.exec(await web.inside('ip', '-o', '-4', 'addr', 'show'))?.[1] ?? ''
+      await assert.rejects(stranger.inside('ping', '-c1', '-W1', gatewayEndpoint))
     })
 
     it('exist for each of several networks, with IPv6 where a network has it', async () => {
@@ -185,10 +186,10 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       })
       const lines = (await inside('cat', '/etc/resolv.conf')).match(/^\w.*/gm)
       assert.deepEqual(lines?.toSorted(), ['nameserver 127.0.0.11', 'options ndots:2', 'search example.org'])
-      const leg = dataPath
+      const gatewayEndpoint = dataPath
         .endpoints()
         .find(({ networkId, taskId }) => networkId === 'gateway' && taskId === task.id)
-      assert.deepEqual(leg?.dnsServers, ['10.9.9.9'])
+      assert.deepEqual(gatewayEndpoint?.dnsServers, ['10.9.9.9'])
     })
 
     it('have no gateway endpoint if the network is internal', async () => {
@@ -245,7 +246,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     it('count as serving once the container is healthy, even if it listens on no port', async () => {
       const Healthcheck = { Test: ['CMD', 'true'], Interval: 100_000_000 }
       const { controller } = await start([place(71, 18)], { Healthcheck })
-      await controller.listening?.(AbortSignal.timeout(patienceMs))
+      await controller.listening?.(AbortSignal.timeout(waitTimeoutMs))
       await controller.remove(never)
     })
 

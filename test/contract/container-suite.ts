@@ -80,9 +80,9 @@ export function containerSuite(
       const controller = executor.controller(task, dependencies())
       await controller.prepare(never)
       const id = (await controller.containerStatus())?.containerId ?? ''
-      const answer = await engine.call({ method: 'GET', path: `/containers/${id}/json` })
+      const response = await engine.call({ method: 'GET', path: `/containers/${id}/json` })
       await controller.remove(never)
-      return JSON.parse(answer.body.toString('utf8')) as {
+      return JSON.parse(response.body.toString('utf8')) as {
         HostConfig: Record<string, unknown>
         Config: Record<string, unknown>
       }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
-import { DataplaneLab, endpoint, network, service } from '../lib/dataplane-lab.js'
+import { DataPathLab, endpoint, network, service } from '../lib/dataplane-lab.js'
 import { findProgram, needs } from '../lib/needs.js'
 
 const skip = needs('nftables')
@@ -9,10 +9,10 @@ const virtualIp = '10.0.2.2'
 const namespace = 'sk-abcdefghijkl'
 const otherSkepd = 'another skepd carries the networks of this host: end it, then restart this one'
 
-let lab: DataplaneLab
+let lab: DataPathLab
 
 beforeEach(async () => {
-  if (skip === false) lab = await DataplaneLab.create(2)
+  if (skip === false) lab = await DataPathLab.create(2)
 })
 
 afterEach(async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { DataplaneLab, endpoint, network } from '../lib/dataplane-lab.js'
+import { DataPathLab, endpoint, network } from '../lib/dataplane-lab.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { needs } from '../lib/needs.js'
 
@@ -9,7 +9,7 @@ const port = 8080
 const virtualIps = ['10.0.2.2', 'fd00:2::2']
 const namespace = 'sk-abcdefghijkl'
 
-let lab: DataplaneLab
+let lab: DataPathLab
 /** Containers 11 and 12 are on the first host, 13 on the second. */
 let client: TrafficClient
 let neighbour: TrafficClient
@@ -19,7 +19,7 @@ const caller = endpoint(1, 11, false)
 
 before(async () => {
   if (skip !== false) return
-  lab = await DataplaneLab.create(2)
+  lab = await DataPathLab.create(2)
   for (const host of lab.hosts) await host.call('openNetwork', network)
   client = await lab.container(1, 11)
   await client.call('listen', port)
@@ -118,7 +118,7 @@ test('a connection outlives the drain of its container, but not its end', { skip
     await lab.setTables([caller, endpoint(2, 13, false), endpoint(1, 12)])
     assert.match(await client.call('say'), /^c13 /)
     assert.deepEqual(
-      (await answers(address)).map((answer) => answer.slice(0, 3)),
+      (await answers(address)).map((response) => response.slice(0, 3)),
       ['c12'],
     )
     await lab.setTables([caller, endpoint(1, 12)])

@@ -67,8 +67,11 @@ async function startContainer(last: number): Promise<void> {
   const shared = { sandbox: `/run/netns/c${last}`, mac: `02:42:00:00:00:${last}`, taskId: `task${last}` }
   const { addresses } = endpoint(1, last)
   await dataPath.attach({ ...shared, id: `o${last}`, networkId: network.id, device: `sko${last}`, addresses })
-  const leg = { device: `skg${last}`, addresses: [`242.0.0.${last}`, `fd73:6b65:7000:2::${last}`] }
-  await dataPath.attach({ ...shared, ...leg, id: `g${last}`, networkId: gatewayNetworkId })
+  const gatewayEndpoint = {
+    device: `skg${last}`,
+    addresses: [`242.0.0.${last}`, `fd73:6b65:7000:2::${last}`],
+  }
+  await dataPath.attach({ ...shared, ...gatewayEndpoint, id: `g${last}`, networkId: gatewayNetworkId })
 }
 
 /** @param afterMs time that passes after the damage, for kinds of drift that the kernel does not report. */

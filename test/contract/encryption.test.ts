@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { deviceOf, periodMs, preferredSlot } from '../../src/worker/dataplane/encryption/slots.js'
 import type { DataPathNode } from '../../src/model/data-path.js'
-import { DataplaneLab, endpoint, network, service } from '../lib/dataplane-lab.js'
+import { DataPathLab, endpoint, network, service } from '../lib/dataplane-lab.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { eventually } from '../lib/eventually.js'
 import { findProgram, needs } from '../lib/needs.js'
@@ -12,12 +12,12 @@ const port = 8080
 const server = '10.0.2.12'
 const encrypted = { ...network, encrypted: true }
 
-let lab: DataplaneLab
+let lab: DataPathLab
 let client: TrafficClient
 
 before(async () => {
   if (skip !== false) return
-  lab = await DataplaneLab.create(2)
+  lab = await DataPathLab.create(2)
   for (const host of lab.hosts) await host.call('openNetwork', encrypted)
   client = await lab.container(1, 11)
   await (await lab.container(2, 12)).call('listen', port)

@@ -141,10 +141,10 @@ export function executorSuite(
     }
     const command = (...args: string[]): ContainerSpec => ({ Image: bed.image, Command: args })
     const inspect = async (id: string) => {
-      const answer = await bed.engine.call({ method: 'GET', path: `/containers/${id}/json` })
+      const response = await bed.engine.call({ method: 'GET', path: `/containers/${id}/json` })
       return {
-        status: answer.status,
-        body: JSON.parse(answer.body.toString('utf8')) as Record<string, unknown>,
+        status: response.status,
+        body: JSON.parse(response.body.toString('utf8')) as Record<string, unknown>,
       }
     }
     const idOf = async (controller: { containerStatus(): Promise<{ containerId: string } | undefined> }) => {
@@ -473,9 +473,9 @@ export function executorSuite(
       }
       const { controller } = await running(spec)
       await controller.remove(never)
-      const answer = await bed.engine.call({ method: 'GET', path: `/volumes/data${process.pid}` })
-      assert.equal(answer.status, 200)
-      assert.deepEqual((JSON.parse(answer.body.toString('utf8')) as { Labels: unknown }).Labels, { a: 'b' })
+      const response = await bed.engine.call({ method: 'GET', path: `/volumes/data${process.pid}` })
+      assert.equal(response.status, 200)
+      assert.deepEqual((JSON.parse(response.body.toString('utf8')) as { Labels: unknown }).Labels, { a: 'b' })
     })
 
     it('fails without a secret that the task needs', async () => {
@@ -497,8 +497,8 @@ export function executorSuite(
 
     it('reads logs: all, the last ones, and those since a time', async () => {
       const { controller } = await running(bed.behaviours.talking)
-      const read = (wanted: object = {}) =>
-        collect(controller.logs({ follow: false, stdout: true, stderr: true, ...wanted }, never))
+      const read = (desired: object = {}) =>
+        collect(controller.logs({ follow: false, stdout: true, stderr: true, ...desired }, never))
       const coarse = options.logTimesInSeconds === true
       await eventually('lines of several times', async () => {
         const distinct = new Set((await read()).map(({ timestampNs }) => timestampNs))

@@ -2,7 +2,7 @@ import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js
 import { Namespace } from '../../src/worker/dataplane/apply/namespace.js'
 import { HostPrograms, type Programs } from '../../src/worker/dataplane/apply/programs.js'
 import { planMesh, portsOf, proxyCandidates, type MeshInput } from '../../src/worker/dataplane/plan/mesh.js'
-import type { WantedNamespace } from '../../src/worker/dataplane/plan/wanted.js'
+import type { DesiredNamespace } from '../../src/worker/dataplane/plan/desired.js'
 import { silentLog } from '../../src/env/log.js'
 import type {
   DataPathEndpoint,
@@ -196,7 +196,7 @@ export class MeshBed {
     return (await this.#kernels[host - 1]?.repair(await this.#plan(host))) ?? []
   }
 
-  async #plan(host: number): Promise<WantedNamespace> {
+  async #plan(host: number): Promise<DesiredNamespace> {
     const input = this.#input(host)
     const held = await this.holder(host).call('hold', portsOf(input))
     return planMesh(input, held, await this.holder(host).call('proxy', proxyCandidates(input)))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { DataPathService, ServiceNetworkOptions } from '../../src/model/data-path.js'
-import { DataplaneLab } from '../lib/dataplane-lab.js'
+import { DataPathLab } from '../lib/dataplane-lab.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { address4, address6, MeshBed } from './mesh-bed.js'
@@ -27,8 +27,8 @@ function service(id: string, port: number, options: Partial<ServiceNetworkOption
 }
 
 /** `task1 10.0.0.1` → `task1` */
-const nameIn = (answer: string) => answer.split(' ')[0] ?? ''
-const clientIn = (answer: string) => answer.split(' ')[1] ?? ''
+const nameIn = (response: string) => response.split(' ')[0] ?? ''
+const clientIn = (response: string) => response.split(' ')[1] ?? ''
 
 describe('published ports', { skip: needs('nftables') }, () => {
   let bed: MeshBed
@@ -40,11 +40,11 @@ describe('published ports', { skip: needs('nftables') }, () => {
     return found
   }
   const ask = async (name: string, protocol: 'tcp' | 'udp', address: string, port: number, count = tries) => {
-    const answers: string[] = []
+    const responses: string[] = []
     for (let at = 0; at < count; at++) {
-      answers.push(await client(name).call(protocol === 'tcp' ? 'request' : 'requestUdp', address, port))
+      responses.push(await client(name).call(protocol === 'tcp' ? 'request' : 'requestUdp', address, port))
     }
-    return answers
+    return responses
   }
 
   before(async () => {
@@ -65,9 +65,10 @@ describe('published ports', { skip: needs('nftables') }, () => {
       for (const name of clients.keys()) {
         const targets = bed.hosts.flatMap((host) => [address4(host), address6(host)])
         for (const target of name.startsWith('node') ? [...targets, '127.0.0.1', '::1'] : targets) {
-          const answers = await ask(name, protocol, target, 8080)
-          const names = [...new Set(answers.map(nameIn))].sort()
-          if (names.join() !== 'task1,task2,task3') wrong.push(`${name} to ${target}: ${answers.join(', ')}`)
+          const responses = await ask(name, protocol, target, 8080)
+          const names = [...new Set(responses.map(nameIn))].sort()
+          if (names.join() !== 'task1,task2,task3')
+            wrong.push(`${name} to ${target}: ${responses.join(', ')}`)
         }
       }
       assert.deepEqual(wrong, [])
@@ -76,9 +77,9 @@ describe('published ports', { skip: needs('nftables') }, () => {
 
   test('containers see the address of a client outside of the cluster', async () => {
     for (const host of bed.hosts) {
-      const answers = await ask('outside', 'tcp', address4(host), 8080)
+      const responses = await ask('outside', 'tcp', address4(host), 8080)
       const answers6 = await ask('outside', 'udp', address6(host), 8080)
-      assert.deepEqual([...new Set(answers.map(clientIn))], [address4(bed.outside)])
+      assert.deepEqual([...new Set(responses.map(clientIn))], [address4(bed.outside)])
       assert.deepEqual([...new Set(answers6.map(clientIn))], [address6(bed.outside)])
     }
   })
@@ -89,9 +90,9 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
     const addresses = bed.hosts.map(address4)
     // Below the ports that the kernel chooses, which earlier connections may still hold.
-    const answers = await client('outside').call('requestsFromPort', 25000, addresses, 8081)
+    const responses = await client('outside').call('requestsFromPort', 25000, addresses, 8081)
     assert.deepEqual(
-      answers,
+      responses,
       addresses.map(() => `solo ${address4(bed.outside)}`),
     )
   })
@@ -102,11 +103,11 @@ describe('published ports', { skip: needs('nftables') }, () => {
     const endLoad = leaving.load(address4(2), 8080, 'tcp', { timeoutMs: 10_000 })
     bed.draining.add(nameIn(connected))
     await bed.apply()
-    const answers = await ask('node1', 'tcp', address4(3), 8080)
+    const responses = await ask('node1', 'tcp', address4(3), 8080)
     const { asked, failures } = await endLoad()
 
     assert.equal(await leaving.call('say'), connected)
-    assert.ok(!answers.map(nameIn).includes(nameIn(connected)), answers.join())
+    assert.ok(!responses.map(nameIn).includes(nameIn(connected)), responses.join())
     assert.deepEqual(failures, [])
     assert.ok(asked > 0)
     bed.draining.clear()
@@ -309,11 +310,11 @@ describe('published ports', { skip: needs('nftables') }, () => {
     // The way between the nodes is no way around published ports either.
     const onTheWay = '241.0.0.100'
     bed.run(bed.outside, `ip route add 240.0.0.0/4 via ${address4(2)}`)
-    const answers = await Promise.all([
+    const responses = await Promise.all([
       ...[...neighbour, onTheWay].map((address) => ask('task2', 'tcp', address, 80, 1)),
       ...[neighbour[0] ?? '', onTheWay].map((address) => ask('outside', 'tcp', address, 80, 1)),
     ])
-    assert.deepEqual(answers.flat(), Array(5).fill('timeout'))
+    assert.deepEqual(responses.flat(), Array(5).fill('timeout'))
   })
 
   test('a container of an internal network reaches neither the host nor the outside', async () => {
@@ -324,12 +325,12 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
     await bed.traffic(2, 'dns').call('listen', 53)
     for (const protocol of ['tcp', 'udp'] as const) {
-      const answers = await Promise.all([
+      const responses = await Promise.all([
         ask('inner', protocol, '242.0.0.1', 53, 1),
         ask('inner', protocol, address4(bed.outside), 7000, 1),
         ask('inner', protocol, address6(2), 8080, 1),
       ])
-      assert.deepEqual(answers.flat().map(nameIn), ['timeout', 'timeout', 'timeout'])
+      assert.deepEqual(responses.flat().map(nameIn), ['timeout', 'timeout', 'timeout'])
     }
     assert.deepEqual(await ask('outside', 'tcp', '242.0.0.1', 53, 1), ['timeout'])
     assert.deepEqual((await ask('outside', 'tcp', address4(1), 8088, 1)).map(nameIn), ['inner'])
@@ -390,8 +391,8 @@ describe('published ports', { skip: needs('nftables') }, () => {
     bed.run(1, 'iptables -P FORWARD DROP')
     bed.run(1, 'ip rule flush protocol 83')
     assert.notDeepEqual(await bed.repair(1), [])
-    const answers = await ask('outside', 'tcp', address4(1), 8080)
-    assert.deepEqual([...new Set(answers.map(nameIn))].sort(), ['task1', 'task2', 'task3'])
+    const responses = await ask('outside', 'tcp', address4(1), 8080)
+    assert.deepEqual([...new Set(responses.map(nameIn))].sort(), ['task1', 'task2', 'task3'])
     const others = await ask('outside', 'tcp', address4(2), 8080)
     assert.deepEqual([...new Set(others.map(nameIn))].sort(), ['task1', 'task2', 'task3'])
     assert.deepEqual(await bed.repair(1), [])
@@ -402,7 +403,7 @@ test(
   'two containers of a node cannot publish the same port in host mode',
   { skip: needs('nftables') },
   async () => {
-    const lab = await DataplaneLab.create(1)
+    const lab = await DataPathLab.create(1)
     try {
       const [host] = lab.hosts
       const attach = (name: string, last: number, hostPort: number) => {

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { encode } from 'dns-packet'
-import { legGateway6, resolverAddress } from '../../src/worker/dataplane/addresses.js'
+import { gatewayAddress6, resolverAddress } from '../../src/worker/dataplane/addresses.js'
 import { pluginSocketPath } from '../../src/worker/dataplane/attach/index.js'
 import { driverOptions } from '../../src/worker/dataplane/attach/network-records.js'
 import { diffDns } from '../../src/worker/dataplane/dns/change.js'
@@ -157,7 +157,7 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
     attacks: allOf(forwarded.attacks, refused),
   })
 
-  ip(`address add ${legGateway6}/128 dev lo nodad`)
+  ip(`address add ${gatewayAddress6}/128 dev lo nodad`)
   const proxy = new DaemonProcess('proxy', 'env', [
     '-C',
     folder,
@@ -173,7 +173,7 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
     (await text(connect(control).end(`${list}\n`))).split(' ').map(Number)
   const [tcpPort = 0, udpPort = 0] = await setTargets(targets)
   const inProxy = { gauges: [await gaugeOf(proxy.pid)], log: () => proxy.log() }
-  await fuzz(t, 'IPv6 proxy', { ...inProxy, ...forwarding(legGateway6, tcpPort, udpPort) })
+  await fuzz(t, 'IPv6 proxy', { ...inProxy, ...forwarding(gatewayAddress6, tcpPort, udpPort) })
 
   const oddTargets = ['tcp/127.0.0.1/99999', 'udp/127.0.0.1/0', 'tcp//', 'udp/a/b', '/', 'sctp/::/7']
   const useTarget: Attack = {
@@ -182,8 +182,8 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
       for (const target of oddTargets) {
         const [port = NaN] = await setTargets(target)
         if (Number.isNaN(port)) continue
-        const [tcp, udp] = [connect(port, legGateway6).on('error', () => undefined), createSocket('udp6')]
-        udp.send('x', port, legGateway6, () => udp.close())
+        const [tcp, udp] = [connect(port, gatewayAddress6).on('error', () => undefined), createSocket('udp6')]
+        udp.send('x', port, gatewayAddress6, () => udp.close())
         await victim.settle()
         tcp.destroy()
       }

@@ -39,11 +39,11 @@ describe('bad input gets a clear error and changes nothing', () => {
   const raw = (bytes: string, options: { readonly end: boolean }) =>
     new Promise<string>((resolve) => {
       const socket = createConnection({ path: skepd.socketPath, allowHalfOpen: true })
-      let answer = ''
-      socket.setEncoding('utf8').on('data', (text: string) => (answer += text))
-      socket.once('close', () => resolve(answer))
+      let response = ''
+      socket.setEncoding('utf8').on('data', (text: string) => (response += text))
+      socket.once('close', () => resolve(response))
       socket.once('end', () => socket.end())
-      socket.on('error', () => resolve(answer))
+      socket.on('error', () => resolve(response))
       socket.write(bytes, () => {
         if (options.end) socket.end()
       })

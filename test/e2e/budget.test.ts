@@ -17,7 +17,7 @@ interface Work {
   readonly engineCalls: readonly string[]
 }
 
-interface ServiceAnswer {
+interface ServiceResponse {
   readonly Endpoint: { readonly VirtualIPs: readonly { readonly Addr: string }[] }
 }
 
@@ -103,7 +103,7 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     await eventually(`${Name} to run`, async () =>
       (await call('GET', `/tasks?filters=${filters}`)).includes('"State":"running"'),
     )
-    const { Endpoint } = JSON.parse(await call('GET', `/services/${Name}`)) as ServiceAnswer
+    const { Endpoint } = JSON.parse(await call('GET', `/services/${Name}`)) as ServiceResponse
     return Endpoint.VirtualIPs[0]?.Addr.split('/')[0] ?? ''
   }
 

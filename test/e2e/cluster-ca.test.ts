@@ -48,10 +48,10 @@ test(
     await cluster.takeDown(3)
     await one.docker.ok('swarm ca --rotate --detach')
     const warnings = async () => (await one.docker.run(['info', '--format', '{{json .Warnings}}'])).stdout
-    const { CertIssuerPublicKey: wanted } = (await swarmOf(one)).TLSInfo
+    const { CertIssuerPublicKey: desired } = (await swarmOf(one)).TLSInfo
     await eventually('the rotation to wait only for node-3', async () => {
       const issuers = await nodeIssuers(one)
-      return issuers.filter((issuer) => issuer === wanted).length === 3
+      return issuers.filter((issuer) => issuer === desired).length === 3
     })
     assert.match(await warnings(), /the rotation of the root CA waits for nodes that are down: node-3\./)
     assert.equal((await swarmOf(one)).RootRotationInProgress, true)

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { test } from 'node:test'
 import { Dockerd } from '../lib/dockerd.js'
-import { eventually, patienceMs } from '../lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { importNodeImages } from '../lib/node-image.js'
 
@@ -24,7 +24,7 @@ function run(
   env: NodeJS.ProcessEnv = process.env,
 ): Promise<string> {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { env, cwd: project, timeout: patienceMs })
+    const child = spawn(command, args, { env, cwd: project, timeout: waitTimeoutMs })
     let stdout = ''
     let all = ''
     child.stdout.setEncoding('utf8').on('data', (text: string) => {

@@ -46,9 +46,9 @@ describe('the daemon', () => {
     const init = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
     assert.equal((await skepd.request('POST', '/swarm/init', { body: init })).status, 200)
     const [, port = ''] = /serving metrics.*port=(\d+)/.exec(skepd.log()) ?? []
-    const answer = await fetch(`http://127.0.0.1:${port}/metrics`)
-    assert.equal(answer.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8')
-    const page = await answer.text()
+    const response = await fetch(`http://127.0.0.1:${port}/metrics`)
+    assert.equal(response.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8')
+    const page = await response.text()
     assert.match(page, /^swarm_manager_leader 1$/m)
     assert.match(page, /^swarm_raft_transaction_latency_seconds_count [1-9]/m)
     assert.equal((await fetch(`http://127.0.0.1:${port}/info`)).status, 404)

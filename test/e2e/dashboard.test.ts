@@ -209,8 +209,8 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
       assert.equal(await statusOf('POST', '/swarm/leave', { Origin: 'http://evil.example' }), 403)
       assert.equal(await statusOf('GET', '/ui', { Host: `evil.example:${at}` }), 403)
       const socket = new WebSocket(`ws://127.0.0.1:${at}/skep/v1/watch`, { origin: 'http://evil.example' })
-      const [, answer] = (await once(socket, 'unexpected-response')) as [unknown, { statusCode: number }]
-      assert.equal(answer.statusCode, 403)
+      const [, response] = (await once(socket, 'unexpected-response')) as [unknown, { statusCode: number }]
+      assert.equal(response.statusCode, 403)
     }
   })
 })

@@ -39,10 +39,10 @@ describe(
       } finally {
         await laptop.ok('touch /run/stop')
       }
-      const answers = (await load).trim().split('\n')
-      assert.ok(answers.length > 10)
+      const responses = (await load).trim().split('\n')
+      assert.ok(responses.length > 10)
       assert.deepEqual(
-        answers.filter((line) => !/^\w+, visitor \d+$/.test(line)),
+        responses.filter((line) => !/^\w+, visitor \d+$/.test(line)),
         [],
       )
     }

@@ -68,8 +68,8 @@ test('skep deploy on the simulated engine', async (t) => {
   await t.test('a network of the host keeps its name', async () => {
     await skepd.request('POST', '/networks/create', { body: { Name: 'local' } })
     const networks = [{ Name: 'local', Labels: { 'com.docker.stack.namespace': 'shop' } }]
-    const answer = await skepd.request('POST', '/skep/v1/stacks/shop/plan', { body: { networks } })
-    assert.equal(answer.status, 409)
+    const response = await skepd.request('POST', '/skep/v1/stacks/shop/plan', { body: { networks } })
+    assert.equal(response.status, 409)
   })
 
   await t.test('a service that fails is rolled back, with exit code 2', async () => {

@@ -84,20 +84,20 @@ async function terminal(t: TestContext, operations: ReadonlyMap<string, Operatio
 }
 
 /** Members of an example that the answer lacks. Of a list, the first item counts. */
-function missing(example: unknown, answer: unknown, path = ''): readonly string[] {
-  if (answer === null) return []
-  if (typeof example !== typeof answer) return [path]
-  if (Array.isArray(example) && Array.isArray(answer)) {
-    return example.length * answer.length === 0 ? [] : missing(example[0], answer[0], `${path}[]`)
+function missing(example: unknown, response: unknown, path = ''): readonly string[] {
+  if (response === null) return []
+  if (typeof example !== typeof response) return [path]
+  if (Array.isArray(example) && Array.isArray(response)) {
+    return example.length * response.length === 0 ? [] : missing(example[0], response[0], `${path}[]`)
   }
   if (typeof example !== 'object' || example === null) return []
   return Object.entries(example).flatMap(([name, value]) =>
-    missing(value, (answer as Readonly<Record<string, unknown>>)[name], `${path}.${name}`),
+    missing(value, (response as Readonly<Record<string, unknown>>)[name], `${path}.${name}`),
   )
 }
 
 /** The example of a JSON answer, if the operation has one. */
-function exampleAnswer(operation: Operation | undefined): unknown {
+function exampleResponse(operation: Operation | undefined): unknown {
   const [, success] =
     Object.entries(operation?.responses ?? {}).find(([status]) => status.startsWith('2')) ?? []
   return Object.values(success?.content ?? {})[0]?.example
@@ -111,10 +111,10 @@ async function play(
 ): Promise<Readonly<Record<string, readonly string[]>>> {
   const promisedTooMuch: Record<string, readonly string[]> = {}
   for (const id of ids) {
-    const answer = await run(id)
-    const example = exampleAnswer(operations.get(id))
+    const response = await run(id)
+    const example = exampleResponse(operations.get(id))
     if (typeof example !== 'object') continue
-    const [firstLine = ''] = answer.split('\n')
+    const [firstLine = ''] = response.split('\n')
     const paths = missing(example, JSON.parse(firstLine))
     if (paths.length > 0) promisedTooMuch[id] = paths
   }
@@ -209,10 +209,10 @@ test('the examples that need real containers work', { skip: needs('engine', 'reg
   const proxy = await DocumentedProxy.start(skepd)
   t.after(() => proxy.stop())
   const promisedTooMuch = await play(operations, engineSession, async (id) => {
-    const answer = await run(proxy, id, [/registry\.example\.com/g, registry.host])
+    const response = await run(proxy, id, [/registry\.example\.com/g, registry.host])
     // A pull, push or build that fails has status 200, too.
-    assert.doesNotMatch(answer, /errorDetail/, id)
-    return answer
+    assert.doesNotMatch(response, /errorDetail/, id)
+    return response
   })
   assert.deepEqual(promisedTooMuch, {})
 })

@@ -13,8 +13,8 @@ test('a follower does not keep forwarded writes in memory', { skip: needs('cli')
   const config = { Name: 'taken', Data: Buffer.alloc(225_000).toString('base64') }
   const write = async (count: number, status: number) => {
     for (let done = 0; done < count; done++) {
-      const answer = await skepd.request('POST', '/configs/create', { body: config })
-      assert.equal(answer.status, status, answer.text)
+      const response = await skepd.request('POST', '/configs/create', { body: config })
+      assert.equal(response.status, status, response.text)
     }
   }
   const residentBytes = () => {

@@ -41,8 +41,8 @@ test(`kill -9 at any moment loses no acknowledged write (seed ${seed})`, async (
     }
     const before = acknowledged.size
     const clients = Array.from({ length: 8 }, (_, index) => client(`r${round}-c${index}`))
-    const wanted = before + 5 + Math.floor(random() * 60)
-    await eventually('enough writes', () => acknowledged.size >= wanted)
+    const desired = before + 5 + Math.floor(random() * 60)
+    await eventually('enough writes', () => acknowledged.size >= desired)
     await skepd.kill()
     killed.abort()
     await Promise.all(clients)

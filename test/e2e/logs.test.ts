@@ -77,8 +77,8 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     await worker.skepd.kill()
     const text = 'skep: node node-4 cannot be reached; logs of its tasks follow when it is back\n'
     await eventually('the notice', () => followers.every((follower) => follower.log().includes(text)))
-    const answer = await two.docker.run(['service', 'logs', 'count'])
-    assert.match(answer.stderr, /warning: incomplete log stream.*node \w+ is not available/)
+    const response = await two.docker.run(['service', 'logs', 'count'])
+    assert.match(response.stderr, /warning: incomplete log stream.*node \w+ is not available/)
     await worker.skepd.restart()
     await goOn('when the node is back')
     for (const follower of followers) assert.equal(follower.log().split(text).length, 2, 'it is said once')

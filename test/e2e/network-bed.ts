@@ -85,8 +85,8 @@ export class NetworkBed {
   /** Waits until as many tasks as there are hosts answer at a port of `host`. */
   async balances(host: Host, port: number): Promise<void> {
     await eventually(`every task at port ${port} of ${host.name}`, async () => {
-      const answers = await Promise.all(this.hosts.all.map(() => this.outside.ask(host.address, port)))
-      return !answers.includes(undefined) && new Set(answers).size === answers.length
+      const responses = await Promise.all(this.hosts.all.map(() => this.outside.ask(host.address, port)))
+      return !responses.includes(undefined) && new Set(responses).size === responses.length
     })
   }
 
@@ -105,17 +105,17 @@ export class NetworkBed {
     const client = await this.clientIn(container, host)
     const found = await this.lookUp(container, host, names)
     const asked = names.map(async (name, at) => {
-      const answers = (found[at] ?? []).map((address) => client.ask(address, 80, 'tcp', 5000))
-      const hostnames = (await Promise.all(answers)).map((answer) => answer?.split(' ')[0] ?? 'nothing')
+      const responses = (found[at] ?? []).map((address) => client.ask(address, 80, 'tcp', 5000))
+      const hostnames = (await Promise.all(responses)).map((response) => response?.split(' ')[0] ?? 'nothing')
       return [name, hostnames.sort().join(' ')] as const
     })
     return Object.fromEntries(await Promise.all(asked))
   }
 
   /** Waits until names lead to the right containers, as `whoIs` says it: nodes learn of new ones one after the other. */
-  async finds(container: string, host: Host, wanted: Readonly<Record<string, string>>): Promise<void> {
+  async finds(container: string, host: Host, desired: Readonly<Record<string, string>>): Promise<void> {
     await eventually(`the right names in ${container} on ${host.name}`, async () => {
-      assert.deepEqual(await this.whoIs(container, host, Object.keys(wanted)), wanted)
+      assert.deepEqual(await this.whoIs(container, host, Object.keys(desired)), desired)
       return true
     })
   }

@@ -11,7 +11,7 @@ import { NetworkBed } from './network-bed.js'
 const port = 8080
 const everyMs = isSoak ? 5 : 15
 /** Long enough for a busy machine: only lost connections wait so long. */
-const patienceMs = 20_000
+const waitTimeoutMs = 20_000
 /** How long connections may fail after a host has vanished. */
 const outageMs = 4000
 /**
@@ -88,8 +88,8 @@ suite(
       await settles(count)
       for (const { name, ask } of ways()) {
         await eventually(`${count} tasks to answer through ${name}`, async () => {
-          const answers = await Promise.all(Array.from({ length: 2 * count }, ask))
-          return new Set(answers).size === count
+          const responses = await Promise.all(Array.from({ length: 2 * count }, ask))
+          return new Set(responses).size === count
         })
       }
     }
@@ -125,7 +125,7 @@ suite(
       return reports
     }
     const losesNothing = async (t: TestContext, action: () => Promise<void>) => {
-      for (const { failures } of await during(t, patienceMs, action))
+      for (const { failures } of await during(t, waitTimeoutMs, action))
         assert.equal(failures.length, 0, JSON.stringify(failures.slice(0, 20)))
     }
     /** Connections fail for a short time after `fault`, and none later. */

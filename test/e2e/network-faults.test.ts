@@ -239,6 +239,6 @@ suite(
 )
 
 /** `node-1 node-2` of lines that start with the names of nodes; `none` is among them where an answer is missing. */
-function nodesOf(answers: readonly (string | undefined)[]): string {
-  return [...new Set(answers.map((answer) => answer?.split(' ')[0] ?? 'none'))].sort().join(' ')
+function nodesOf(responses: readonly (string | undefined)[]): string {
+  return [...new Set(responses.map((response) => response?.split(' ')[0] ?? 'none'))].sort().join(' ')
 }

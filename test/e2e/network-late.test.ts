@@ -111,8 +111,8 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
     const answering = async (ask: () => Promise<string | undefined>) => {
       const tasks = new Set<string>()
       await eventually('an answer of every task', async () => {
-        const answer = await ask()
-        if (answer !== undefined) tasks.add(answer.split(' ')[0] ?? '')
+        const response = await ask()
+        if (response !== undefined) tasks.add(response.split(' ')[0] ?? '')
         return tasks.size === 3
       })
     }

@@ -60,8 +60,8 @@ suite(
       for (const number of nodes) {
         await eventually('all tasks to answer', async () => {
           const asked = nodes.map(() => hosts.outside.ask(hosts.host(number).address, 8080, 'tcp', 5000))
-          const answers = await Promise.all(asked)
-          return !answers.includes(undefined) && new Set(answers).size === nodes.length
+          const responses = await Promise.all(asked)
+          return !responses.includes(undefined) && new Set(responses).size === nodes.length
         })
       }
     }

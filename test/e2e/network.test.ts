@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { legGateway, legGateway6, nodeAddress, nodeAddress6 } from '../../src/worker/dataplane/addresses.js'
+import {
+  gatewayAddress,
+  gatewayAddress6,
+  nodeAddress,
+  nodeAddress6,
+} from '../../src/worker/dataplane/addresses.js'
 import { eventually } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { needs } from '../lib/needs.js'
@@ -56,7 +61,7 @@ suite(
       if (host === undefined) return [outside4, outside6]
       const through = [nodeAddress(entry.number), nodeAddress6(entry.number)]
       return host === entry
-        ? [...through, legGateway, legGateway6]
+        ? [...through, gatewayAddress, gatewayAddress6]
         : [...through, host.address, host.address6]
     }
 
@@ -71,9 +76,9 @@ suite(
           for (const address of [entry.address, entry.address6, ...local]) {
             for (const protocol of ['tcp', 'udp'] as const) {
               const asked = bed.hosts.all.map(() => client.ask.ask(address, 8080, protocol, 5000))
-              const answers = (await Promise.all(asked)).map((answer) => answer ?? 'nothing').sort()
-              const isRight = answers.every((answer, at) => {
-                const [task, source = ''] = answer.split(' ')
+              const answers = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
+              const isRight = answers.every((response, at) => {
+                const [task, source = ''] = response.split(' ')
                 return task === `node-${at + 1}` && sources(client, entry).includes(source)
               })
               if (!isRight) wrong.push(`${client.name} to ${address} over ${protocol}: ${answers.join(', ')}`)
@@ -111,12 +116,12 @@ suite(
         for (const [at, vip] of vips.entries()) {
           for (const protocol of ['tcp', 'udp'] as const) {
             const asked = numbers.map(() => client.ask(vip, 80, protocol, 5000))
-            const answers = (await Promise.all(asked)).map((answer) => answer ?? 'nothing').sort()
+            const answers = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
             // A task that meets itself sees the gateway: else it would answer itself directly.
-            const wanted = numbers.map((task) =>
+            const desired = numbers.map((task) =>
               task === host.number ? answers[task - 1] : `node-${task} ${own[at]}`,
             )
-            assert.deepEqual(answers, wanted)
+            assert.deepEqual(answers, desired)
             assert.match(answers[host.number - 1] ?? '', new RegExp(`^node-${host.number} `))
           }
         }
@@ -127,7 +132,7 @@ suite(
       await create(
         '--name pool --mode global --network app --endpoint-mode dnsrr --hostname pool-{{.Node.Hostname}}',
       )
-      const wanted: Record<string, string> = {
+      const desired: Record<string, string> = {
         'tasks.web': everyTask('node-'),
         'tasks.pool': everyTask('pool-node-'),
         pool: everyTask('pool-node-'),
@@ -137,12 +142,12 @@ suite(
         const id = await bed.taskOf('pool', host)
         const hostname = `pool-node-${host.number}`
         const name = (await bed.at(host).ok(`inspect --format {{.Name}} ${id}`)).trim().replace('/', '')
-        for (const one of [id, name, hostname, `${hostname}.app`]) wanted[one] = `${hostname} ${hostname}`
+        for (const one of [id, name, hostname, `${hostname}.app`]) desired[one] = `${hostname} ${hostname}`
         names.set(id, name)
       }
       for (const host of bed.hosts.all) {
         const task = await bed.taskOf('web', host)
-        await bed.finds(task, host, wanted)
+        await bed.finds(task, host, desired)
         const addresses = await bed.lookUp(task, host, [...names.keys()])
         const pointers = await bed.lookUp(task, host, addresses.flat())
         assert.deepEqual(
@@ -154,13 +159,13 @@ suite(
 
     test('containers that users run are members of attachable networks', async () => {
       await runOnAll('box', (number) => `--network app --network-alias db${number} -p 8089:80`)
-      const wanted = Object.fromEntries(
+      const desired = Object.fromEntries(
         numbers.flatMap((number) =>
           [`box-${number}`, `db${number}`].map((name) => [name, `box-${number} box-${number}`]),
         ),
       )
       for (const host of bed.hosts.all) {
-        for (const from of [await bed.taskOf('web', host), 'box']) await bed.finds(from, host, wanted)
+        for (const from of [await bed.taskOf('web', host), 'box']) await bed.finds(from, host, desired)
         assert.equal(await bed.outside.ask(host.address, 8089, 'tcp', 5000), `box-${host.number} ${outside4}`)
         const { web = '' } = await bed.whoIs('box', host, ['web'])
         assert.match(web, /^node-\d node-\d$/)
@@ -194,7 +199,7 @@ suite(
           client.ask(member.address, 8080, 'tcp', timeoutMs),
           client.ask(bed.hosts.host(1).address6, 8080, 'tcp', timeoutMs),
         ])
-        const isReached = answers.map((answer) => answer !== undefined)
+        const isReached = answers.map((response) => response !== undefined)
         assert.deepEqual(new Set(isReached), new Set([network === 'other']), answers.join())
       }
     })
@@ -251,13 +256,13 @@ suite(
       await create(`${on} snat --name snat --label skep.ingress=snat -p 8092:80`)
       await create(`${on} some --name some --label skep.publish-addr=127.0.0.1,fd77::/64 -p 8093:80`)
       const no = 'refused'
-      const wanted = {
+      const desired = {
         8090: [no, no, `host ${outside4}`, `host ${outside6}`, no, no],
         8091: [no, no, `local ${outside4}`, `local ${outside6}`, no, no],
         8092: numbers.flatMap((number) => [`snat ${nodeAddress(number)}`, `snat ${nodeAddress6(number)}`]),
         8093: numbers.flatMap(() => [no, `some ${outside6}`]),
       }
-      for (const [port, answers] of Object.entries(wanted)) {
+      for (const [port, answers] of Object.entries(desired)) {
         await eventually(`the right answers at port ${port}`, async () => {
           assert.deepEqual(await seenOutside(Number(port)), answers)
           return true
@@ -303,7 +308,7 @@ suite(
       })
       for (const visit of commandsOf('README.md', ':8000/')) {
         await eventually('the stack to answer', async () => {
-          const answer = await bed.hosts.outside.exec(
+          const response = await bed.hosts.outside.exec(
             'env',
             'no_proxy=10.201.0.1',
             'timeout',
@@ -313,7 +318,7 @@ suite(
             visit.text,
           )
           // Any node may answer, and failed attempts may count as visits.
-          assertShows(visit, answer, (text) => text.replace(/\d+: node-\d/, 'N: NODE'))
+          assertShows(visit, response, (text) => text.replace(/\d+: node-\d/, 'N: NODE'))
           return true
         })
       }
@@ -332,8 +337,8 @@ suite(
       await bed.hosts.outside.exec('nft', `table bridge plain {\n${counters}${chain}\n}`)
 
       await runOnAll('safe', () => '--network secret')
-      const wanted = Object.fromEntries(numbers.map((number) => [`safe-${number}`, `safe-${number}`]))
-      for (const host of bed.hosts.all) await bed.finds('safe', host, wanted)
+      const desired = Object.fromEntries(numbers.map((number) => [`safe-${number}`, `safe-${number}`]))
+      for (const host of bed.hosts.all) await bed.finds('safe', host, desired)
       await bed.whoIs(await bed.taskOf('web', bed.hosts.host(1)), bed.hosts.host(1), ['tasks.web'])
       const counted = await bed.hosts.outside.exec('nft', 'list', 'counters')
       assert.match(counted, /counter secret \{\s+packets 0 /)

@@ -93,7 +93,7 @@ skep status`)
     build('1.1.0')
     const before = await containers()
     assert.equal(before.match(/^\/(hello|web)\.\d\./gm)?.length, 4)
-    const answers = debian.run(`
+    const responses = debian.run(`
 until [ -e /tmp/upgraded ]; do
   bash -c 'exec 3<>/dev/tcp/10.200.0.2/8080; printf "GET / HTTP/1.0\\n\\n" >&3; head -n 1 <&3'
   sleep 0.1
@@ -101,7 +101,7 @@ done`)
     await install()
     assert.match(await asAdmin('docker version; skep status'), /Skep 1\.1\.0[^]*2 of 2 services converged/)
     await debian.run('touch /tmp/upgraded')
-    assert.match(await answers, /^(HTTP\/1\.\d 404 Not Found\r\n){10,}$/)
+    assert.match(await responses, /^(HTTP\/1\.\d 404 Not Found\r\n){10,}$/)
     assert.equal(await containers(), before)
     await debian.run('rm /tmp/upgraded')
     await assertContainerReachesSkep()

@@ -130,11 +130,11 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   test('if the login of the service has expired, the node asks its own helper each time', async () => {
     registry.setUsers({ ann: passwords[2] })
     // Its first answer has run out, too.
-    const answers = passwords.slice(1).map((Secret) => JSON.stringify({ Username: 'ann', Secret }))
+    const responses = passwords.slice(1).map((Secret) => JSON.stringify({ Username: 'ann', Secret }))
     const script = [
       '#!/bin/sh',
       `[ "$1 $(cat)" = "get ${registry.host}" ] || exit 1`,
-      `if mkdir ${dir}/asked; then echo '${answers[0]}'; else echo '${answers[1]}'; fi`,
+      `if mkdir ${dir}/asked; then echo '${responses[0]}'; else echo '${responses[1]}'; fi`,
     ]
     writeFileSync(join(dir, 'docker-credential-fake'), script.join('\n'), { mode: 0o755 })
     writeFileSync(join(dir, 'config.json'), JSON.stringify({ credHelpers: { [registry.host]: 'fake' } }))
@@ -157,8 +157,8 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   test('no login appears in answers, in the log or unencrypted on disk', async () => {
     const events = `/events?since=1&until=${Math.floor(Date.now() / 1000)}`
     const paths = ['/services', '/tasks', '/skep/v1/services/app/history', events]
-    const answers = await Promise.all(paths.map((path) => node.skepd.request('GET', path)))
-    for (const { status } of answers) assert.equal(status, 200)
+    const responses = await Promise.all(paths.map((path) => node.skepd.request('GET', path)))
+    for (const { status } of responses) assert.equal(status, 200)
     const { dataRoot } = node.skepd
     const files = readdirSync(dataRoot, { recursive: true, withFileTypes: true }).filter((file) =>
       file.isFile(),
@@ -166,7 +166,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     assert.ok(files.length > 3)
     const texts = [
       node.skepd.log(),
-      ...answers.map(({ text }) => text),
+      ...responses.map(({ text }) => text),
       ...files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')),
     ]
     // The header begins with this, whoever made it.

@@ -32,14 +32,14 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
   await docker.ok('node update --availability drain node-1')
   const flags = `--nodes 50 --label zone=a --cpus 2 --memory 4g --seed 7 --format json --chaos - --manager ${clusterAddr}`
   const token = await cluster.token('worker')
-  const crowd = sim(...flags.split(' '), '--join-token', token)
-  t.after(() => crowd.signal('SIGKILL'))
+  const fleet = sim(...flags.split(' '), '--join-token', token)
+  t.after(() => fleet.signal('SIGKILL'))
 
   /** Makes something happen to nodes; resolves with their names when it has. */
   const befall = async (action: string, nodes: number | readonly string[]) => {
-    const before = eventsOf(crowd).length
-    crowd.child.stdin?.write(`${JSON.stringify({ action, nodes })}\n`)
-    const event = await eventually(`the ${action}`, () => eventsOf(crowd)[before])
+    const before = eventsOf(fleet).length
+    fleet.child.stdin?.write(`${JSON.stringify({ action, nodes })}\n`)
+    const event = await eventually(`the ${action}`, () => eventsOf(fleet)[before])
     assert.equal(event.action, action)
     return event.nodes as readonly string[]
   }
@@ -63,8 +63,8 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
 
   await t.test('all nodes join with the properties that the flags set', async () => {
     await eventually('the crowd to join', () => {
-      crowd.assertRunning()
-      return eventsOf(crowd).some(({ event }) => event === 'joined')
+      fleet.assertRunning()
+      return eventsOf(fleet).some(({ event }) => event === 'joined')
     })
     const list = await cluster.list()
     assert.equal(list.filter((line) => /^sim-\d+ ready active$/.test(line)).length, 50)
@@ -150,11 +150,11 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
   )
 
   await t.test('SIGINT makes the nodes leave', async () => {
-    crowd.signal('SIGINT')
-    assert.equal(await crowd.exit(), 0, crowd.log())
+    fleet.signal('SIGINT')
+    assert.equal(await fleet.exit(), 0, fleet.log())
     assert.equal((await cluster.list()).filter((line) => line.includes(' down ')).length, 50)
-    assert.deepEqual(eventsOf(crowd).at(-1)?.event, 'left')
-    const warnings = crowd
+    assert.deepEqual(eventsOf(fleet).at(-1)?.event, 'left')
+    const warnings = fleet
       .log()
       .split('\n')
       .filter((line) => line.includes('"level"'))

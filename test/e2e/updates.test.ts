@@ -152,8 +152,8 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
       return service?.Spec.TaskTemplate.ContainerSpec.Env
     }
     assert.deepEqual(await env(), ['N=2'])
-    const answer = await skep({ skepd }, ['history', 'past', '--rollback', '1'])
-    assert.deepEqual(answer, { code: 0, stdout: 'service past goes back to revision 1\n', stderr: '' })
+    const response = await skep({ skepd }, ['history', 'past', '--rollback', '1'])
+    assert.deepEqual(response, { code: 0, stdout: 'service past goes back to revision 1\n', stderr: '' })
     assert.deepEqual(await env(), ['N=1'])
     await eventually('the rollback to be completed', async () => {
       return (await statusOf('past')).State === 'rollback_completed'

@@ -45,12 +45,12 @@ export class Probes {
   }
 
   async #askAll<T>(question: Question, threads: readonly [string, Ask][]): Promise<ReadonlyMap<string, T>> {
-    const answers = new Map<string, T>()
+    const responses = new Map<string, T>()
     for (const [name, ask] of threads) {
       const line = await ask(question)
-      if (line !== undefined) answers.set(name, JSON.parse(line) as T)
+      if (line !== undefined) responses.set(name, JSON.parse(line) as T)
     }
-    return answers
+    return responses
   }
 
   async #accept(socket: Socket): Promise<void> {

@@ -30,9 +30,9 @@ async function main(): Promise<boolean> {
   const lacking = needs('cli') || needs('nftables')
   const isolated = lacking === false
   if (!isolated) console.log(`Faults of networks and disks are left out: ${lacking}`)
-  const wanted = values.faults === '' ? undefined : values.faults.split(',')
+  const desired = values.faults === '' ? undefined : values.faults.split(',')
   const kinds = faults.filter(
-    ({ name, needsNamespaces }) => (isolated || !needsNamespaces) && wanted?.includes(name) !== false,
+    ({ name, needsNamespaces }) => (isolated || !needsNamespaces) && desired?.includes(name) !== false,
   )
   if (kinds.length === 0) throw new Error(`no fault is called ${values.faults}`)
   const random = seededRandom(Number(values.seed))

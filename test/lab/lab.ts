@@ -1,5 +1,5 @@
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
-import { eventually, patienceMs } from '../lib/eventually.js'
+import { eventually, waitTimeoutMs } from '../lib/eventually.js'
 import type { Host } from '../lib/host.js'
 import { Hosts } from '../lib/hosts.js'
 import { seededRandom } from '../lib/simulated-env.js'
@@ -197,8 +197,8 @@ export class Lab {
     const writes = living.map(async (manager) => {
       for (let turn = 0; ; turn++) {
         const name = `r${number}-${manager.name}-after-${turn}`
-        if (await create(this.history, manager, name, patienceMs)) return performance.now() - atMs
-        if (performance.now() - atMs > patienceMs) throw new Error(`${manager.name} takes no writes`)
+        if (await create(this.history, manager, name, waitTimeoutMs)) return performance.now() - atMs
+        if (performance.now() - atMs > waitTimeoutMs) throw new Error(`${manager.name} takes no writes`)
       }
     })
     const elsewhere =

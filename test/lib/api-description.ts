@@ -24,10 +24,10 @@ export interface Operation {
   /** Such as `/secrets/{id}`. */
   readonly path: string
   /** By status. */
-  readonly answers: Readonly<Record<string, ExpectedAnswer>>
+  readonly answers: Readonly<Record<string, ExpectedResponse>>
 }
 
-export interface ExpectedAnswer {
+export interface ExpectedResponse {
   /** Empty = no body. */
   readonly mediaTypes: readonly string[]
   readonly schema: Schema
@@ -57,19 +57,19 @@ export class ApiDescription {
    * Every way in which an answer differs from the description: `SecretInspect 200: /Colour is not documented: "red"`.
    * None if the description lacks the operation.
    */
-  faultsOf(method: string, path: string, answer: Answer): readonly string[] {
+  faultsOf(method: string, path: string, response: Answer): readonly string[] {
     const [pathname = ''] = path.split('?')
     const operation = this.#operations.find((each) => each.method === method && each.pattern.test(pathname))
     if (operation === undefined) return []
-    const expected = operation.answers[answer.status]
+    const expected = operation.answers[response.status]
     const faults =
       expected === undefined
-        ? [`the status is not documented: ${answer.text}`]
-        : this.#faultsIn(expected, answer)
-    return faults.map((fault) => `${operation.id} ${answer.status}: ${fault}`)
+        ? [`the status is not documented: ${response.text}`]
+        : this.#faultsIn(expected, response)
+    return faults.map((fault) => `${operation.id} ${response.status}: ${fault}`)
   }
 
-  #faultsIn({ mediaTypes, schema }: ExpectedAnswer, { headers, text }: Answer): readonly string[] {
+  #faultsIn({ mediaTypes, schema }: ExpectedResponse, { headers, text }: Answer): readonly string[] {
     if (mediaTypes.length === 0) return text === '' ? [] : [`a body is not documented: ${text}`]
     const [type = ''] = (headers['content-type'] ?? '').split(';')
     if (!mediaTypes.includes(type)) return [`the type is ${type}: ${text}`]

@@ -26,7 +26,7 @@ export class CallProcess<C extends Calls> {
       execArgv: [...before],
       serialization: 'advanced',
     })
-    this.#child.on('message', (answer) => this.#settle(answer as Answer))
+    this.#child.on('message', (response) => this.#settle(response as Answer))
     this.#child.on('exit', () => {
       for (const { reject } of this.#waiting.values()) reject(new Error('the process has ended'))
     })

@@ -18,7 +18,7 @@ import { formatHostPort, type HostPort } from '../../src/node/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/certificates.js'
 import { callNode } from '../../src/node/cluster-port/cluster-calls.js'
 import { ClusterServer } from '../../src/node/cluster-port/cluster-server.js'
-import { foundCluster, type Founding } from '../../src/node/founding.js'
+import { bootstrapCluster, type Bootstrap } from '../../src/node/bootstrap.js'
 import { planInit } from '../../src/node/init-request.js'
 import { ManagerRun } from '../../src/node/manager-run.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
@@ -44,8 +44,8 @@ export class PortCluster {
   static async found(env: Env): Promise<PortCluster> {
     const cluster = new PortCluster(env)
     const directory = cluster.#directory()
-    const founding = await foundCluster(env, directory, planInit({ ListenAddr: anyPort }))
-    cluster.#leader = await cluster.#start(directory, founding.keys, founding)
+    const bootstrap = await bootstrapCluster(env, directory, planInit({ ListenAddr: anyPort }))
+    cluster.#leader = await cluster.#start(directory, bootstrap.keys, bootstrap)
     await cluster.leader.ready()
     return cluster
   }
@@ -134,9 +134,9 @@ export class PortCluster {
     return directory
   }
 
-  async #start(directory: SwarmDirectory, keys: KeyReadWriter, founding?: Founding): Promise<ManagerRun> {
+  async #start(directory: SwarmDirectory, keys: KeyReadWriter, bootstrap?: Bootstrap): Promise<ManagerRun> {
     if (keys.dataKey === undefined) await keys.createDataKey(this.#env)
-    if (founding === undefined) await Replica.create(this.#env, directory, keys)
+    if (bootstrap === undefined) await Replica.create(this.#env, directory, keys)
     const state: SavedNodeState = {
       listenAddr: anyPort,
       advertiseAddr: anyPort,
@@ -153,7 +153,7 @@ export class PortCluster {
       onRemoved: () => undefined,
       onUnsupported: () => undefined,
       isAgentAlive: () => true,
-      ...(founding !== undefined && { founding }),
+      ...(bootstrap !== undefined && { bootstrap }),
     })
     this.#closing.push(() => run.stop())
     return run

@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { patienceMs } from './eventually.js'
+import { waitTimeoutMs } from './eventually.js'
 
 /** A child process whose output is kept, and that must not outlive its test. */
 export class DaemonProcess {
@@ -68,12 +68,12 @@ export class DaemonProcess {
 
   /** Resolves with the exit code (null = by a signal) once it is gone and its output is complete. */
   async exit(): Promise<number | null> {
-    const timeout = AbortSignal.timeout(patienceMs)
+    const timeout = AbortSignal.timeout(waitTimeoutMs)
     await Promise.race([
       this.#exited,
       once(timeout, 'abort').then(() => {
         throw new Error(
-          `${this.#name} (pid ${this.child.pid}) still runs after ${patienceMs} ms:\n${tail(this.log())}`,
+          `${this.#name} (pid ${this.child.pid}) still runs after ${waitTimeoutMs} ms:\n${tail(this.log())}`,
         )
       }),
     ])

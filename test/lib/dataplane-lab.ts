@@ -11,7 +11,7 @@ import type {
   NetworkTables,
 } from '../../src/model/data-path.js'
 import { CallProcess } from './call-process.js'
-import type { DataplaneCalls } from './dataplane-process.js'
+import type { DataPathCalls } from './dataplane-process.js'
 import { Hosts } from './hosts.js'
 import { dualStackNetwork, service as aService } from './network-tables.js'
 import { TrafficClient } from './traffic.js'
@@ -26,8 +26,8 @@ export const service = aService('web', ['10.0.2.2', 'fd00:2::2'])
  * Hosts whose data path runs for real, each in its own network; containers are namespaces with a veth pair, attached as
  * an engine's plugin does. Needs `nftables`.
  */
-export class DataplaneLab {
-  readonly hosts: CallProcess<DataplaneCalls>[]
+export class DataPathLab {
+  readonly hosts: CallProcess<DataPathCalls>[]
   readonly #machines: Hosts
   readonly #folder: string
   readonly #traffic: TrafficClient[] = []
@@ -38,9 +38,9 @@ export class DataplaneLab {
     this.hosts = machines.all.map(({ number }) => this.#start(number))
   }
 
-  static async create(count: number): Promise<DataplaneLab> {
+  static async create(count: number): Promise<DataPathLab> {
     const machines = await Hosts.create(Array.from({ length: count }, () => ({})))
-    const lab = new DataplaneLab(machines, mkdtempSync(join(tmpdir(), 'skep-dataplane-')))
+    const lab = new DataPathLab(machines, mkdtempSync(join(tmpdir(), 'skep-dataplane-')))
     try {
       const problems = await Promise.all(lab.hosts.map((host) => host.call('open')))
       assert.deepEqual(
@@ -55,12 +55,12 @@ export class DataplaneLab {
   }
 
   /** Another process for a host, not opened yet. */
-  second(host: number): CallProcess<DataplaneCalls> {
+  second(host: number): CallProcess<DataPathCalls> {
     return this.#start(host)
   }
 
   /** Kills a host's process and starts another one, not opened yet. */
-  async restart(host: number): Promise<CallProcess<DataplaneCalls>> {
+  async restart(host: number): Promise<CallProcess<DataPathCalls>> {
     await this.hosts[host - 1]?.kill()
     const started = this.#start(host)
     this.hosts[host - 1] = started
@@ -155,7 +155,7 @@ export class DataplaneLab {
     rmSync(this.#folder, { recursive: true })
   }
 
-  #start(host: number): CallProcess<DataplaneCalls> {
+  #start(host: number): CallProcess<DataPathCalls> {
     const folder = join(this.#folder, String(host))
     mkdirSync(folder, { recursive: true })
     return new CallProcess(this.#machines.host(host).wrap, module('dataplane-process'), folder)

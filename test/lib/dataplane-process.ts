@@ -52,6 +52,6 @@ const calls = {
   remove: () => dataplane().remove(),
 }
 
-export type DataplaneCalls = typeof calls
+export type DataPathCalls = typeof calls
 
 serveCalls(calls)

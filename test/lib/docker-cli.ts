@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { patienceMs } from './eventually.js'
+import { waitTimeoutMs } from './eventually.js'
 import { findProgram } from './needs.js'
 
 export interface CliResult {
@@ -38,7 +38,7 @@ export class DockerCli {
           DOCKER_CONFIG: this.config,
           DOCKER_CLI_HINTS: 'false',
         },
-        timeout: patienceMs,
+        timeout: waitTimeoutMs,
         killSignal: 'SIGKILL',
       })
       let stdout = ''

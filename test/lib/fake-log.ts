@@ -13,12 +13,12 @@ export class FakeLog {
   /** `tail` counts both streams, as in dockerd. */
   async *read(options: LogOptions, signal: AbortSignal): AsyncGenerator<readonly LogMessage[], void> {
     const sinceNs = BigInt(Math.floor(options.sinceMs ?? 0)) * 1_000_000n
-    const isWanted = ({ stream, timestampNs }: LogMessage) => options[stream] && timestampNs >= sinceNs
+    const isDesired = ({ stream, timestampNs }: LogMessage) => options[stream] && timestampNs >= sinceNs
     let at = Math.max(0, this.messages.length - (options.tail ?? Infinity))
     while (!signal.aborted) {
-      const wanted = this.messages.slice(at).filter(isWanted)
+      const desired = this.messages.slice(at).filter(isDesired)
       at = this.messages.length
-      if (wanted.length > 0) yield wanted
+      if (desired.length > 0) yield desired
       else if (!options.follow) return
       else await this.#change(signal)
     }

@@ -1,5 +1,5 @@
 import { request as httpRequest, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http'
-import { patienceMs } from './eventually.js'
+import { waitTimeoutMs } from './eventually.js'
 
 /** Where a daemon listens. */
 export type Endpoint = { readonly socketPath: string } | { readonly host: string; readonly port: number }
@@ -21,14 +21,14 @@ export interface RequestOptions {
   readonly timeoutMs?: number
 }
 
-/** One HTTP call on a connection of its own. Rejects on a broken connection or after `timeoutMs` (`patienceMs`). */
+/** One HTTP call on a connection of its own. Rejects on a broken connection or after `timeoutMs` (`waitTimeoutMs`). */
 export function request(
   endpoint: Endpoint,
   method: string,
   path: string,
   options: RequestOptions = {},
 ): Promise<Reply> {
-  const { body, timeoutMs = patienceMs } = options
+  const { body, timeoutMs = waitTimeoutMs } = options
   const raw = body === undefined || typeof body === 'string' || Buffer.isBuffer(body)
   const payload = raw ? body : JSON.stringify(body)
   const headers: OutgoingHttpHeaders = { ...options.headers }

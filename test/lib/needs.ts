@@ -62,7 +62,7 @@ export function findProgram(name: string): string | undefined {
     })
 }
 
-const answers = new Map<Need, string | undefined>()
+const responses = new Map<Need, string | undefined>()
 
 function failureOf(download: () => unknown): string | undefined {
   try {
@@ -168,8 +168,8 @@ function lacking(need: Need): string | undefined {
 export function needs(...needed: readonly Need[]): string | false {
   const required = (process.env['SKEP_TEST_REQUIRE'] ?? '').split(',')
   for (const need of needed) {
-    if (!answers.has(need)) answers.set(need, lacking(need))
-    const reason = answers.get(need)
+    if (!responses.has(need)) responses.set(need, lacking(need))
+    const reason = responses.get(need)
     if (reason === undefined) continue
     if (required.includes(need) || required.includes('all')) {
       throw new Error(`SKEP_TEST_REQUIRE names ${need}, but this machine lacks it: ${reason}`)

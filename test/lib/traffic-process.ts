@@ -10,7 +10,7 @@ import type { Failure, LoadReport, Target } from './traffic.js'
 
 const name = process.argv[2] ?? ''
 /** Long enough for a lost packet to be sent again, so that only a refusal or a dead end counts. */
-const patienceMs = 2_000
+const waitTimeoutMs = 2_000
 /** Datagrams without an answer are sent again, because the kernel says only once a second that a port is closed. */
 const resendMs = 500
 
@@ -41,16 +41,16 @@ const calls = {
   /** @returns the line that came back, or the error's code. */
   request,
   async requests(count: number, address: string, port: number): Promise<readonly string[]> {
-    const answers: string[] = []
-    for (let at = 0; at < count; at++) answers.push(await request(address, port))
-    return answers
+    const responses: string[] = []
+    for (let at = 0; at < count; at++) responses.push(await request(address, port))
+    return responses
   },
   /** Opens connections to all addresses at once, from one port of the client. */
   requestsFromPort: (localPort: number, addresses: readonly string[], port: number) =>
     Promise.all(addresses.map((host) => nextLine(connect({ host, port, localPort })).catch(codeOf))),
   /** @param localPort makes several requests one flow. */
   requestUdp: (address: string, port: number, localPort?: number) =>
-    askUdp(address, port, patienceMs, localPort).catch(codeOf),
+    askUdp(address, port, waitTimeoutMs, localPort).catch(codeOf),
   /** Joins a multicast group at the address `own`, and answers each datagram with its name and the length. */
   async joinGroup(own: string, group: string, port: number): Promise<void> {
     const socket = createSocket('udp4').bind(port)
@@ -70,7 +70,7 @@ const calls = {
     socket.setBroadcast(true)
     socket.setMulticastTTL(255)
     socket.send(Buffer.alloc(bytes), port, address)
-    return once(socket, 'message', { signal: AbortSignal.timeout(5 * patienceMs) })
+    return once(socket, 'message', { signal: AbortSignal.timeout(5 * waitTimeoutMs) })
       .then(([message]) => String(message), codeOf)
       .finally(() => socket.close())
   },
@@ -100,7 +100,7 @@ const calls = {
 const codeOf = ({ code, message }: NodeJS.ErrnoException): string => code ?? message
 
 function request(address: string, port: number): Promise<string> {
-  return ask({ address, port, protocol: 'tcp', timeoutMs: patienceMs }).catch(codeOf)
+  return ask({ address, port, protocol: 'tcp', timeoutMs: waitTimeoutMs }).catch(codeOf)
 }
 
 /** One connection, or one datagram. Resolves with the line that comes back. */
@@ -122,7 +122,7 @@ function askUdp(address: string, port: number, timeoutMs: number, localPort = 0)
   }).finally(() => socket.close())
 }
 
-function nextLine(socket: Socket, timeoutMs = patienceMs): Promise<string> {
+function nextLine(socket: Socket, timeoutMs = waitTimeoutMs): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = ''
     const end = (done: () => void) => {

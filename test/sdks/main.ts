@@ -3,11 +3,11 @@ import { needs } from '../lib/needs.js'
 import { clients, tryClient, type Client } from './clients.js'
 
 const names = process.argv.slice(2)
-const wanted = clients.filter(({ name }) => names.length === 0 || names.includes(name))
-if (wanted.length === 0) throw new Error(`known clients: ${clients.map(({ name }) => name).join(', ')}`)
+const desired = clients.filter(({ name }) => names.length === 0 || names.includes(name))
+if (desired.length === 0) throw new Error(`known clients: ${clients.map(({ name }) => name).join(', ')}`)
 
 const counts = { passed: 0, failed: 0, skipped: 0 }
-for (const client of wanted) {
+for (const client of desired) {
   const startMs = performance.now()
   const [result, details] = await outcomeOf(client)
   counts[result]++

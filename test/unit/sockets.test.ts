@@ -22,7 +22,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   ],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
   // Never listens: it gets its connections from the node's own tunnel to a manager.
-  'src/worker/agent/engine-gate.ts': [[]],
+  'src/worker/agent/engine-proxy.ts': [[]],
   // Never listens: it only writes the OpenAPI document.
   'src/routes/openapi.ts': [[]],
   // A client, which reads no datagram.

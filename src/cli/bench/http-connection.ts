@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import { asError } from '../../env/as-error.js'
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number
   readonly bodyBytes: number
   /** Empty for what went well and was not asked for: a list of megabytes is counted, not copied. */
@@ -18,7 +18,7 @@ type Expectation =
 
 interface Call {
   readonly keepBody: boolean
-  readonly resolve: (answer: HttpAnswer) => void
+  readonly resolve: (response: HttpResponse) => void
   readonly reject: (error: Error) => void
 }
 
@@ -47,7 +47,7 @@ export class HttpConnection {
   }
 
   /** @param request the whole of it. @throws {Error} as a rejection, when the connection breaks. */
-  call(request: string, keepBody: boolean): Promise<HttpAnswer> {
+  call(request: string, keepBody: boolean): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       if (this.#call !== undefined) throw new Error('a connection makes one call at a time')
       this.#call = { keepBody, resolve, reject }
@@ -136,12 +136,12 @@ export class HttpConnection {
 
   #finish(): void {
     const call = this.#call
-    const answer = { status: this.#status, bodyBytes: this.#bodyBytes, body: Buffer.concat(this.#body) }
+    const response = { status: this.#status, bodyBytes: this.#bodyBytes, body: Buffer.concat(this.#body) }
     this.#call = undefined
     this.#expected = { kind: 'head' }
     this.#body = []
     this.#bodyBytes = 0
-    call?.resolve(answer)
+    call?.resolve(response)
   }
 
   #fail(error: Error): void {

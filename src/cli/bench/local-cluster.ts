@@ -70,7 +70,7 @@ async function joinToken(target: Target, role: 'Manager' | 'Worker'): Promise<st
  * @returns how long that took, in ms.
  * @throws {Error} with the last words of the process when it ends before.
  */
-export async function joinCrowd(target: Target, workers: number, children: ChildProcess[]): Promise<number> {
+export async function joinFleet(target: Target, workers: number, children: ChildProcess[]): Promise<number> {
   const where = ['--manager', await clusterAddr(target), '--join-token', await joinToken(target, 'Worker')]
   const args = [skepPath, 'sim', '--nodes', String(workers), ...where, '--format', 'json']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })

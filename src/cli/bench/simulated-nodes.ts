@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinCrowd, startCluster, type LocalManager } from './local-cluster.js'
+import { joinFleet, startCluster, type LocalManager } from './local-cluster.js'
 import { killAll, until } from './processes.js'
 import { above, below, quantile, type Row } from './table.js'
 import type { Target } from './target.js'
@@ -32,7 +32,7 @@ export async function measureSimulatedNodes(count: 1 | 3, onRow: (row: Row) => v
   try {
     const managers = await startCluster(count, folder, children)
     const [{ target }] = managers
-    await joinCrowd(target, nodeCount, children)
+    await joinFleet(target, nodeCount, children)
     const tookMs: number[] = []
     for (let round = 0; round < warmUpRounds + rounds; round++) {
       tookMs.push(await runTasks(target, taskCount))
@@ -43,7 +43,7 @@ export async function measureSimulatedNodes(count: 1 | 3, onRow: (row: Row) => v
 
     for (const row of await measureBurst(managers, managersText)) onRow(row)
 
-    const joinMs = await joinCrowd(target, joiningCount, children)
+    const joinMs = await joinFleet(target, joiningCount, children)
     const joinRate = (joiningCount * 1000) / joinMs
     onRow(above(goals[count].joinsPerS, `nodes joining, ${managersText}`, 'nodes/s', joinRate))
   } finally {

@@ -46,14 +46,14 @@ export function resultOf({ name, unit, lessIsBetter, goal, skepd, dockerd = {} }
     { figure, times: times(figure) },
   ])
   const [first] = Object.values(dockerd)
-  const wanted =
+  const desired =
     goal === undefined || 'figure' in goal ? goal?.figure : first && goalBeside(first, goal, lessIsBetter)
   return {
     name,
     unit,
     skepd,
-    goal: wanted,
-    timesGoal: wanted === undefined ? undefined : times(wanted),
+    goal: desired,
+    timesGoal: desired === undefined ? undefined : times(desired),
     dockerd: Object.fromEntries(compared),
   }
 }

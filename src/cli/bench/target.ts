@@ -32,10 +32,10 @@ export class Target {
 
   async #call(method: string, path: string, body: unknown, keepBody: boolean): Promise<Buffer> {
     const connection = this.#takeIdle() ?? this.#connect()
-    const answer = await connection.call(encodeRequest(method, path, body), keepBody)
+    const response = await connection.call(encodeRequest(method, path, body), keepBody)
     this.#idle.push(connection)
-    if (answer.status >= 200 && answer.status < 300) return answer.body
-    throw new Error(`${this.name}: ${method} ${path}: ${answer.status} ${answer.body.toString().trim()}`)
+    if (response.status >= 200 && response.status < 300) return response.body
+    throw new Error(`${this.name}: ${method} ${path}: ${response.status} ${response.body.toString().trim()}`)
   }
 
   /** Daemons close what is idle for long. */

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinCrowd, startCluster, type LocalManager } from './local-cluster.js'
+import { joinFleet, startCluster, type LocalManager } from './local-cluster.js'
 import { killAll, residentBytes, until } from './processes.js'
 import type { Target } from './target.js'
 
@@ -54,7 +54,7 @@ export async function benchWorkers(workers: number, tell: (line: string) => void
     tell(`${managerCount} managers; ${workers} workers join`)
     await delay(settleMs)
     const emptyBytes = managers.map(({ child }) => residentBytes(child))
-    const joinMs = await joinCrowd(leader.target, workers, children)
+    const joinMs = await joinFleet(leader.target, workers, children)
     tell(`joined in ${seconds(joinMs)}; each gets a task`)
     const startMs = performance.now()
     await createService(leader.target, workers)

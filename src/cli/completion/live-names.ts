@@ -7,19 +7,19 @@ import { DaemonClient } from '../daemon-client.js'
 import type { Candidate, Kind } from './complete.js'
 
 /** Longest wait after pressing Tab. */
-const patienceMs = 300
+const waitTimeoutMs = 300
 
 interface Named {
   readonly Name: string
   readonly Labels?: Readonly<Record<string, string>> | null
 }
 
-interface ServiceAnswer {
+interface ServiceResponse {
   readonly ID: string
   readonly Spec: Named
 }
 
-interface TaskAnswer {
+interface TaskResponse {
   readonly ID: string
   readonly ServiceID?: string
   readonly Slot?: number
@@ -31,7 +31,7 @@ export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
   return (
     (await inTime(
       systemEnv(silentLog),
-      patienceMs,
+      waitTimeoutMs,
       askFor(kind).catch(() => []),
     )) ?? []
   )
@@ -44,14 +44,14 @@ async function askFor(kind: Kind): Promise<readonly Candidate[]> {
     const networks = (await api.json('GET', '/networks')) as readonly (Named & { readonly Scope: string })[]
     return networks.filter(({ Scope }) => Scope === 'swarm').map(({ Name }) => ({ value: Name }))
   }
-  const services = (await api.json('GET', '/services')) as readonly ServiceAnswer[]
+  const services = (await api.json('GET', '/services')) as readonly ServiceResponse[]
   if (kind === 'SERVICE') return services.map(({ Spec }) => ({ value: Spec.Name, summary: 'service' }))
   if (kind === 'STACK') {
     const stacks = new Set(services.flatMap(({ Spec }) => Spec.Labels?.[stackLabel] ?? []))
     return [...stacks].map((value) => ({ value, summary: 'stack' }))
   }
   const names = new Map(services.map(({ ID, Spec }) => [ID, Spec.Name]))
-  const tasks = (await api.json('GET', '/tasks')) as readonly TaskAnswer[]
+  const tasks = (await api.json('GET', '/tasks')) as readonly TaskResponse[]
   return tasks.map(({ ID, ServiceID = '', Slot = '', Status }) => ({
     value: ID,
     summary: `${names.get(ServiceID) ?? ''}.${Slot} ${Status.State}`,

@@ -6,7 +6,7 @@ import { errorText } from '../../model/errors.js'
 import type { DaemonClient } from '../daemon-client.js'
 import { commit } from './commit.js'
 import { follow } from './follow.js'
-import { OutOfTime, Patience } from './patience.js'
+import { OutOfTime, DeployTimeout } from './timeout.js'
 import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
 import { hasChanges, planText, type DeployPlan } from './text.js'
@@ -33,7 +33,7 @@ export interface ApplyOptions {
 
 const exitCodes = { converged: 0, failed: 2, late: 3, changes: 10 } as const
 /** A connection to a host that has died reports no error. */
-const answerTimeoutMs = 120_000
+const responseTimeoutMs = 120_000
 const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) }
 
 /** Shows what a deployment changes, does it, and waits until every service is where it should be. @returns the exit code. */
@@ -52,21 +52,21 @@ export async function applyStack(
       url,
       { json: stack },
       headers,
-      AbortSignal.timeout(answerTimeoutMs),
+      AbortSignal.timeout(responseTimeoutMs),
     )) as DeployPlan
   const makePlan = () => post(`${path}/plan?${prune}`)
-  const answer = await makePlan()
-  const plan = { ...answer, volumeNotes: [...(options.notes ?? []), ...(answer.volumeNotes ?? [])] }
+  const response = await makePlan()
+  const plan = { ...response, volumeNotes: [...(options.notes ?? []), ...(response.volumeNotes ?? [])] }
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 
   const headers = options['with-registry-auth'] ? await registryHeaders(stack.services) : {}
   const author = encodeURIComponent(`${userName()}@${hostname()}`)
   const apply = (basis: string) => post(`${path}?${prune}&basis=${basis}&author=${author}`, headers)
-  const patience = new Patience(clock, timeoutMs)
+  const timeout = new DeployTimeout(clock, timeoutMs)
   let changes: DeployPlan['changes'] | undefined
   try {
-    changes = await commit({ plan: makePlan, apply }, plan, patience)
+    changes = await commit({ plan: makePlan, apply }, plan, timeout)
     if (changes === undefined) {
       console.error(
         `stack ${name} has changed, but is not as planned; 'skep history ${name}' shows what happened`,
@@ -74,7 +74,7 @@ export async function applyStack(
       return exitCodes.failed
     }
     if (options.detach) return 0
-    const outcome = await follow(api, name, expectedServices(stack, changes), patience)
+    const outcome = await follow(api, name, expectedServices(stack, changes), timeout)
     if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {

@@ -92,10 +92,10 @@ function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): re
 
 /** The containerd image store lists a digest for every image: its ID. That proves no pull. */
 function wasPulled(tag: string, { Id, RepoDigests }: NonNullable<ImageFacts['local']>): boolean {
-  const wanted = parseImageReference(tag)
+  const desired = parseImageReference(tag)
   return (RepoDigests ?? []).some((text) => {
     const { domain, path, digest } = parseImageReference(text) ?? {}
-    return domain === wanted?.domain && path === wanted?.path && digest !== Id
+    return domain === desired?.domain && path === desired?.path && digest !== Id
   })
 }
 

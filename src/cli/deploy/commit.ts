@@ -1,6 +1,6 @@
 import { errorText } from '../../model/errors.js'
 import { DaemonError } from '../daemon-client.js'
-import { isInterruption, type Patience } from './patience.js'
+import { isInterruption, type DeployTimeout } from './timeout.js'
 import { hasChanges, type DeployPlan } from './text.js'
 
 export interface StackCalls {
@@ -19,7 +19,7 @@ const attempts = 3
 export async function commit(
   calls: StackCalls,
   plan: DeployPlan,
-  patience: Patience,
+  timeout: DeployTimeout,
 ): Promise<DeployPlan['changes'] | undefined> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -28,7 +28,7 @@ export async function commit(
       // An earlier attempt may have arrived late, and then makes this one a conflict.
       if (attempt === 1 && !isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
-      const now = await patience.ask(calls.plan).catch(undefinedIfRefused)
+      const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)
       if (now?.basis !== plan.basis) return now === undefined || hasChanges(now) ? undefined : now.changes
       if (attempt === attempts) throw error
     }

@@ -2,14 +2,14 @@ import { isDeepStrictEqual } from 'node:util'
 import { mountsOf } from '../compose/files/binds.js'
 import { ComposeError } from '../compose/positions.js'
 import type { Project } from '../compose/project.js'
-import type { EngineVolume } from '../../worker/engine/answers.js'
+import type { EngineVolume } from '../../worker/engine/responses.js'
 import type { Mount, ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 import type { NodeVolumeList } from '../../routes/schema/local-volumes.js'
 import { isPlain } from '../../worker/transfer/index.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 
-type Wanted = NonNullable<Mount['VolumeOptions']>
+type Desired = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
 /** One node's copy of a volume. Only the manager that receives the deployment shows its options and labels. */
@@ -31,27 +31,27 @@ export interface VolumeCopy {
 export async function checkExistingVolumes(
   api: Pick<DaemonClient, 'json'>,
   { model, positions }: Pick<Project, 'model' | 'positions'>,
-  specs: { readonly wanted: readonly ServiceSpec[]; readonly deployed: readonly ServiceSpec[] },
+  specs: { readonly desired: readonly ServiceSpec[]; readonly deployed: readonly ServiceSpec[] },
   nodeId: string,
 ): Promise<readonly string[]> {
   const warnings = []
   let found: Awaited<ReturnType<typeof findCopies>> | undefined
   for (const [key, { name }] of Object.entries(model.volumes)) {
-    const [wanted] = declarationsOf(specs.wanted, name)
-    if (wanted === undefined) continue
+    const [desired] = declarationsOf(specs.desired, name)
+    if (desired === undefined) continue
     const mounted = declarationsOf(specs.deployed, name)
     if (mounted.length > 0) {
-      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, wanted.Labels)))
+      if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, desired.Labels)))
         warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${cure(name)}`)
       continue
     }
     // Nodes measure their volumes for this list, so only a volume that is new to the stack causes the request.
     found ??= await findCopies(api, nodeId)
-    if (wanted.DriverConfig !== undefined && found.unasked.length > 0)
+    if (desired.DriverConfig !== undefined && found.unasked.length > 0)
       warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
     const own = found.copies.filter((copy) => copy.name === name)
     const hosts = (verdict: Verdict) =>
-      own.flatMap((copy) => (compareVolume(wanted, copy) === verdict ? copy.hostname : [])).join(', ')
+      own.flatMap((copy) => (compareVolume(desired, copy) === verdict ? copy.hostname : [])).join(', ')
     if (hosts('conflict') !== '') {
       // The options may hold a password, so the text does not show them.
       const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${cure(name)}`
@@ -75,27 +75,27 @@ function cure(name: string): string {
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
 /** Judges whether an existing volume is what a mount would create. */
-export function compareVolume({ DriverConfig: config, Labels = {} }: Wanted, copy: VolumeCopy): Verdict {
+export function compareVolume({ DriverConfig: config, Labels = {} }: Desired, copy: VolumeCopy): Verdict {
   const { [stackLabel]: stack, ...labels } = Labels
-  const wanted = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
-  const isSame = hasSameSettings(wanted, copy)
+  const desired = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
+  const isSame = hasSameSettings(desired, copy)
   if (isSame === undefined) return 'driver and driver_opts'
   // As in Compose, a file that says nothing about a volume may use one that somebody has prepared.
   if (!isSame)
-    return isPlain(wanted) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
+    return isPlain(desired) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
 }
 
 /** Undefined if that is unknown. */
-function hasSameSettings(wanted: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
-  if (driverName(copy.driver) !== wanted.Driver) return false
-  if (copy.isPlain && Object.keys(wanted.Options).length === 0) return true
-  if (copy.options === undefined) return copy.isPlain && !isPlain(wanted) ? false : undefined
+function hasSameSettings(desired: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
+  if (driverName(copy.driver) !== desired.Driver) return false
+  if (copy.isPlain && Object.keys(desired.Options).length === 0) return true
+  if (copy.options === undefined) return copy.isPlain && !isPlain(desired) ? false : undefined
   // Podman adds keys in capitals.
-  const options = Object.entries(copy.options).filter(([key]) => key in wanted.Options || /[a-z]/.test(key))
-  if (isDeepStrictEqual(Object.fromEntries(options), { ...wanted.Options })) return true
+  const options = Object.entries(copy.options).filter(([key]) => key in desired.Options || /[a-z]/.test(key))
+  if (isDeepStrictEqual(Object.fromEntries(options), { ...desired.Options })) return true
   // An engine does not know the options of a plugin's volume that another node has created.
-  return wanted.Driver === 'local' || options.length > 0 ? false : undefined
+  return desired.Driver === 'local' || options.length > 0 ? false : undefined
 }
 
 function driverName(name: string | undefined): string {
@@ -103,7 +103,7 @@ function driverName(name: string | undefined): string {
 }
 
 /** External volumes have no label of the stack. */
-function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Wanted[] {
+function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Desired[] {
   return services
     .flatMap(mountsOf)
     .flatMap(({ Source, VolumeOptions: options }) =>

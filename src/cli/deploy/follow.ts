@@ -1,12 +1,12 @@
 import { errorText } from '../../model/errors.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 import type { SwarmState } from '../status/text.js'
-import { lastWords } from './last-words.js'
-import type { Patience } from './patience.js'
+import { logTail } from './log-tail.js'
+import type { DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
 
 /** A connection to a host that has died reports no error. */
-const answerTimeoutMs = 15_000
+const responseTimeoutMs = 15_000
 
 /**
  * Prints how the services of a deployment get on, until they have stayed up or one has failed.
@@ -16,20 +16,20 @@ export async function follow(
   api: Pick<DaemonClient, 'json' | 'open'>,
   stack: string,
   expected: readonly Expected[],
-  patience: Patience,
+  timeout: DeployTimeout,
 ): Promise<Outcome | 'late'> {
   const progress = new DeployProgress(expected)
   do {
-    await patience.pause()
-    const services = await patience.ask(() => servicesOf(api, stack))
-    const { lines, outcome, failed } = progress.step(services, patience.nowMs)
+    await timeout.pause()
+    const services = await timeout.ask(() => servicesOf(api, stack))
+    const { lines, outcome, failed } = progress.step(services, timeout.nowMs)
     for (const line of lines) console.log(line)
     for (const name of failed) {
       const unreadable = (error: unknown) => [`${name}: cannot read the log: ${errorText(error)}`]
-      for (const line of await lastWords(api, name).catch(unreadable)) console.error(line)
+      for (const line of await logTail(api, name).catch(unreadable)) console.error(line)
     }
     if (outcome !== undefined) return outcome
-  } while (!patience.isOver)
+  } while (!timeout.isOver)
   console.error(`stack ${stack} has not converged in time; 'skep status ${stack}' says why`)
   return 'late'
 }
@@ -37,7 +37,7 @@ export async function follow(
 async function servicesOf(api: Pick<DaemonClient, 'json'>, stack: string): Promise<SwarmState['services']> {
   const path = `/skep/v1/status?name=${encodeURIComponent(stack)}`
   try {
-    const signal = AbortSignal.timeout(answerTimeoutMs)
+    const signal = AbortSignal.timeout(responseTimeoutMs)
     const { hasLeader, services } = (await api.json('GET', path, undefined, {}, signal)) as SwarmState & {
       readonly hasLeader: boolean
     }

@@ -61,14 +61,14 @@ async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
 async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['registry']> {
   const signal = AbortSignal.timeout(registryTimeoutMs)
   try {
-    const answer = await api.json(
+    const response = await api.json(
       'GET',
       `/distribution/${tag}/json`,
       undefined,
       await pullHeaders(tag),
       signal,
     )
-    const { Descriptor, Platforms } = answer as Distribution
+    const { Descriptor, Platforms } = response as Distribution
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {
     const failure = signal.aborted ? 'no answer in time' : errorText(error).replace(/\s+/g, ' ').trim()

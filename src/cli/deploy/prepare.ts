@@ -54,7 +54,7 @@ export async function withPreparedStack<T>(
   const deployedSpecs = deployed.map(({ spec }) => spec)
   if (options.prune) checkPrune(project, deployedSpecs)
   const { Swarm: swarm } = (await api.json('GET', '/info')) as { readonly Swarm: { readonly NodeID: string } }
-  const specs = { wanted: converted.services, deployed: deployedSpecs }
+  const specs = { desired: converted.services, deployed: deployedSpecs }
   for (const text of await checkExistingVolumes(api, project, specs, swarm.NodeID)) console.error(`! ${text}`)
   const hosted = onOneHost(converted.services, deployed, swarm.NodeID)
   const placed = await placeBinds(project, hosted.services, bindFacts(api, deployed))

@@ -23,7 +23,7 @@ type ServiceState = SwarmState['services'][number]
 type Verdict = 'good' | 'open' | 'failed' | 'replaced'
 
 /** A service may fail for so long: it may only need another one that is about to start. */
-const failingPatienceMs = 30_000
+const failingTimeoutMs = 30_000
 
 const longestState = 'rolled-back'.length
 const settled = ['converged', 'complete', 'stopped']
@@ -75,7 +75,7 @@ export class DeployProgress {
     if (stability !== 'restarting') return 'open'
     const sinceMs = this.#failingSince.get(name) ?? nowMs
     this.#failingSince.set(name, sinceMs)
-    return nowMs - sinceMs >= failingPatienceMs ? 'failed' : 'open'
+    return nowMs - sinceMs >= failingTimeoutMs ? 'failed' : 'open'
   }
 }
 

@@ -61,9 +61,9 @@ async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly
   return chosen
 }
 
-async function found(answer: Promise<unknown>): Promise<unknown> {
+async function found(response: Promise<unknown>): Promise<unknown> {
   try {
-    return await answer
+    return await response
   } catch (error) {
     if (error instanceof DaemonError && error.status === 404) return undefined
     throw error
@@ -75,12 +75,12 @@ const waitingStates: readonly string[] = ['new', 'pending']
 /** Of tasks that wait, the first for each reason; else the newest that is meant to run, else the newest. */
 export function chooseTasks(tasks: readonly TaskOfService[]): readonly string[] {
   const newestFirst = tasks.toSorted((a, b) => (a.CreatedAt > b.CreatedAt ? -1 : 1))
-  const wanted = newestFirst.filter(({ DesiredState }) => !['shutdown', 'remove'].includes(DesiredState))
+  const desired = newestFirst.filter(({ DesiredState }) => !['shutdown', 'remove'].includes(DesiredState))
   const waiting = new Map<string, string>()
-  for (const { ID, Status } of wanted) {
+  for (const { ID, Status } of desired) {
     if (waitingStates.includes(Status.State)) waiting.set(`${Status.State} ${Status.Err ?? ''}`, ID)
   }
   if (waiting.size > 0) return [...waiting.values()]
-  const newest = wanted[0] ?? newestFirst[0]
+  const newest = desired[0] ?? newestFirst[0]
   return newest === undefined ? [] : [newest.ID]
 }

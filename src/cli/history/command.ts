@@ -34,8 +34,8 @@ export const historyCommand = {
     const [name = ''] = positionals
     const number = values.rollback === undefined ? undefined : wholeNumber('rollback', values.rollback, 1)
     const api = new DaemonClient(values.host)
-    const print = (answer: unknown, text: string) =>
-      console.log(format === 'json' ? JSON.stringify(answer, undefined, 2) : text)
+    const print = (response: unknown, text: string) =>
+      console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : text)
 
     const stack = await findStackHistory(api, name)
     if (stack !== undefined) {
@@ -50,8 +50,8 @@ export const historyCommand = {
       return 0
     }
     if (values.plan) throw new Error(`--plan works only with stacks, and ${name} is a service`)
-    const answer = await api.json('POST', `${path}/rollback?revision=${number}`)
-    print(answer, `service ${name} goes back to revision ${number}`)
+    const response = await api.json('POST', `${path}/rollback?revision=${number}`)
+    print(response, `service ${name} goes back to revision ${number}`)
     return 0
   },
 }

@@ -1,6 +1,6 @@
 import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { parseCommand } from '../flags.js'
-import { diffText, type NetworkDiffAnswer } from './text.js'
+import { diffText, type NetworkDiffResponse } from './text.js'
 
 const usage = `Usage: skep net diff [NETWORK] [OPTIONS]
 
@@ -23,7 +23,7 @@ export const netCommand = {
     if (action !== 'diff') throw new Error(`'${action ?? ''}' is not a command: see 'skep net --help'`)
     const query = network === undefined ? '' : `?network=${encodeURIComponent(network)}`
     const path = `/skep/v1/network/diff${query}`
-    const diff = (await new DaemonClient(values.host).json('GET', path)) as NetworkDiffAnswer
+    const diff = (await new DaemonClient(values.host).json('GET', path)) as NetworkDiffResponse
     console.log(format === 'json' ? JSON.stringify(diff, undefined, 2) : diffText(diff))
     return diff.problem === '' && diff.differences.length === 0 ? 0 : 1
   },

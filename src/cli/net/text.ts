@@ -1,7 +1,7 @@
 import { table } from '../table.js'
 
 /** What `/skep/v1/network/diff` answers. */
-export interface NetworkDiffAnswer {
+export interface NetworkDiffResponse {
   readonly problem: string
   readonly warnings: readonly string[]
   readonly repaired: number
@@ -9,7 +9,7 @@ export interface NetworkDiffAnswer {
 }
 
 /** The same for people. */
-export function diffText({ problem, warnings, repaired, differences }: NetworkDiffAnswer): string {
+export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
   if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
   const found =
     differences.length === 0

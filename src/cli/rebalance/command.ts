@@ -31,8 +31,8 @@ export const rebalanceCommand = {
     const query = new URLSearchParams({ dryRun: String(values['dry-run']) })
     if (positionals[0] !== undefined) query.set('service', positionals[0])
     const path = `/skep/v1/rebalance?${query.toString()}`
-    const answer = (await new DaemonClient(values.host).json('POST', path)) as Answer
-    console.log(format === 'json' ? JSON.stringify(answer, undefined, 2) : rebalanceText(answer))
+    const response = (await new DaemonClient(values.host).json('POST', path)) as Answer
+    console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : rebalanceText(response))
     return 0
   },
 }

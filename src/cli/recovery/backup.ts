@@ -39,10 +39,10 @@ export const backupCommand = {
     if (output === undefined) throw new Error('--output is missing: name the file to write')
     if (existsSync(output)) throw new Error(`${output} exists already`)
     const key = backupKey(keyFile)
-    const answer = await requestBackup(new DaemonClient(values.host), key, values.stale)
+    const response = await requestBackup(new DaemonClient(values.host), key, values.stale)
     const file = await open(output, 'wx', 0o600)
     try {
-      await pipeline(answer, file.createWriteStream({ flush: true }))
+      await pipeline(response, file.createWriteStream({ flush: true }))
       const manifest = await checked(output)
       const ownKey = manifest.lockedBy === 'backupKey' ? key : undefined
       if (ownKey !== undefined && keyFile !== undefined && !existsSync(keyFile)) {

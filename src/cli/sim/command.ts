@@ -4,7 +4,7 @@ import { sleep, type Env } from '../../env/env.js'
 import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { parseChaosLine, type Chaos, type ChaosStep } from './chaos.js'
-import { Crowd } from './crowd.js'
+import { Fleet } from './fleet.js'
 import { parseSimOptions, usage, type SimOptions } from './options.js'
 import { seededRandomInt } from './seeded.js'
 
@@ -32,19 +32,19 @@ async function runSim(options: SimOptions): Promise<number> {
   const log = pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))
   const randomInt = seededRandomInt(options.seed)
   const env: Env = systemEnv(log)
-  const crowd = new Crowd(env, { ...options, randomInt })
+  const fleet = new Fleet(env, { ...options, randomInt })
   const stopping = stopOnSignals()
   const tell = (event: SimEvent) =>
     console.log(options.format === 'json' ? JSON.stringify(event) : eventLine(event))
   try {
-    await joinAll(env, crowd, options.names.length, stopping.signal, tell)
+    await joinAll(env, fleet, options.names.length, stopping.signal, tell)
     const startMs = env.monotonicMs()
     const chaos =
       options.chaos === 'stdin'
         ? chaosOfStdin(options.names, stopping.signal)
         : chaosAtItsTime(env, options.chaos, startMs, stopping.signal)
     for await (const step of chaos) {
-      const nodes = await crowd.befall(step)
+      const nodes = await fleet.befall(step)
       const atMs = Math.round(env.monotonicMs() - startMs)
       tell({ event: 'chaos', atMs, action: step.action, nodes })
     }
@@ -52,13 +52,13 @@ async function runSim(options: SimOptions): Promise<number> {
   } catch (error) {
     if (!stopping.signal.aborted) {
       // Those that are in the swarm by now must not stay behind as dead nodes.
-      await crowd.leave()
+      await fleet.leave()
       throw error
     }
   }
   const leaveMs = env.monotonicMs()
-  await crowd.leave()
-  tell({ event: 'left', nodes: crowd.size, durationMs: Math.round(env.monotonicMs() - leaveMs) })
+  await fleet.leave()
+  tell({ event: 'left', nodes: fleet.size, durationMs: Math.round(env.monotonicMs() - leaveMs) })
   return 0
 }
 
@@ -88,7 +88,7 @@ async function* chaosOfStdin(names: readonly string[], signal: AbortSignal): Asy
 
 async function joinAll(
   env: Env,
-  crowd: Crowd,
+  fleet: Fleet,
   nodes: number,
   signal: AbortSignal,
   tell: (event: SimEvent) => void,
@@ -102,7 +102,7 @@ async function joinAll(
   }
   cancelProgress = env.after(progressEveryMs, showProgress)
   try {
-    await crowd.join(signal, () => joined++)
+    await fleet.join(signal, () => joined++)
   } finally {
     cancelProgress()
   }

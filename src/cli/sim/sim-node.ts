@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws'
-import { Agent, EngineGate, simulatedNetwork } from '../../worker/agent/index.js'
+import { Agent, EngineProxy, simulatedNetwork } from '../../worker/agent/index.js'
 import {
   clientTlsOptions,
   issuerOf,
@@ -27,7 +27,7 @@ import {
 } from '../../wire/index.js'
 import type { NodePresence } from './chaos.js'
 import { renew, type JoinedWorker } from './cluster-access.js'
-import type { DialGate } from './dial-gate.js'
+import type { DialLimiter } from './dial-limiter.js'
 import { MemoryTasks } from './memory-tasks.js'
 
 /** What every node of a crowd offers. */
@@ -50,7 +50,7 @@ export class SimNode {
   readonly #env: Env
   readonly #shape: SimNodeShape
   readonly #remotes: Remotes
-  readonly #gate: DialGate
+  readonly #gate: DialLimiter
   readonly #tasks = new MemoryTasks()
   readonly #onRegistered: () => void
   /** Resolves once a manager has this node's session. */
@@ -60,7 +60,7 @@ export class SimNode {
   #agent: Agent
   #socket: WebSocket | undefined
   /** Made on first use: most of a thousand nodes never get a tunnel. */
-  #engineGate: EngineGate | undefined
+  #engineProxy: EngineProxy | undefined
   #presence: NodePresence = 'up'
   #isRemoved = false
   #isEnded = false
@@ -68,7 +68,7 @@ export class SimNode {
   #cancelRenewal: () => void = () => undefined
 
   /** @param gate that all nodes of this process share. */
-  constructor(env: Env, name: string, shape: SimNodeShape, member: JoinedWorker, gate: DialGate) {
+  constructor(env: Env, name: string, shape: SimNodeShape, member: JoinedWorker, gate: DialLimiter) {
     this.#gate = gate
     this.name = name
     this.#env = { ...env, log: env.log.child({ node: name }) }
@@ -111,7 +111,7 @@ export class SimNode {
     this.#presence = 'up'
     if (before !== 'crashed' || this.#isRemoved) return
     this.#world = this.#newWorld()
-    this.#engineGate = undefined
+    this.#engineProxy = undefined
     this.#agent = this.#newAgent()
     await this.#agent.start()
   }
@@ -165,16 +165,16 @@ export class SimNode {
     try {
       const tls = clientTlsOptions(this.#member.credentials)
       const socket = await openSocket(`wss://${addr}${tunnelPath}`, { tls, timeoutMs: tunnelTimeoutMs })
-      serveTunnel(socket, tunnelId, (this.#engineGate ??= this.#newEngineGate()))
+      serveTunnel(socket, tunnelId, (this.#engineProxy ??= this.#newEngineProxy()))
     } catch (error) {
       this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
     }
   }
 
-  #newEngineGate(): EngineGate {
+  #newEngineProxy(): EngineProxy {
     const engine = new SimulatedEngine(this.#env, this.#world)
     const taskOf = (containerId: string) => this.#agent.taskOfContainer(containerId)
-    return new EngineGate(
+    return new EngineProxy(
       this.#env,
       engine,
       taskOf,

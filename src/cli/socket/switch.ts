@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { containersShape, readAnswer } from '../../worker/engine/answers.js'
+import { containersShape, readResponse } from '../../worker/engine/responses.js'
 import { dockerSocket, dockerSocketFdName, movedDockerSocket } from '../../model/docker-socket.js'
 import { EngineConnection, readAll } from '../../worker/engine/docker/connection.js'
 import { sleep } from '../../env/env.js'
@@ -123,7 +123,7 @@ async function untilServed(socketPath: string): Promise<void> {
 /** IDs of the running containers that are not tasks, oldest first. The swarm replaces tasks by itself. */
 async function standaloneContainers(socketPath: string): Promise<readonly string[]> {
   const body = await request(socketPath, 'GET', '/containers/json')
-  return readAnswer(containersShape, 'GET /containers/json', body)
+  return readResponse(containersShape, 'GET /containers/json', body)
     .filter(({ Labels }) => Labels?.[taskIdLabel] === undefined)
     .map(({ Id }) => Id)
     .toReversed()

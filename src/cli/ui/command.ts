@@ -7,7 +7,7 @@ import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.
 import { findEndpoint } from '../endpoint.js'
 import { parseCommand, wholeNumber } from '../flags.js'
 import { DashboardFiles } from './dashboard-files.js'
-import { Door, newSecret } from './door.js'
+import { BrowserProxy, newSecret } from './browser-proxy.js'
 import { forwarder } from './forward.js'
 import { openBrowser } from './open-browser.js'
 
@@ -47,9 +47,15 @@ export const uiCommand = {
     let deleteCode: (() => void) | undefined
     const files = new DashboardFiles(daemon.download)
     const strangers = strangerCounter()
-    const door = new Door({ code, forwarder: daemon, files, strangers, onEnter: () => deleteCode?.() })
-    const server = createServer((request, response) => door.answer(request, response))
-    server.on('upgrade', (request, socket, head) => door.upgrade(request, socket, head))
+    const proxy = new BrowserProxy({
+      code,
+      forwarder: daemon,
+      files,
+      strangers,
+      onEnter: () => deleteCode?.(),
+    })
+    const server = createServer((request, response) => proxy.answer(request, response))
+    server.on('upgrade', (request, socket, head) => proxy.upgrade(request, socket, head))
     server.on('connection', (socket) => strangers.arrived(socket))
     limitRequests(server)
     server.listen(port, address)

@@ -7,7 +7,7 @@ import { refusedUpgrade } from '../../worker/engine/docker/upgrade-request.js'
 import { errorText, SwarmError } from '../../model/errors.js'
 import type { DaemonEndpoint } from '../endpoint.js'
 import type { DownloadFile } from './dashboard-files.js'
-import type { Forwarder } from './door.js'
+import type { Forwarder } from './browser-proxy.js'
 import { sessionName } from './enter-page.js'
 
 /** Headers about this command's own port, or about one connection only. */

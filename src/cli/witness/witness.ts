@@ -183,7 +183,7 @@ export class Witness {
 
   async #join(member: WitnessMember): Promise<void> {
     const { advertiseAddr } = this.#state
-    const answer = await joinRaft(
+    const response = await joinRaft(
       this.#env,
       {
         memberId: member.id,
@@ -194,9 +194,9 @@ export class Witness {
       },
       this.#stopping.signal,
     )
-    if (answer === 'removed') this.#evicted(member)
-    else if (answer !== 'stopped' && answer.addr !== advertiseAddr) {
-      await this.#saveState({ ...this.#state, advertiseAddr: answer.addr })
+    if (response === 'removed') this.#evicted(member)
+    else if (response !== 'stopped' && response.addr !== advertiseAddr) {
+      await this.#saveState({ ...this.#state, advertiseAddr: response.addr })
     }
   }
 

@@ -1,5 +1,5 @@
 import type { HostEngine } from '../../worker/engine/interface.js'
-import { contentOf, latestAnswer } from '../../routes/http/engine.js'
+import { contentOf, latestResponse } from '../../routes/http/engine.js'
 import type { Collector } from './collector.js'
 
 /**
@@ -66,6 +66,6 @@ export const engineMetrics: Collector = (gauge) => {
 
 /** Empty while the engine is away: the swarm's metrics are wanted then most of all. */
 async function ask(engine: HostEngine, path: string): Promise<Readonly<Record<string, unknown>>> {
-  const answer = await latestAnswer(engine, path)
-  return answer === undefined ? {} : (contentOf(answer) as Readonly<Record<string, unknown>>)
+  const response = await latestResponse(engine, path)
+  return response === undefined ? {} : (contentOf(response) as Readonly<Record<string, unknown>>)
 }

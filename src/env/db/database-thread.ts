@@ -210,10 +210,10 @@ export class DatabaseThread {
 
   /** An idle database does not keep the process alive; pending work and a pending close do. */
   #keepAlive(): void {
-    const wanted = !this.#idle() || this.#closed !== undefined
-    if (wanted === this.#referenced) return
-    this.#referenced = wanted
-    if (wanted) this.#worker.ref()
+    const desired = !this.#idle() || this.#closed !== undefined
+    if (desired === this.#referenced) return
+    this.#referenced = desired
+    if (desired) this.#worker.ref()
     else this.#worker.unref()
   }
 

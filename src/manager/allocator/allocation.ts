@@ -107,8 +107,8 @@ export class Allocation {
   allocateService(view: View, service: NewObject<Service>): Endpoint {
     const spec = service.spec.EndpointSpec ?? {}
     const current = service.endpoint
-    const wanted = (spec.Mode || 'vip') === 'vip' ? serviceNetworkIds(view, service, this.#ingressId) : []
-    const virtualIPs = this.#assignVirtualIps(service.id, wanted)
+    const desired = (spec.Mode || 'vip') === 'vip' ? serviceNetworkIds(view, service, this.#ingressId) : []
+    const virtualIPs = this.#assignVirtualIps(service.id, desired)
     try {
       const outcome = this.#ports.assign(service.id, spec.Ports ?? [], current?.ports ?? [])
       if (outcome === 'none left')
@@ -145,8 +145,8 @@ export class Allocation {
     const taken: Held[] = []
     try {
       const networks = taskNetworks(view, task, service, this.#ingressId).map(({ networkId, aliases }) => {
-        const wanted = task.networks.find((network) => network.networkId === networkId)?.addresses
-        const addresses = this.#networks.nextAddresses(networkId, wanted)
+        const desired = task.networks.find((network) => network.networkId === networkId)?.addresses
+        const addresses = this.#networks.nextAddresses(networkId, desired)
         taken.push(...addresses.map((address) => ({ networkId, address })))
         return { networkId, addresses, aliases }
       })
@@ -251,13 +251,13 @@ function taskNetworks(
 ): readonly { readonly networkId: string; readonly aliases: readonly string[] }[] {
   const configs = joinedNetworks({ ...service?.spec, TaskTemplate: task.spec })
   const usesIngress = (service?.endpoint?.ports ?? []).some(isIngress)
-  const wanted = new Map<string, readonly string[]>()
-  if (usesIngress && ingressId !== undefined) wanted.set(ingressId, [])
+  const desired = new Map<string, readonly string[]>()
+  if (usesIngress && ingressId !== undefined) desired.set(ingressId, [])
   for (const { Target, Aliases } of configs) {
-    if (Target !== undefined && view.networks.get(Target) !== undefined && !wanted.has(Target))
-      wanted.set(Target, Aliases ?? [])
+    if (Target !== undefined && view.networks.get(Target) !== undefined && !desired.has(Target))
+      desired.set(Target, Aliases ?? [])
   }
-  return Array.from(wanted, ([networkId, aliases]) => ({ networkId, aliases }))
+  return Array.from(desired, ([networkId, aliases]) => ({ networkId, aliases }))
 }
 
 function portTaken(view: View, port: number, serviceId: string): string {

@@ -354,9 +354,9 @@ export class Allocator implements Loop {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
     const held = heldPorts(service)
-    const isWanted = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
+    const isDesired = ({ PublishedPort, Protocol = 'tcp' }: PortConfig) =>
       tx.services.by('publishedPort', `${PublishedPort}/${Protocol}`).some((other) => other.id !== id)
-    const ports = endpoint.ports.filter((port) => held.includes(port) || !isWanted(port))
+    const ports = endpoint.ports.filter((port) => held.includes(port) || !isDesired(port))
     if (ports.length === endpoint.ports.length) return
     this.#allocation.keepPorts(id, ports)
     tx.update('services', id, { endpoint: { ...endpoint, ports } })

@@ -139,17 +139,17 @@ export class NetworkSpaces {
   /**
    * The next free address of a network in each of its families, as `10.0.1.5/24`, IPv4 first. Empty on networks
    * without addresses.
-   * @param wanted addresses that a user chose, without a prefix.
+   * @param desired addresses that a user chose, without a prefix.
    * @throws {AllocationError} when one is missing, or the network is not allocated; nothing is taken then.
    */
-  nextAddresses(networkId: string, wanted: readonly string[] = []): readonly string[] {
+  nextAddresses(networkId: string, desired: readonly string[] = []): readonly string[] {
     const space = this.#spaces.get(networkId)
     if (space === undefined) throw new AllocationError(`network ${networkId} is not allocated yet`, networkId)
     const taken: string[] = []
     for (const family of families) {
       const pools = space.pools.filter(({ subnet }) => subnet.family === family)
       if (pools.length === 0) continue
-      const chosen = wanted.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
+      const chosen = desired.flatMap((text) => addressIn(text) ?? []).find((one) => one.family === family)
       const address = chosen === undefined ? firstFree(pools) : takeGiven(pools, chosen)
       if (address === undefined) {
         for (const other of taken) this.freeAddress(networkId, other)
@@ -186,7 +186,7 @@ export class NetworkSpaces {
   }
 
   #takeSubnets(network: Network, defaults: DefaultPools, reserved: IpSubnet[]) {
-    return wantedConfigs(network).map(({ family, config }) => {
+    return desiredConfigs(network).map(({ family, config }) => {
       const subnet = this.#takeSubnet(network, config, family, defaults, reserved)
       const range = parseIpSubnet(config.IPRange ?? '')
       const pool = new AddressPool(subnet, range)
@@ -202,10 +202,10 @@ export class NetworkSpaces {
     defaults: DefaultPools,
     reserved: IpSubnet[],
   ): IpSubnet {
-    const wanted = parseIpSubnet(config.Subnet ?? '')
-    if (wanted === undefined || wanted.base === 0n) {
+    const desired = parseIpSubnet(config.Subnet ?? '')
+    if (desired === undefined || desired.base === 0n) {
       const { pools, prefixLength } = defaults[family]
-      const subnet = this.#subnets.next(pools, wanted?.prefixLength ?? prefixLength)
+      const subnet = this.#subnets.next(pools, desired?.prefixLength ?? prefixLength)
       if (subnet === undefined)
         throw new AllocationError(
           `network ${network.spec.Name}: could not find an available, non-overlapping IPv${family} address ` +
@@ -215,14 +215,14 @@ export class NetworkSpaces {
       reserved.push(subnet)
       return subnet
     }
-    const used = parseIpSubnet(config.IPRange ?? '') ?? wanted
+    const used = parseIpSubnet(config.IPRange ?? '') ?? desired
     if (!this.#subnets.take(used))
       throw new AllocationError(
         `network ${network.spec.Name}: Pool overlaps with other one on this address space`,
         network.id,
       )
     reserved.push(used)
-    return wanted
+    return desired
   }
 
   #takeVxlanIds(network: Network): readonly number[] {
@@ -247,15 +247,15 @@ function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullab
 }
 
 /** The subnets that a network needs, IPv4 first: those of the spec, and one of each family that has none there. */
-function wantedConfigs({ spec }: Network) {
+function desiredConfigs({ spec }: Network) {
   const given = (spec.IPAM?.Config ?? []).map((config) => ({
     family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,
     config,
   }))
   return families.flatMap((family) => {
     const own = given.filter((one) => one.family === family)
-    const isWanted = family === 4 || spec.EnableIPv6 === true
-    return own.length === 0 && isWanted ? [{ family, config: {} }] : own
+    const isDesired = family === 4 || spec.EnableIPv6 === true
+    return own.length === 0 && isDesired ? [{ family, config: {} }] : own
   })
 }
 
@@ -278,11 +278,11 @@ function takeGiven(pools: readonly AddressPool[], address: IpAddress): string | 
 }
 
 function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPool): string {
-  const wanted = parseIp(Gateway ?? '')
-  const address = wanted ?? pool.next()
-  if (address !== undefined && (wanted === undefined || pool.take(wanted))) return formatIp(address)
+  const desired = parseIp(Gateway ?? '')
+  const address = desired ?? pool.next()
+  if (address !== undefined && (desired === undefined || pool.take(desired))) return formatIp(address)
   const reason =
-    wanted === undefined
+    desired === undefined
       ? `subnet ${formatIpSubnet(pool.subnet)} has no address left for the gateway`
       : `gateway ${Gateway} is not available`
   throw new AllocationError(`network ${network.spec.Name}: ${reason}`, network.id)

@@ -36,16 +36,16 @@ export class PortSpace {
    * Gives every ingress port of a service its number: the wanted one, else the one it has (`current`), else the next
    * free one. Frees ports that the service no longer needs. Fails as a whole.
    */
-  assign(serviceId: string, wanted: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
-    for (const port of wanted) {
+  assign(serviceId: string, desired: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
+    for (const port of desired) {
       if (!isIngress(port) || !port.PublishedPort) continue
       const owner = this.#owners.get(`${protocolOf(port)}/${port.PublishedPort}`)
       if (owner !== undefined && owner !== serviceId) return { takenBy: owner, port: port.PublishedPort }
     }
-    const kept = wanted.length === current.length ? current : []
+    const kept = desired.length === current.length ? current : []
     const had = this.#heldBy.get(serviceId) ?? []
     this.free(serviceId)
-    const ports = this.#numbered(serviceId, wanted, kept)
+    const ports = this.#numbered(serviceId, desired, kept)
     if (ports !== undefined) return { ports }
     this.free(serviceId)
     for (const { protocol, number } of had) this.#take(serviceId, protocol, number)
@@ -63,17 +63,17 @@ export class PortSpace {
 
   #numbered(
     serviceId: string,
-    wanted: readonly PortConfig[],
+    desired: readonly PortConfig[],
     current: readonly PortConfig[],
   ): readonly PortConfig[] | undefined {
-    this.restore(serviceId, wanted)
-    const sticky = wanted.map((port) => {
+    this.restore(serviceId, desired)
+    const sticky = desired.map((port) => {
       if (!isIngress(port) || port.PublishedPort) return port.PublishedPort
       const before = current.find((candidate) => isSamePort(candidate, port))?.PublishedPort ?? 0
       return before !== 0 && this.#take(serviceId, protocolOf(port), before) ? before : undefined
     })
     const ports: PortConfig[] = []
-    for (const [at, port] of wanted.entries()) {
+    for (const [at, port] of desired.entries()) {
       if (!isIngress(port)) {
         ports.push(port)
         continue

@@ -36,9 +36,9 @@ interface NextRoot {
  * Behaviour: moby/swarmkit ca/server.go, filterExternalCAURLS.
  */
 export function externalCaUrls(config: CAConfig | undefined, currentPem: string, certPem: string): string[] {
-  const wanted = normalizePem(certPem)
+  const requested = normalizePem(certPem)
   return (config?.ExternalCAs ?? []).flatMap(({ CACert: own = '', URL: url }) =>
-    url !== undefined && normalizePem(own === '' ? currentPem : own) === wanted ? [url] : [],
+    url !== undefined && normalizePem(own === '' ? currentPem : own) === requested ? [url] : [],
   )
 }
 

@@ -12,7 +12,7 @@ import { followsData } from '../../store/stickiness.js'
 import type { Commit, Store } from '../../store/store.js'
 import type { Tx } from '../../store/transaction.js'
 import { planGlobalSlot, type GlobalPlan } from './global/plan.js'
-import { Marks, type SlotRef } from './marks.js'
+import { DirtySet, type SlotRef } from './dirty-set.js'
 import { isInvalidNode } from './node.js'
 import { planReplicated } from './replicated/plan.js'
 import { isDue, planSlot, waitsToLeave, type SlotView } from './restart/plan-slot.js'
@@ -52,7 +52,7 @@ class ServiceLoop implements Loop {
   readonly #fitsInsteadOf: PlacementCheck
   readonly #timers: KeyedTimers
   readonly #rollouts = new Map<string, Rollout>()
-  readonly #marks: Marks
+  readonly #marks: DirtySet
   #slots: { readonly tasks: readonly Task[]; readonly bySlot: ReturnType<typeof groupBySlot> } | undefined
   /** Tasks that were there at the start and have yet to be looked at. */
   #unscanned: readonly Task[] = []
@@ -63,7 +63,7 @@ class ServiceLoop implements Loop {
     this.#wake = wake
     this.#fitsInsteadOf = fitsInsteadOf
     this.#timers = new KeyedTimers(env, store.clock)
-    this.#marks = new Marks(store.view, this.#rollouts)
+    this.#marks = new DirtySet(store.view, this.#rollouts)
   }
 
   start(view: View): void {

@@ -49,7 +49,7 @@ export async function explainTask(
     count,
     signal,
   )
-  const wanted = requirementsOf(task, facts)
+  const requirements = requirementsOf(task, facts)
   const nameOf = (taskId: string) => taskNameIn(view, taskId)
   const stickiness = stickinessOf(view, task)
   const homes = stickiness === 'off' ? [] : homesOf(view, task)
@@ -65,12 +65,12 @@ export async function explainTask(
   await inSlices(
     env,
     isBound(task, service) ? [...nodes.nodes()].filter(({ node }) => node.id === task.nodeId) : nodes.nodes(),
-    (state) => verdicts.push(withData(verdictOf(state, wanted, nameOf))),
+    (state) => verdicts.push(withData(verdictOf(state, requirements, nameOf))),
     signal,
   )
   return {
     summary: summaryOf(task, view, env.nowMs()),
-    strategy: wanted.strategy ?? 'swarm',
+    strategy: requirements.strategy ?? 'swarm',
     localData: homes.flatMap(requiredCopies).map((copy) => locationText(view, copy)),
     dataLeftBehind: dataLeftBy(view, task.serviceAnnotations.name).filter(
       ({ replica }) => replica === userOf(task),

@@ -6,10 +6,10 @@ import type { Requirements } from './requirements.js'
 export type FilterCounts = ReadonlyMap<Filter, number>
 
 /** Counts every node once, under the first filter that it fails. Nodes that fit are not counted. */
-export function countFilters(nodes: Iterable<NodeInfo>, wanted: Requirements): FilterCounts {
+export function countFilters(nodes: Iterable<NodeInfo>, requirements: Requirements): FilterCounts {
   const counts = new Map<Filter, number>()
   for (const state of nodes) {
-    const filter = failingFilter(state, wanted)
+    const filter = failingFilter(state, requirements)
     if (filter !== undefined) counts.set(filter, (counts.get(filter) ?? 0) + 1)
   }
   return counts

@@ -31,13 +31,13 @@ export function stoppingOn(view: View, nodeId: string): readonly Task[] {
  */
 export function fitsWithout(view: View, task: Task, nodeId: string, others: readonly Task[]): boolean {
   const facts = new ClusterFacts(view)
-  const wanted = requirementsOf(task, facts)
+  const requirements = requirementsOf(task, facts)
   const gone = new Set(others.map(({ id }) => id))
   const stays = ({ id }: Task) => !gone.has(id)
   const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
 
   // Affinity asks whether a service runs anywhere, so one task of each is enough.
-  const partners = wanted.affinity
+  const partners = requirements.affinity
     .flatMap(({ services }) => [...services])
     .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])
   const volumeUsers = view.volumes.list().flatMap(({ id }) => view.tasks.by('volume', id))
@@ -53,7 +53,7 @@ export function fitsWithout(view: View, task: Task, nodeId: string, others: read
   for (const other of volumeUsers.filter(stays)) facts.volumes.setTask(other)
 
   const state = nodes.get(nodeId)
-  return state !== undefined && failingFilter(state, wanted) === undefined
+  return state !== undefined && failingFilter(state, requirements) === undefined
 }
 
 function belongsElsewhere(view: View, task: Task, nodeId: string): boolean {

@@ -30,16 +30,16 @@ export function genericCount(pool: GenericPool, kind: string): number {
 }
 
 /**
- * Takes `wanted` out of `pool`: numbers from numbers, the first names from names.
+ * Takes `requirements` out of `pool`: numbers from numbers, the first names from names.
  * @returns what was taken, as a task carries it; undefined when something is short.
  * Behaviour: moby/swarmkit api/genericresource/resource_management.go.
  */
 export function claimGenerics(
   pool: GenericPool,
-  wanted: ReadonlyMap<string, number>,
+  requirements: ReadonlyMap<string, number>,
 ): readonly GenericResource[] | undefined {
   const claimed: GenericResource[] = []
-  for (const [kind, count] of wanted) {
+  for (const [kind, count] of requirements) {
     if (genericCount(pool, kind) < count) return undefined
     const left = pool.get(kind) ?? 0
     if (typeof left === 'number') claimed.push({ DiscreteResourceSpec: { Kind: kind, Value: count } })

@@ -31,7 +31,7 @@ export class GroupPlan {
   constructor(
     nodes: NodeSet,
     classes: NodeClasses,
-    wanted: Requirements,
+    requirements: Requirements,
     failures: ReadonlyMap<string, number>,
     seed: string,
   ) {
@@ -41,10 +41,10 @@ export class GroupPlan {
       const state = nodes.get(nodeId)
       if (state !== undefined) failing.set(state, count)
     }
-    const { serviceId } = wanted
+    const { serviceId } = requirements
     const activeOf = (state: NodeInfo) => (serviceId === undefined ? 0 : state.activeOf(serviceId))
-    this.#view = { wanted, activeOf, failures: failing, seed }
-    this.#growTree(classes.get(wanted))
+    this.#view = { requirements, activeOf, failures: failing, seed }
+    this.#growTree(classes.get(requirements))
     this.#version = nodes.version
   }
 
@@ -66,14 +66,14 @@ export class GroupPlan {
   }
 
   #growTree(nodeClass: NodeClass): void {
-    const { wanted, failures } = this.#view
-    const active = () => this.#nodes.activeByNode(wanted.serviceId)
+    const { requirements, failures } = this.#view
+    const active = () => this.#nodes.activeByNode(requirements.serviceId)
     const others = byLeaf(nodeClass, () => [...active().keys(), ...failures.keys()])
     for (const leaf of nodeClass.leaves()) {
       const ranking = rankingOf(leaf, this.#view, () => others().get(leaf) ?? [])
       branchAt(this.#root, leaf.path, 0).leaf = { place: (count) => this.#placeOnLeaf(ranking, count) }
     }
-    if (wanted.spreadOver.length === 0) return
+    if (requirements.spreadOver.length === 0) return
     for (const [state, count] of active()) branchAt(this.#root, nodeClass.pathOf(state), count)
   }
 
@@ -82,9 +82,9 @@ export class GroupPlan {
       const state = ranking.next()
       const task = this.#queue.at(-1)
       if (state === undefined || task === undefined) return placed
-      const generics = claimGenerics(state.freeGenerics, this.#view.wanted.generics) ?? []
+      const generics = claimGenerics(state.freeGenerics, this.#view.requirements.generics) ?? []
       this.#queue.pop()
-      const { mounts, volumes: all } = this.#view.wanted
+      const { mounts, volumes: all } = this.#view.requirements
       const volumes = mounts.length === 0 ? noVolumes : (all.claim(task, mounts, state.node) ?? noVolumes)
       this.#placements.push({ task, nodeId: state.node.id, generics, volumes })
       this.#nodes.assume(task, state.node.id, generics)

@@ -39,7 +39,7 @@ export class Leaf {
   }
 }
 
-interface Filed {
+interface NodeClassKey {
   readonly eligibility: number
   readonly leaf: Leaf | undefined
   readonly fullness: number
@@ -52,16 +52,16 @@ interface Filed {
  */
 export class NodeClass {
   readonly #nodes: NodeSet
-  readonly #wanted: Requirements
+  readonly #requirements: Requirements
   readonly #byShare: boolean
-  readonly #filed = new Map<NodeInfo, Filed>()
+  readonly #filed = new Map<NodeInfo, NodeClassKey>()
   readonly #leaves = new Map<string, Leaf>()
   #position = -1
 
-  constructor(nodes: NodeSet, wanted: Requirements) {
+  constructor(nodes: NodeSet, requirements: Requirements) {
     this.#nodes = nodes
-    this.#wanted = wanted
-    this.#byShare = ordersByShare(wanted.strategy)
+    this.#requirements = requirements
+    this.#byShare = ordersByShare(requirements.strategy)
   }
 
   /** All leaves, sorted by path. */
@@ -76,7 +76,7 @@ export class NodeClass {
 
   /** Values of the labels to spread over; absent ones are empty. */
   pathOf(state: NodeInfo): readonly string[] {
-    return branchPath(this.#wanted, state.node)
+    return branchPath(this.#requirements, state.node)
   }
 
   sync(): void {
@@ -110,7 +110,7 @@ export class NodeClass {
       this.#filed.delete(state)
       return
     }
-    const leaf = suits(state, this.#wanted) ? this.#leafAt(this.pathOf(state)) : undefined
+    const leaf = suits(state, this.#requirements) ? this.#leafAt(this.pathOf(state)) : undefined
     leaf?.file(state, fullness)
     this.#filed.set(state, { eligibility: state.eligibility, leaf, fullness })
   }
@@ -132,10 +132,14 @@ export class NodeClasses {
     this.#nodes = nodes
   }
 
-  /** The class for `wanted`, up to date. */
-  get(wanted: Requirements): NodeClass {
-    const key = [nodeKey(wanted), ordersByShare(wanted.strategy), ...wanted.spreadOver].join('\0')
-    const nodeClass = this.#classes.get(key) ?? new NodeClass(this.#nodes, wanted)
+  /** The class for `requirements`, up to date. */
+  get(requirements: Requirements): NodeClass {
+    const key = [
+      nodeKey(requirements),
+      ordersByShare(requirements.strategy),
+      ...requirements.spreadOver,
+    ].join('\0')
+    const nodeClass = this.#classes.get(key) ?? new NodeClass(this.#nodes, requirements)
     this.#classes.delete(key)
     this.#classes.set(key, nodeClass)
     const [oldest] = this.#classes.keys()

@@ -70,7 +70,7 @@ export class Planner {
   #triedAllAt: number | undefined
   #turn: { readonly group: Group; readonly plan: GroupPlan; left: number } | undefined
   /** For the new tasks of a service, which come one after the other. */
-  #newest: { readonly key: string; readonly wanted: Requirements; readonly plan: GroupPlan } | undefined
+  #newest: { readonly key: string; readonly requirements: Requirements; readonly plan: GroupPlan } | undefined
 
   constructor(facts: ClusterFacts) {
     this.#facts = facts
@@ -157,11 +157,11 @@ export class Planner {
   }
 
   #placeOne(task: Task, nowMs: number): Decision {
-    const { wanted, plan } = this.#planForNew(task, nowMs)
-    const reason = this.#knownReason(wanted)
+    const { requirements, plan } = this.#planForNew(task, nowMs)
+    const reason = this.#knownReason(requirements)
     const [placement] = reason === undefined ? plan.place([task]) : []
     if (placement !== undefined) return assignmentOf(placement)
-    return { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(wanted) }
+    return { kind: 'explain', taskId: task.id, reason: reason ?? this.#findReason(requirements) }
   }
 
   /**
@@ -227,15 +227,15 @@ export class Planner {
   }
 
   #decideByData(task: Task, nowMs: number): Decision | undefined {
-    const wanted = requirementsOf(task, this.#facts)
-    for (const { services } of wanted.affinity) this.nodes.lookOutFor(services)
+    const requirements = requirementsOf(task, this.#facts)
+    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
     const placed = (key: string) => this.#dataTasks.placed(key)
-    const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, wanted, placed })
+    const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, requirements, placed })
     if (choice.kind === 'wait') return { kind: 'explain', taskId: task.id, reason: choice.reason }
     if (choice.kind === 'node')
       return this.#confirm({ task, triedAt: undefined, reason: undefined }, choice.nodeId)
     if (choice.constraints.length > 0) {
-      const forGroup = { ...wanted, constraints: [...wanted.constraints, ...choice.constraints] }
+      const forGroup = { ...requirements, constraints: [...requirements.constraints, ...choice.constraints] }
       const [placement] = this.#newPlan(task, forGroup, nowMs).place([task])
       if (placement !== undefined) return assignmentOf(placement)
     }
@@ -258,19 +258,19 @@ export class Planner {
 
   #confirm(entry: Preassigned, nodeId = entry.task.nodeId ?? ''): Decision | undefined {
     const { task } = entry
-    const wanted = requirementsOf(task, this.#facts)
-    for (const { services } of wanted.affinity) this.nodes.lookOutFor(services)
+    const requirements = requirementsOf(task, this.#facts)
+    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
     const state = this.nodes.get(nodeId)
-    const filter = state === undefined ? undefined : failingFilter(state, wanted)
+    const filter = state === undefined ? undefined : failingFilter(state, requirements)
     if (state === undefined || filter !== undefined) {
       const counts = new Map(filter === undefined ? [] : [[filter, 1] as const])
       const reason = state === undefined ? `node ${nodeId} not found` : explain(counts)
       entry.reason = reason
       return task.status.err === reason ? undefined : { kind: 'explain', taskId: task.id, reason }
     }
-    const generics = claimGenerics(state.freeGenerics, wanted.generics) ?? []
+    const generics = claimGenerics(state.freeGenerics, requirements.generics) ?? []
     this.nodes.assume(task, nodeId, generics)
-    const volumes = wanted.volumes.claim(task, wanted.mounts, state.node) ?? []
+    const volumes = requirements.volumes.claim(task, requirements.mounts, state.node) ?? []
     return {
       kind: 'assign',
       taskId: task.id,
@@ -311,34 +311,34 @@ export class Planner {
     const tasks = firstTasks(group, decisionsPerStep)
     const [first] = tasks
     if (first === undefined) return []
-    const wanted = requirementsOf(first, this.#facts)
-    const reason = this.#knownReason(wanted)
+    const requirements = requirementsOf(first, this.#facts)
+    const reason = this.#knownReason(requirements)
     if (reason !== undefined) {
       this.#giveUp(group, reason, nowMs)
       return []
     }
-    const placements = this.#planFor(group, first, wanted, nowMs).place(tasks)
+    const placements = this.#planFor(group, first, requirements, nowMs).place(tasks)
     for (const { task } of placements) this.#queue.delete(task.id)
     if (this.#turn !== undefined) this.#turn.left -= placements.length
-    if (placements.length < tasks.length) this.#giveUp(group, this.#findReason(wanted), nowMs)
+    if (placements.length < tasks.length) this.#giveUp(group, this.#findReason(requirements), nowMs)
     return placements.map(assignmentOf)
   }
 
   #planForNew(task: Task, nowMs: number) {
     const key = groupKey(task)
     if (this.#newest?.key === key && this.#newest.plan.isCurrent) return this.#newest
-    const wanted = requirementsOf(task, this.#facts)
-    return (this.#newest = { key, wanted, plan: this.#newPlan(task, wanted, nowMs) })
+    const requirements = requirementsOf(task, this.#facts)
+    return (this.#newest = { key, requirements, plan: this.#newPlan(task, requirements, nowMs) })
   }
 
-  #newPlan(task: Task, wanted: Requirements, nowMs: number): GroupPlan {
+  #newPlan(task: Task, requirements: Requirements, nowMs: number): GroupPlan {
     const failures = this.#failures.of(failureKey(task), nowMs)
-    return new GroupPlan(this.nodes, this.#classes, wanted, failures, task.id)
+    return new GroupPlan(this.nodes, this.#classes, requirements, failures, task.id)
   }
 
-  #planFor(group: Group, first: Task, wanted: Requirements, nowMs: number): GroupPlan {
+  #planFor(group: Group, first: Task, requirements: Requirements, nowMs: number): GroupPlan {
     if (this.#turn?.group === group && this.#turn.plan.isCurrent) return this.#turn.plan
-    const plan = this.#newPlan(first, wanted, nowMs)
+    const plan = this.#newPlan(first, requirements, nowMs)
     this.#turn = { group, plan, left: this.#turn?.group === group ? this.#turn.left : tasksPerTurn }
     return plan
   }
@@ -371,19 +371,19 @@ export class Planner {
     return undefined
   }
 
-  #findReason(wanted: Requirements): string {
-    for (const { services } of wanted.affinity) this.nodes.lookOutFor(services)
-    const reason = noSuitableNode(countFilters(this.nodes.nodes(), wanted))
+  #findReason(requirements: Requirements): string {
+    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
+    const reason = noSuitableNode(countFilters(this.nodes.nodes(), requirements))
     if (this.#infeasibleAt !== this.nodes.improvements) this.#infeasible.clear()
     this.#infeasibleAt = this.nodes.improvements
-    this.#infeasible.set(filterKey(wanted), reason)
+    this.#infeasible.set(filterKey(requirements), reason)
     return reason
   }
 
   /** Why nothing was found for the same requirements before. Placements since can only have made it worse. */
-  #knownReason(wanted: Requirements): string | undefined {
+  #knownReason(requirements: Requirements): string | undefined {
     return this.#infeasibleAt === this.nodes.improvements
-      ? this.#infeasible.get(filterKey(wanted))
+      ? this.#infeasible.get(filterKey(requirements))
       : undefined
   }
 }

@@ -29,7 +29,7 @@ export class RandomRanking implements Ranking {
       while (pool.length > 0) {
         const at = this.#draw(pool.length)
         const state = pool[at]
-        if (state !== undefined && hasRoom(state, this.#view.wanted)) return state
+        if (state !== undefined && hasRoom(state, this.#view.requirements)) return state
         // It will not fit later either.
         const last = pool.pop()
         if (last !== undefined && at < pool.length) pool[at] = last

@@ -8,7 +8,7 @@ import { ordersByShare, type Requirements } from './requirements.js'
 
 /** Input for the ranking of nodes for one group of tasks. */
 export interface RankingView {
-  readonly wanted: Requirements
+  readonly requirements: Requirements
   /** Tasks of the service that are meant to run on a node, now. */
   activeOf(state: NodeInfo): number
   /** Nodes with many failures of late, and how many. */
@@ -27,8 +27,8 @@ export interface Ranking {
 
 /** @param others the leaf's nodes that have a task of the service, or failures. */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
-  const { strategy } = view.wanted
-  if (hasWishes(view.wanted)) {
+  const { strategy } = view.requirements
+  if (hasWishes(view.requirements)) {
     return new LeafRanking(view, noNodes, () => [...leaf.nodes()])
   }
   if (strategy === 'random') return new RandomRanking(leaf, view)
@@ -75,36 +75,36 @@ class LeafRanking implements Ranking {
       const rest = new Set([...this.#others(), ...this.#used])
       this.#heap = new Heap(
         Array.from(rest, (other) => this.#rank(other)),
-        this.#view.wanted.strategy === 'binpack' ? fullerFirst : emptierFirst,
+        this.#view.requirements.strategy === 'binpack' ? fullerFirst : emptierFirst,
       )
     }
     for (let ranked = this.#heap.pop(); ranked !== undefined; ranked = this.#heap.pop()) {
-      if (hasRoom(ranked.state, this.#view.wanted)) return ranked.state
+      if (hasRoom(ranked.state, this.#view.requirements)) return ranked.state
     }
     return undefined
   }
 
   used(state: NodeInfo): void {
     if (this.#heap !== undefined) this.#heap.push(this.#rank(state))
-    else if (this.#view.wanted.strategy === 'binpack') this.#filling = state
+    else if (this.#view.requirements.strategy === 'binpack') this.#filling = state
     else this.#used.push(state)
   }
 
   #nextFresh(): NodeInfo | undefined {
-    const { wanted } = this.#view
-    if (this.#filling !== undefined && hasRoom(this.#filling, wanted)) return this.#filling
+    const { requirements } = this.#view
+    if (this.#filling !== undefined && hasRoom(this.#filling, requirements)) return this.#filling
     const { value } = this.#fresh.next() as IteratorResult<NodeInfo, undefined>
     return value
   }
 
   #rank(state: NodeInfo): Ranked {
-    const { wanted, failures } = this.#view
+    const { requirements, failures } = this.#view
     return {
       state,
       failures: failures.get(state) ?? 0,
-      wishes: hasWishes(wanted) ? wishesMet(state, wanted) : 0,
+      wishes: hasWishes(requirements) ? wishesMet(state, requirements) : 0,
       activeOfService: this.#view.activeOf(state),
-      fullness: ordersByShare(wanted.strategy) ? state.reservedShare : state.active,
+      fullness: ordersByShare(requirements.strategy) ? state.reservedShare : state.active,
     }
   }
 }
@@ -113,11 +113,11 @@ const noNodes: readonly NodeInfo[] = []
 
 /** To pack, a task of the service makes a node no worse, so that only failures keep it from being fresh. */
 function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
-  const packs = view.wanted.strategy === 'binpack'
+  const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
     for (const state of bucket ?? []) {
       if ((!packs && view.activeOf(state) > 0) || view.failures.has(state)) continue
-      if (hasRoom(state, view.wanted)) yield state
+      if (hasRoom(state, view.requirements)) yield state
     }
   }
 }
@@ -127,9 +127,9 @@ function hasWishes({ preferredAffinity, preferredAntiAffinity }: Requirements): 
 }
 
 /** Preferred affinities that a node meets, minus preferred anti-affinities that it does not. */
-export function wishesMet(state: NodeInfo, wanted: Requirements): number {
-  const { preferredAffinity, preferredAntiAffinity } = wanted
-  const met = preferredAffinity.filter((target) => meetsAffinity(state, target, wanted)).length
+export function wishesMet(state: NodeInfo, requirements: Requirements): number {
+  const { preferredAffinity, preferredAntiAffinity } = requirements
+  const met = preferredAffinity.filter((target) => meetsAffinity(state, target, requirements)).length
   return met - preferredAntiAffinity.filter(({ services }) => state.hasAnyOf(services)).length
 }
 

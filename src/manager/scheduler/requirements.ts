@@ -163,13 +163,13 @@ export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly HostModePort
 }
 
 function genericsOf(task: Task): ReadonlyMap<string, number> {
-  const wanted = new Map<string, number>()
+  const requirements = new Map<string, number>()
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of task.spec.Resources?.Reservations
     ?.GenericResources ?? []) {
     const kind = discrete?.Kind ?? named?.Kind
-    if (kind !== undefined) wanted.set(kind, (wanted.get(kind) ?? 0) + (discrete?.Value ?? 1))
+    if (kind !== undefined) requirements.set(kind, (requirements.get(kind) ?? 0) + (discrete?.Value ?? 1))
   }
-  return new Map([...wanted].sort(([a], [b]) => (a < b ? -1 : 1)))
+  return new Map([...requirements].sort(([a], [b]) => (a < b ? -1 : 1)))
 }
 
 function overlayOf(task: Task, facts: ClusterFacts): Requirements['overlay'] {

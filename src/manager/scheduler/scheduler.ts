@@ -41,8 +41,8 @@ export class Scheduler implements Loop {
   }
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
-    const isWanted = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
-    if (!isWanted || this.#unread !== undefined) return task
+    const isDesired = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
+    if (!isDesired || this.#unread !== undefined) return task
     const { waitsFor } = tx.services.get(task.serviceId ?? '') ?? {}
     if (waitsFor !== undefined) return { ...task, status: { ...task.status, err: waitsFor } }
     const decision = this.#planner.decideAtOnce({ version: 0, ...task }, this.#env.monotonicMs())

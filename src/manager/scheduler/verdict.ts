@@ -33,11 +33,11 @@ export interface NodeVerdict {
  */
 export function verdictOf(
   state: NodeInfo,
-  wanted: Requirements,
+  requirements: Requirements,
   nameOf: (taskId: string) => string,
 ): NodeVerdict {
-  const reasons = failingFilters(state, wanted).flatMap((filter) =>
-    filter.explain(state, wanted, nameOf).map((text) => ({ filter: filter.name, text })),
+  const reasons = failingFilters(state, requirements).flatMap((filter) =>
+    filter.explain(state, requirements, nameOf).map((text) => ({ filter: filter.name, text })),
   )
   return {
     nodeId: state.node.id,
@@ -48,7 +48,7 @@ export function verdictOf(
     memoryBytes: useOf(state.memoryBytes),
     genericResources: genericUse(state),
     activeTasks: state.active,
-    activeTasksOfService: wanted.serviceId === undefined ? 0 : state.activeOf(wanted.serviceId),
+    activeTasksOfService: requirements.serviceId === undefined ? 0 : state.activeOf(requirements.serviceId),
   }
 }
 

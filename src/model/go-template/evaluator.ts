@@ -261,9 +261,9 @@ class Evaluator {
     this.#step()
     this.#node = operand
     const { name } = operand
-    const wanted = this.#functions[name]
-    if (wanted === undefined) throw this.#error(`${goQuote(name)} is not a defined function`)
-    const { parameters, rest, call } = wanted
+    const desired = this.#functions[name]
+    if (desired === undefined) throw this.#error(`${goQuote(name)} is not a defined function`)
+    const { parameters, rest, call } = desired
     const count = others.length + piped.length
     if (rest !== undefined && count < parameters.length)
       throw this.#error(

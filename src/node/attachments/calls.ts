@@ -69,7 +69,7 @@ export function attachmentClient(call: (name: string, args: unknown) => Promise<
 type Answer = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
 
 /** The leader's answers. A node speaks for its own containers only. */
-export const attachmentAnswers: Readonly<Record<string, Answer>> = {
+export const attachmentResponses: Readonly<Record<string, Answer>> = {
   [findCall]: checked(FindSchema, ({ attachments }, _nodeId, { network }) =>
     Promise.resolve(attachments.find(network)),
   ),
@@ -94,7 +94,7 @@ function checked<S extends TSchema>(
 ): Answer {
   const shape = new Shape(schema)
   return (manager, nodeId, args) => {
-    if (!shape.fits(args)) throw clusterError('InvalidArgument', 'malformed request about an attachment')
+    if (!shape.validate(args)) throw clusterError('InvalidArgument', 'malformed request about an attachment')
     return answer(manager, nodeId, args)
   }
 }

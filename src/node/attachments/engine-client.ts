@@ -3,11 +3,11 @@ import {
   containersShape,
   eventShape,
   networksShape,
-  readAnswer,
+  readResponse,
   type ContainerInspect,
   type ContainerSummary,
   type NetworkSummary,
-} from '../../worker/engine/answers.js'
+} from '../../worker/engine/responses.js'
 import { readLines } from '../../worker/engine/docker/multiplexed.js'
 import type { EngineRequest, HostEngine } from '../../worker/engine/interface.js'
 import type { EndpointSettings, NetworkCreateBody } from '../../worker/engine/types.js'
@@ -44,7 +44,7 @@ export class EngineClient {
     if (ref === '') return undefined
     const path = `/containers/${encodeURIComponent(ref)}/json`
     try {
-      return readAnswer(containerShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
+      return readResponse(containerShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
     } catch (error) {
       if (hasCode(error, 'NotFound')) return undefined
       throw error
@@ -53,11 +53,15 @@ export class EngineClient {
 
   async containers(): Promise<readonly ContainerSummary[]> {
     const path = '/containers/json?all=1'
-    return readAnswer(containersShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
+    return readResponse(containersShape, `GET ${path}`, await this.#call({ method: 'GET', path }))
   }
 
   async networks(): Promise<readonly NetworkSummary[]> {
-    return readAnswer(networksShape, 'GET /networks', await this.#call({ method: 'GET', path: '/networks' }))
+    return readResponse(
+      networksShape,
+      'GET /networks',
+      await this.#call({ method: 'GET', path: '/networks' }),
+    )
   }
 
   async createNetwork(body: NetworkCreateBody): Promise<void> {
@@ -95,7 +99,7 @@ export class EngineClient {
       throw new SwarmError('Unknown', `the engine refused to send its events: status ${status}`)
     onOpen()
     for await (const line of readLines(body)) {
-      const { Action, Actor } = readAnswer(eventShape, 'GET /events', line)
+      const { Action, Actor } = readResponse(eventShape, 'GET /events', line)
       const containerId = Action === 'disconnect' ? Actor?.Attributes?.['container'] : Actor?.ID
       const isStandaloneStart = Action === 'start' && Actor?.Attributes?.[taskIdLabel] === undefined
       if (containerId !== undefined) yield { containerId, isStandaloneStart }

@@ -1,5 +1,5 @@
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
-import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../worker/engine/answers.js'
+import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../worker/engine/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { taskIdLabel } from '../../worker/executor/container-config.js'

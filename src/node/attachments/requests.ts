@@ -1,6 +1,6 @@
 import Type, { type TSchema } from 'typebox'
 import { linksOption, macOption } from '../../worker/dataplane/attach/index.js'
-import { EndpointSchema, PortBindingsSchema } from '../../worker/engine/answers.js'
+import { EndpointSchema, PortBindingsSchema } from '../../worker/engine/responses.js'
 import type { EndpointSettings } from '../../worker/engine/types.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
@@ -89,7 +89,7 @@ function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Sp
   if (json === undefined) return undefined
   try {
     const value: unknown = JSON.parse(json)
-    return shape.fits(value) ? value : undefined
+    return shape.validate(value) ? value : undefined
   } catch {
     return undefined
   }

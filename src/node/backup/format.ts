@@ -152,14 +152,14 @@ function parseManifest(bytes: Buffer): BackupManifest {
 }
 
 function checkSums(actual: ReadonlyMap<string, string>, text: string): void {
-  const wanted = new Map(
+  const desired = new Map(
     text
       .split('\n')
       .filter((line) => line !== '')
       .map((line): [string, string] => [line.slice(66), line.slice(0, 64)]),
   )
-  for (const name of new Set([...actual.keys(), ...wanted.keys()])) {
-    if (actual.get(name) !== wanted.get(name)) throw invalid(`its ${name} is damaged`)
+  for (const name of new Set([...actual.keys(), ...desired.keys()])) {
+    if (actual.get(name) !== desired.get(name)) throw invalid(`its ${name} is damaged`)
   }
 }
 

@@ -35,7 +35,7 @@ const OriginSchema = Type.Object({
   remoteAddress: Type.String(),
 })
 
-const AnswerSchema = Type.Object({
+const ResponseSchema = Type.Object({
   result: Type.Optional(Type.Unknown()),
   code: Type.Optional(Type.String()),
   message: Type.Optional(Type.String()),
@@ -50,12 +50,12 @@ export interface CallOptions {
   /** Looks at the other end when the handshake is over; what it throws ends the call. */
   readonly verify?: (socket: TLSSocket) => void
   /** The longest response. Set it if the other end may not be a manager. */
-  readonly maxAnswerBytes?: number
+  readonly maxResponseBytes?: number
   /** Set where a manager passes on somebody's call. */
   readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'>
 }
 
-export interface CallAnswer {
+export interface CallResponse {
   readonly result: unknown
   /** This machine's address on the way to the other one. */
   readonly localAddress: string
@@ -73,8 +73,8 @@ export function callNode(
   address: HostPort,
   name: string,
   args: unknown,
-  { tls, timeoutMs = defaultTimeoutMs, agent, verify, origin, maxAnswerBytes = Infinity }: CallOptions,
-): Promise<CallAnswer> {
+  { tls, timeoutMs = defaultTimeoutMs, agent, verify, origin, maxResponseBytes = Infinity }: CallOptions,
+): Promise<CallResponse> {
   const body = Buffer.from(JSON.stringify(args ?? null))
   return new Promise((resolve, reject) => {
     const request = httpsRequest({
@@ -116,7 +116,7 @@ export function callNode(
       let length = 0
       response.on('data', (chunk: Buffer) => {
         length += chunk.length
-        if (length <= maxAnswerBytes) chunks.push(chunk)
+        if (length <= maxResponseBytes) chunks.push(chunk)
         else request.destroy(clusterError('Internal', `the answer to ${name} is too long`))
       })
       response.on('error', (error) => {
@@ -126,7 +126,7 @@ export function callNode(
       response.on('end', () => {
         cancelTimer()
         try {
-          resolve({ result: readAnswer(name, Buffer.concat(chunks)), localAddress })
+          resolve({ result: readResponse(name, Buffer.concat(chunks)), localAddress })
         } catch (error) {
           reject(error)
         }
@@ -143,7 +143,8 @@ export function encodeError(error: unknown): { readonly code: ErrorCode; readonl
 
 /** Reads the output of `encodeError`. */
 export function decodeError(value: unknown): SwarmError {
-  if (!Value.Check(AnswerSchema, value)) return clusterError('Internal', 'malformed error of another manager')
+  if (!Value.Check(ResponseSchema, value))
+    return clusterError('Internal', 'malformed error of another manager')
   return new SwarmError(knownCode(value.code ?? ''), value.message ?? '')
 }
 
@@ -159,14 +160,14 @@ export function decodeOrigin(text: string): Pick<Caller, 'identity' | 'remoteAdd
   return { identity: value.identity, remoteAddress: value.remoteAddress }
 }
 
-function readAnswer(name: string, bytes: Buffer): unknown {
+function readResponse(name: string, bytes: Buffer): unknown {
   let answer: unknown
   try {
     answer = JSON.parse(bytes.toString())
   } catch (error) {
     throw clusterError('Unimplemented', `the other node knows no call ${name}`, { cause: error })
   }
-  if (!Value.Check(AnswerSchema, answer)) throw clusterError('Internal', `malformed answer to ${name}`)
+  if (!Value.Check(ResponseSchema, answer)) throw clusterError('Internal', `malformed answer to ${name}`)
   if (answer.code === undefined) return answer.result
   throw decodeError(answer)
 }

@@ -87,7 +87,7 @@ const maxBodyWeight = 1024
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
 /** For the TLS handshake, and then for the head of a request: as long as an agent waits for a busy manager. */
-const patienceMs = 20_000
+const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
 /** A demoted manager learns of that on one of its connections, and then ends those of a manager itself. */
 const demotedGraceMs = 5000
@@ -130,8 +130,8 @@ export class ClusterServer {
     this.#rootPem = credentials.rootPem
     this.#server = createServer({
       ...serverTlsOptions(credentials),
-      handshakeTimeout: patienceMs,
-      headersTimeout: patienceMs,
+      handshakeTimeout: waitTimeoutMs,
+      headersTimeout: waitTimeoutMs,
       requestTimeout: requestTimeoutMs,
       connectionsCheckingInterval: timeoutCheckMs,
       keepAliveTimeout: keepAliveTimeoutMs,

@@ -8,9 +8,11 @@ export class Ballot {
   /** Counts an answer, the first of each member. Answers of those who are no voters do not matter. */
   count(from: MemberId, granted: boolean, voters: readonly MemberId[]): 'won' | 'lost' | 'open' {
     if (!this.#answers.has(from)) this.#answers.set(from, granted)
-    const answers = voters.map((voter) => this.#answers.get(voter))
+    const responses = voters.map((voter) => this.#answers.get(voter))
     const quorum = quorumOf(voters.length)
-    if (answers.filter((answer) => answer === true).length >= quorum) return 'won'
-    return answers.filter((answer) => answer === false).length > voters.length - quorum ? 'lost' : 'open'
+    if (responses.filter((response) => response === true).length >= quorum) return 'won'
+    return responses.filter((response) => response === false).length > voters.length - quorum
+      ? 'lost'
+      : 'open'
   }
 }

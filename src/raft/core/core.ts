@@ -64,7 +64,7 @@ export class RaftCore {
       maxMessageBytes: options.maxMessageBytes ?? 1024 * 1024,
       maxInflightMessages: options.maxInflightMessages ?? 64,
       maxInflightBytes: options.maxInflightBytes ?? 8 * 1024 * 1024,
-      patienceTicks: options.electionTicks ?? 10,
+      timeoutTicks: options.electionTicks ?? 10,
     }
     this.#log = new RaftLog(snapshot, entries, hardState.commit, appliedIndex)
     this.#members = new MembershipHistory(snapshot)
@@ -231,8 +231,8 @@ export class RaftCore {
     this.check(message)
     if (message.term > this.#term && !this.#onHigherTerm(message)) return
     if (message.term < this.#term) {
-      const answer = answerToPast(message)
-      if (answer !== undefined) this.#send(message.from, answer)
+      const response = answerToPast(message)
+      if (response !== undefined) this.#send(message.from, response)
       return
     }
     this.#handle(message)

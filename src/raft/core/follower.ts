@@ -2,13 +2,13 @@ import type { RaftLog } from './log.js'
 import type { MessageBody, MessageOf } from './types.js'
 
 /** A follower's answer to an append, and its new commit index. */
-export interface AppendAnswer {
+export interface AppendResponse {
   readonly reply: Extract<MessageBody, { type: 'appendReply' }>
   readonly commit: number
 }
 
 /** Takes a leader's entries into the log, if they fit. @throws {InvariantError} if they replace committed ones. */
-export function answerAppend(log: RaftLog, message: MessageOf<'append'>): AppendAnswer {
+export function answerAppend(log: RaftLog, message: MessageOf<'append'>): AppendResponse {
   const { prevIndex, prevTerm, entries } = message
   const { committed } = log
   if (prevIndex < committed) {

@@ -23,7 +23,7 @@ import {
 } from './types.js'
 
 /** Ticks within which a living member answers a new leader. */
-const firstAnswerTicks = 3
+const firstResponseTicks = 3
 
 const empty = new Uint8Array(0)
 
@@ -82,7 +82,7 @@ export class Leader {
   onMembership(): void {
     const { members, id, log, limits } = this.#ctx
     // The former leader may be dead: what it has is waited for only a little, until it says something.
-    const silentTicks = Math.max(0, limits.patienceTicks - firstAnswerTicks)
+    const silentTicks = Math.max(0, limits.timeoutTicks - firstResponseTicks)
     const known = new Map(this.#progress)
     this.#progress.clear()
     this.#witnessId = findWitness(members.current)?.id

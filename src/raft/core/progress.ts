@@ -6,7 +6,7 @@ export interface FlowLimits {
   readonly maxInflightMessages: number
   readonly maxInflightBytes: number
   /** After so many silent ticks a follower counts as gone. */
-  readonly patienceTicks: number
+  readonly timeoutTicks: number
 }
 
 /**
@@ -91,7 +91,7 @@ export class Progress {
 
   /** Heard from lately. */
   get isActive(): boolean {
-    return this.#silentTicks <= this.#limits.patienceTicks
+    return this.#silentTicks <= this.#limits.timeoutTicks
   }
 
   /** Messages to it may be lost. */
@@ -111,7 +111,7 @@ export class Progress {
    */
   keepsUp(lastIndex: number): boolean {
     if (this.#isLost || this.#state === 'snapshot' || !this.isActive) return false
-    if (this.#stalledTicks > 2 * this.#limits.patienceTicks) return false
+    if (this.#stalledTicks > 2 * this.#limits.timeoutTicks) return false
     return this.#match === 0 || this.#match + lagEntries >= lastIndex
   }
 

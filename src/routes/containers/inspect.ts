@@ -1,7 +1,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { RouteContext } from '../context.js'
 import { handOver } from '../engine.js'
-import { sendJson } from '../http/answer.js'
+import { sendJson } from '../http/response.js'
 import { contentOf, relay } from '../http/engine.js'
 import { containerQuery } from '../swarm-filters.js'
 import { withTaskNetworking } from './remote-task.js'

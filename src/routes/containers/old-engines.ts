@@ -1,5 +1,5 @@
 import type { FastifyRequest } from 'fastify'
-import { createdShape, readAnswer } from '../../worker/engine/answers.js'
+import { createdShape, readResponse } from '../../worker/engine/responses.js'
 import { compareApiVersions } from '../../worker/engine/docker/api-version.js'
 import type { EngineResponse, HostEngine } from '../../worker/engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'
@@ -44,7 +44,7 @@ export async function createContainer(
     },
   })
   if (made.status >= 400) return made
-  const { Id } = readAnswer(createdShape, 'POST /containers/create', made.body)
+  const { Id } = readResponse(createdShape, 'POST /containers/create', made.body)
   for (const [name, EndpointConfig] of endpoints.filter((endpoint) => endpoint !== first)) {
     const joined = await engine.call({
       method: 'POST',

@@ -55,7 +55,7 @@ export const encodeAttachedNetwork = cached((network: Network) => {
       ...unlessEmpty('Internal', spec.Internal),
       ...unlessEmpty('Attachable', spec.Attachable),
       ...unlessEmpty('Ingress', spec.Ingress),
-      ...(spec.IPAM !== undefined && { IPAMOptions: wantedIpam(spec.IPAM) }),
+      ...(spec.IPAM !== undefined && { IPAMOptions: desiredIpam(spec.IPAM) }),
       ...unlessEmpty('ConfigFrom', spec.ConfigFrom),
       Scope: 'swarm',
     },
@@ -85,7 +85,7 @@ function driverConfiguration({ spec }: Network): object {
   return isBornWith ? {} : unlessEmpty('Name', spec.Driver)
 }
 
-function wantedIpam({
+function desiredIpam({
   Driver: name,
   Options: options,
   Config: configs,
@@ -104,8 +104,8 @@ function wantedIpam({
 }
 
 /** What the managers gave a network, and of its spec what they keep nowhere else. */
-function toIpam({ spec: { IPAM: wanted = {} }, ipam }: Network) {
-  const { Driver = '', Options, Config: asked = [] } = wanted
+function toIpam({ spec: { IPAM: desired = {} }, ipam }: Network) {
+  const { Driver = '', Options, Config: asked = [] } = desired
   // The managers have not come to it yet, or each node makes the network by itself.
   if (ipam === undefined) {
     return { Driver, Options: nullIfEmpty(Options), Config: asked.length === 0 ? null : asked }

@@ -24,7 +24,7 @@ export function wantsTasks(filters: Filters): boolean {
  * Whether an event is wanted. Unknown keys mean nothing. Tasks are found by their node and service, too.
  * Behaviour: moby daemon/events/filter.go.
  */
-export function isWanted(event: SwarmEvent, filters: Filters): boolean {
+export function isDesired(event: SwarmEvent, filters: Filters): boolean {
   return (
     filters.allows('event', event.action) &&
     filters.allows('type', event.type) &&

@@ -1,4 +1,4 @@
-import { eventShape, readAnswer } from '../../worker/engine/answers.js'
+import { eventShape, readResponse } from '../../worker/engine/responses.js'
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { SwarmEvent } from '../../manager/events/event.js'
 import { engineEvents } from './engine.js'
@@ -29,7 +29,7 @@ export function taskHealth(
 }
 
 function toHealthEvent(line: string): SwarmEvent | undefined {
-  const { Action = '', Actor } = readAnswer(eventShape, 'GET /events', line)
+  const { Action = '', Actor } = readResponse(eventShape, 'GET /events', line)
   const labels = Actor?.Attributes ?? {}
   const id = labels['com.docker.swarm.task.id']
   const timeNs = /"timeNano":(\d+)/.exec(line)?.[1]

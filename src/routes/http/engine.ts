@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify'
-import type { EngineResponse, HostEngine, LatestAnswer } from '../../worker/engine/interface.js'
+import type { EngineResponse, HostEngine, LatestResponse } from '../../worker/engine/interface.js'
 import { isPassing, SwarmError } from '../../model/errors.js'
 
 /** An engine's refusal, to be handed on with its own status. */
@@ -24,7 +24,7 @@ export async function engineJson(engine: HostEngine, path: string): Promise<unkn
  * Asks the engine with a deadline. Returns the previous answer if the engine is slow, and undefined if there is none or
  * the engine is away.
  */
-export async function latestAnswer(engine: HostEngine, path: string): Promise<LatestAnswer | undefined> {
+export async function latestResponse(engine: HostEngine, path: string): Promise<LatestResponse | undefined> {
   try {
     return await engine.ask(path)
   } catch (error) {

@@ -48,14 +48,14 @@ export class Filters {
 
   /** Whether no value is given, or one of them is `value`. */
   allows(key: string, value: string): boolean {
-    const wanted = this.get(key)
-    return wanted.length === 0 || wanted.includes(value)
+    const desired = this.get(key)
+    return desired.length === 0 || desired.includes(value)
   }
 
   /** Whether no value is given, or `text` starts with one of them. */
   allowsPrefixOf(key: string, text: string): boolean {
-    const wanted = this.get(key)
-    return wanted.length === 0 || wanted.some((prefix) => text.startsWith(prefix))
+    const desired = this.get(key)
+    return desired.length === 0 || desired.some((prefix) => text.startsWith(prefix))
   }
 
   /** Whether the labels match all that the key asks for: `k` or `k=v`. */
@@ -88,9 +88,9 @@ export class Filters {
 }
 
 /** `k` asks for presence; so does `k=`, since an empty value compares with nothing. */
-export function matchesLabels(wanted: readonly string[], labels: Readonly<Record<string, string>>): boolean {
+export function matchesLabels(desired: readonly string[], labels: Readonly<Record<string, string>>): boolean {
   // Of two values with the same key one is dropped.
-  const pairs = new Map(wanted.map((text) => splitLabel(text)))
+  const pairs = new Map(desired.map((text) => splitLabel(text)))
   for (const [name, value] of pairs) {
     if (!Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
   }

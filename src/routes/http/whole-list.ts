@@ -1,5 +1,5 @@
 import type { FastifyReply } from 'fastify'
-import { assembleList, sendEncoded, sendList } from './answer.js'
+import { assembleList, sendEncoded, sendList } from './response.js'
 
 /** Longer lists are not kept: 100,000 tasks are 130 MB. They go out in slices each time. */
 const keptLength = 20_000

@@ -1,9 +1,9 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { connectBodyShape } from '../../worker/engine/answers.js'
+import { connectBodyShape } from '../../worker/engine/responses.js'
 import { SwarmError } from '../../model/errors.js'
 import type { RouteContext, WithId } from '../context.js'
 import { handOver, handOverWithBody } from '../engine.js'
-import { sendNothing } from '../http/answer.js'
+import { sendNothing } from '../http/response.js'
 import { parseForEngine, readBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
@@ -28,7 +28,7 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     const bytes = await readBody(env, request.raw, request.routeOptions.bodyLimit)
     const body = parseForEngine(bytes)
     const isConnected =
-      connectBodyShape.fits(body) &&
+      connectBodyShape.validate(body) &&
       (await swarm.attachments?.connect(body.Container, request.params.id, body.EndpointConfig ?? {}))
     return isConnected === true ? sendNothing(reply, 200) : handOverWithBody(engine, request, reply, bytes)
   }
@@ -39,7 +39,7 @@ export function connectRoutes(app: FastifyInstance, { env, backend: { engine, sw
     const body = parseForEngine(await readBody(env, request.raw, request.routeOptions.bodyLimit))
     const path = `/networks/${carrier}/disconnect`
     const call = () => engine.call({ method: 'POST', path, body })
-    const response = connectBodyShape.fits(body)
+    const response = connectBodyShape.validate(body)
       ? await swarm.attachments?.update(body.Container, call)
       : undefined
     return relay(reply, response ?? (await call()))

@@ -6,7 +6,7 @@ import type { View } from '../../store/store.js'
 import type { SwarmBackend } from '../backend.js'
 import type { RouteContext } from '../context.js'
 import { gateNetworkSpec } from '../decode/gates.js'
-import { sendJson } from '../http/answer.js'
+import { sendJson } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
 import { viewIfManager } from '../view-if-manager.js'
@@ -52,11 +52,11 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
     const body = { ...Object.fromEntries(others), CheckDuplicate: true }
     // Engines look for the name before they make the network: two requests at one time would both find it free.
     return creations.run(async () => {
-      const answer = await engine.call({ method: 'POST', path: '/networks/create', body })
+      const response = await engine.call({ method: 'POST', path: '/networks/create', body })
       // Docker 20.10 says so of plugins whose networks span hosts. Here it would be wrong.
-      if (swarm.status().state !== 'inactive' && answer.body.includes(notManagerText))
+      if (swarm.status().state !== 'inactive' && response.body.includes(notManagerText))
         await isNetworkPlugin(engine, driver)
-      return relay(reply, answer)
+      return relay(reply, response)
     })
   }
 }
@@ -70,8 +70,8 @@ export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
 ): Readonly<Record<Found['owner'], readonly string[]>> {
-  const namesIn = (wanted: boolean) =>
-    local.filter(({ network }) => (network.Scope === 'swarm') === wanted).map(({ network }) => network.Name)
+  const namesIn = (desired: boolean) =>
+    local.filter(({ network }) => (network.Scope === 'swarm') === desired).map(({ network }) => network.Name)
   const shared = view?.networks.list().map(({ spec }) => spec.Name ?? '') ?? namesIn(true)
   return { swarm: shared, engine: namesIn(false) }
 }

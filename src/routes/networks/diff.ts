@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { Plain, RouteContext } from '../context.js'
-import { sendJson } from '../http/answer.js'
+import { sendJson } from '../http/response.js'
 import { networkDiffOperation } from '../schema/network-diff.js'
 
 /** What is wrong with this node's part in the swarm's networks. On any node. */

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Plain, RouteContext } from '../context.js'
 import type { NetworkInspect } from '../convert/network.js'
-import { sendJson, sendNothing } from '../http/answer.js'
+import { sendJson, sendNothing } from '../http/response.js'
 import { relay } from '../http/engine.js'
 import { Filters } from '../http/filters.js'
 import { strictBoolean } from '../http/query.js'

@@ -5,7 +5,7 @@ import type { Env } from '../../env/env.js'
 import { overlayOptions } from '../../model/data-path-network.js'
 import { errorText } from '../../model/errors.js'
 import type { NetworkInspect } from '../convert/network.js'
-import { contentOf, latestAnswer } from '../http/engine.js'
+import { contentOf, latestResponse } from '../http/engine.js'
 import type { LocalNetwork } from './find.js'
 
 /**
@@ -34,8 +34,8 @@ export async function localNetwork(
   verbose: boolean,
 ): Promise<NetworkInspect | undefined> {
   const path = `/networks/${encodeURIComponent(id)}${verbose ? '?verbose=true' : ''}`
-  const answer = await latestAnswer(engine, path)
-  return answer && asCurrent(contentOf(answer) as NetworkInspect)
+  const response = await latestResponse(engine, path)
+  return response && asCurrent(contentOf(response) as NetworkInspect)
 }
 
 /** The drivers that carry overlay networks. A node without a data path uses a bridge. */

@@ -46,14 +46,14 @@ export function wantsDangling(filters: Filters): boolean | undefined {
   const values = filters.get('dangling')
   if (values.length === 0) return undefined
   const [value = ''] = values
-  const wanted = Object.hasOwn(danglingWords, value) ? danglingWords[value] : undefined
-  if (values.length > 1 || wanted === undefined) {
+  const desired = Object.hasOwn(danglingWords, value) ? danglingWords[value] : undefined
+  if (values.length > 1 || desired === undefined) {
     throw new SwarmError(
       'InvalidArgument',
       `invalid value for filter 'dangling', must be "true" (or "1"), or "false" (or "0")`,
     )
   }
-  return wanted
+  return desired
 }
 
 /** Whether a text matches one of the regular expressions, or there is none. */

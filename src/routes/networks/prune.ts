@@ -1,4 +1,4 @@
-import { prunedShape, readAnswer } from '../../worker/engine/answers.js'
+import { prunedShape, readResponse } from '../../worker/engine/responses.js'
 import { swarmNetworkIdLabel } from '../../worker/engine/swarm-networks.js'
 import type { Env } from '../../env/env.js'
 import { parseDurationMs } from '../../model/duration.js'
@@ -31,7 +31,7 @@ export async function pruneNetworks(
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const response = await engine.call({ method: 'POST', path })
   if (response.status >= 400) throw new EngineError(response)
-  const { NetworksDeleted: local } = readAnswer(prunedShape, 'POST /networks/prune', response.body)
+  const { NetworksDeleted: local } = readResponse(prunedShape, 'POST /networks/prune', response.body)
   const all = [...deleted, ...(local ?? [])]
   return { NetworksDeleted: all.length === 0 ? null : all }
 }
@@ -43,7 +43,7 @@ async function pruneSwarm(
   untilMs: number,
 ): Promise<readonly string[]> {
   const deleted: string[] = []
-  for (const network of visibleNetworks(view).filter((candidate) => isWanted(candidate, filters, untilMs))) {
+  for (const network of visibleNetworks(view).filter((candidate) => isDesired(candidate, filters, untilMs))) {
     try {
       await control.removeNetwork({ id: network.id })
       deleted.push(network.spec.Name ?? '')
@@ -55,7 +55,7 @@ async function pruneSwarm(
   return deleted
 }
 
-function isWanted({ spec, createdAtMs }: Network, filters: Filters, untilMs: number): boolean {
+function isDesired({ spec, createdAtMs }: Network, filters: Filters, untilMs: number): boolean {
   const labels = spec.Labels ?? {}
   const unwanted = filters.get('label!')
   return (

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { readAll, sendThrough } from '../../worker/engine/docker/connection.js'
-import type { EngineDoor } from '../../worker/engine/docker/door.js'
+import type { EngineDialer } from '../../worker/engine/docker/dialer.js'
 import { passThrough, upgrade } from '../../worker/engine/docker/proxy.js'
 import type { EngineResponse } from '../../worker/engine/interface.js'
 import type { Env } from '../../env/env.js'
@@ -80,7 +80,7 @@ export class RemoteContainers {
       return
     }
     takeOver(reply)
-    passThrough(this.#env, this.#door(call, request.raw, ''), request.raw, reply.raw, path, () => undefined)
+    passThrough(this.#env, this.#dialer(call, request.raw, ''), request.raw, reply.raw, path, () => undefined)
   }
 
   /** The same where the connection is taken over. It has to be allowed. */
@@ -91,21 +91,21 @@ export class RemoteContainers {
     head: Buffer,
     apiVersion: string,
   ): void {
-    upgrade(this.#env, this.#door(call, request, ''), request, socket, head, `/v${apiVersion}${call.path}`)
+    upgrade(this.#env, this.#dialer(call, request, ''), request, socket, head, `/v${apiVersion}${call.path}`)
   }
 
   /** The whole response to a GET request. @throws {SwarmError} PermissionDenied; Unavailable. */
   async get(call: RemoteCall, { request, raw }: FastifyReply): Promise<EngineResponse> {
     this.mustBeAllowed()
-    const door = this.#door(call, request.raw, '')
+    const dialer = this.#dialer(call, request.raw, '')
     const closed = new AbortController()
     raw.once('close', () => closed.abort(new SwarmError('Aborted', 'the client hung up')))
     const path = `/v${request.apiVersion}${call.path}`
-    const response = await sendThrough(door, { method: 'GET', path }, closed.signal)
+    const response = await sendThrough(dialer, { method: 'GET', path }, closed.signal)
     try {
       return { ...response, body: await readBody(this.#env, response.body, maxResponseBytes, Infinity) }
     } catch (error) {
-      throw door.unreachable(new Error('its response is incomplete or too large', { cause: error }))
+      throw dialer.unreachable(new Error('its response is incomplete or too large', { cause: error }))
     }
   }
 
@@ -117,8 +117,8 @@ export class RemoteContainers {
     path: string,
   ): Promise<void> {
     const body = await readJson(request)
-    const door = this.#door(call, request, commandOf(body))
-    const answer = await sendThrough(door, { method: 'POST', path, body })
+    const dialer = this.#dialer(call, request, commandOf(body))
+    const answer = await sendThrough(dialer, { method: 'POST', path, body })
     const content = await readAll(answer.body)
     if (answer.status === 201) this.#remember(content, call.container)
     reply.raw.setHeader('Content-Type', answer.headers['content-type'] ?? 'application/json')
@@ -134,7 +134,7 @@ export class RemoteContainers {
   }
 
   /** Logs every client that talks to the processes of a container, here and on its node. */
-  #door({ container, verb }: RemoteCall, request: IncomingMessage, command: string): EngineDoor {
+  #dialer({ container, verb }: RemoteCall, request: IncomingMessage, command: string): EngineDialer {
     const { nodeId, taskId, containerId } = container
     const isAudited = verb === 'exec' || verb === 'attach'
     const client = clientOf(request)

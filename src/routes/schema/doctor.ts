@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { example, list, text } from '../../model/spec/schema.js'
-import { answer, oneOf } from './answer.js'
+import { answer, oneOf } from './response.js'
 import { operation } from './operation.js'
 
 export const FindingSchema = answer(
@@ -42,6 +42,6 @@ export const doctorOperation = operation({
   query: {
     all: Type.Boolean({ description: 'Examine all nodes. Only on managers.' }),
   },
-  answers: { 200: { description: 'What was found.', schema: ExaminationSchema } },
+  responses: { 200: { description: 'What was found.', schema: ExaminationSchema } },
   errors: [400, 500, 503],
 })

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './answer.js'
+import { answer, nullable, oneOf, optional, time } from './response.js'
 import { serviceId } from './objects.js'
 import { idParams, operation } from './operation.js'
 
@@ -68,7 +68,7 @@ export const historyOperations = {
     summary: 'List the revisions of a service',
     description: 'Shows when and why the spec of a service changed, and what changed.',
     params: idParams('service'),
-    answers: { 200: { description: 'The revisions.', schema: ServiceHistorySchema } },
+    responses: { 200: { description: 'The revisions.', schema: ServiceHistorySchema } },
     errors: [400, 404, 500, 503],
   }),
   rollback: operation({
@@ -79,7 +79,7 @@ export const historyOperations = {
       'Replaces the tasks as the `RollbackConfig` of that revision says. The restored spec becomes the newest revision.',
     params: idParams('service'),
     query: { revision: Type.String({ description: '`revision` from the history of the service.' }) },
-    answers: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
+    responses: { 200: { description: 'The rollback has started.', schema: ServiceRollbackResultSchema } },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { moveStates } from '../../model/volume-move.js'
-import { answer, oneOf, optional } from './answer.js'
+import { answer, oneOf, optional } from './response.js'
 import { nodeId } from './objects.js'
 import { flagArgument, operation } from './operation.js'
 
@@ -70,7 +70,7 @@ export const localVolumeOperations = {
     id: 'NodeVolumeList',
     summary: 'List the volumes of all nodes',
     description: 'Asks every node for its volumes and their sizes, and adds what the swarm has recorded.',
-    answers: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
+    responses: { 200: { description: 'The volumes.', schema: NodeVolumeListSchema } },
     errors: [500, 503],
   }),
   forget: operation({
@@ -83,7 +83,7 @@ export const localVolumeOperations = {
       node: text('ID or name of the node. Default: the nodes that take no tasks, or else all nodes.'),
     },
     required: ['name'],
-    answers: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },
+    responses: { 200: { description: 'The forgotten copies.', schema: ForgottenVolumeSchema } },
     errors: [400, 404, 409, 500, 503],
   }),
   move: operation({
@@ -101,7 +101,7 @@ export const localVolumeOperations = {
       ),
     },
     required: ['name', 'to'],
-    answers: { 202: theMove },
+    responses: { 202: theMove },
     errors: [400, 404, 409, 500, 503],
   }),
   inspect: operation({
@@ -110,7 +110,7 @@ export const localVolumeOperations = {
     summary: 'Get the progress of a move',
     description: 'The swarm also keeps the latest moves that have ended.',
     params: moveParams,
-    answers: { 200: theMove },
+    responses: { 200: theMove },
     errors: [404, 500, 503],
   }),
   cancel: operation({
@@ -119,7 +119,7 @@ export const localVolumeOperations = {
     summary: 'Cancel a move',
     description: 'The tasks start again on the source. This also works while source or target is down.',
     params: moveParams,
-    answers: { 200: theMove },
+    responses: { 200: theMove },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { example, int64, list, text, texts } from '../../model/spec/schema.js'
-import { answer } from './answer.js'
+import { answer } from './response.js'
 import { operation } from './operation.js'
 
 const NetworkDifferenceSchema = answer(
@@ -40,6 +40,6 @@ export const networkDiffOperation = operation({
         'Name or ID of a network with containers on this node. If absent, all networks are compared.',
     }),
   },
-  answers: { 200: { description: 'The differences.', schema: NetworkDiffSchema } },
+  responses: { 200: { description: 'The differences.', schema: NetworkDiffSchema } },
   errors: [404, 500],
 })

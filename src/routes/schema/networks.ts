@@ -17,7 +17,7 @@ import {
   texts,
   uint64,
 } from '../../model/spec/schema.js'
-import { answer, mapOf, nullable, oneOf, optional, time } from './answer.js'
+import { answer, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { EndpointSettingsSchema } from './engine/endpoint.js'
 import { filtersArgument, idParams, operation } from './operation.js'
 
@@ -194,7 +194,7 @@ export const networkOperations = {
     description:
       'Lists the networks of this host. On a manager, the list also contains the networks of the swarm.',
     query: { filters: filtersArgument('`id`, `name`, `driver`, `scope`, `label`, `type`, `dangling`') },
-    answers: { 200: { description: 'The networks.', schema: Type.Array(NetworkSummarySchema) } },
+    responses: { 200: { description: 'The networks.', schema: Type.Array(NetworkSummarySchema) } },
     errors: [400, 500],
   }),
   inspect: operation({
@@ -207,7 +207,7 @@ export const networkOperations = {
       verbose: Type.Boolean({ description: 'Adds `Services` for a network of the swarm.' }),
       scope: Type.String({ description: 'Only finds networks of this scope: `local` or `swarm`.' }),
     },
-    answers: { 200: { description: 'The network.', schema: NetworkInspectSchema } },
+    responses: { 200: { description: 'The network.', schema: NetworkInspectSchema } },
     errors: [400, 404, 500],
   }),
   create: operation({
@@ -217,7 +217,7 @@ export const networkOperations = {
     description:
       'A network with the driver `overlay` or the scope `swarm` belongs to the swarm. Only managers can create it. Any other network belongs to this host.',
     body: NetworkSpecSchema,
-    answers: { 201: { description: 'The network has been created.', schema: NetworkCreateResultSchema } },
+    responses: { 201: { description: 'The network has been created.', schema: NetworkCreateResultSchema } },
     errors: [400, 403, 404, 409, 500, 501, 503],
   }),
   remove: operation({
@@ -226,7 +226,7 @@ export const networkOperations = {
     summary: 'Remove a network',
     description: 'Refused while containers or services use the network.',
     params,
-    answers: { 204: 'The network has been removed.' },
+    responses: { 204: 'The network has been removed.' },
     errors: [400, 403, 404, 500, 503],
   }),
   prune: operation({
@@ -235,7 +235,7 @@ export const networkOperations = {
     summary: 'Remove unused networks',
     description: 'Removes the networks that no container and no service uses.',
     query: { filters: filtersArgument('`until`, `label`, `label!`') },
-    answers: { 200: { description: 'The removed networks.', schema: NetworkPruneResultSchema } },
+    responses: { 200: { description: 'The removed networks.', schema: NetworkPruneResultSchema } },
     errors: [400, 500],
   }),
   connect: operation({
@@ -245,7 +245,7 @@ export const networkOperations = {
     description: 'A network of the swarm must be attachable.',
     params,
     body: NetworkConnectRequestSchema,
-    answers: { 200: 'The container is connected.' },
+    responses: { 200: 'The container is connected.' },
     errors: [400, 403, 404, 500],
   }),
   disconnect: operation({
@@ -255,7 +255,7 @@ export const networkOperations = {
     description: 'The container keeps its other networks.',
     params,
     body: NetworkDisconnectRequestSchema,
-    answers: { 200: 'The container is disconnected.' },
+    responses: { 200: 'The container is disconnected.' },
     errors: [403, 404, 500],
   }),
 }

@@ -19,7 +19,7 @@ export const nodeOperations = {
     query: {
       filters: filtersArgument('`id`, `name`, `role`, `membership`, `label` (of the engine), `node.label`'),
     },
-    answers: { 200: { description: 'The nodes.', schema: Type.Array(NodeSchema) } },
+    responses: { 200: { description: 'The nodes.', schema: Type.Array(NodeSchema) } },
     errors: [400, 500, 503],
   }),
   inspect: operation({
@@ -28,7 +28,7 @@ export const nodeOperations = {
     summary: 'Inspect a node',
     description: 'The name of a node is its host name.',
     params: idParams('node'),
-    answers: { 200: { description: 'The node.', schema: NodeSchema } },
+    responses: { 200: { description: 'The node.', schema: NodeSchema } },
     errors: [400, 404, 500, 503],
   }),
   update: operation({
@@ -40,7 +40,7 @@ export const nodeOperations = {
     params: idParams('node'),
     query: { version: versionArgument },
     body: NodeSpecSchema,
-    answers: { 200: 'The node has been updated.' },
+    responses: { 200: 'The node has been updated.' },
     errors: [400, 404, 500, 503],
   }),
   remove: operation({
@@ -51,7 +51,7 @@ export const nodeOperations = {
       'The node must be a worker that is down. To remove a running node, let it leave the swarm first. To remove a manager, demote it first.',
     params: idParams('node'),
     query: { force: flagArgument('Also removes a node that is not down.') },
-    answers: { 200: 'The node has been removed.' },
+    responses: { 200: 'The node has been removed.' },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -26,7 +26,7 @@ import {
   uint32,
   uint64,
 } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './answer.js'
+import { answer, nullable, oneOf, optional, time } from './response.js'
 
 /** What the API shows of objects, for the OpenAPI document and for tests. */
 

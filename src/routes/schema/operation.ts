@@ -1,7 +1,7 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import { text } from '../../model/spec/schema.js'
-import { answer } from './answer.js'
+import { answer } from './response.js'
 
 /** The parts of the API, as the document groups them. */
 export type Tag =
@@ -33,7 +33,7 @@ export interface Operation {
   readonly required?: readonly string[]
   readonly body?: TSchema
   /** By status. A text = no body. Errors come by themselves. */
-  readonly answers: Readonly<Record<number, Answer>>
+  readonly responses: Readonly<Record<number, Answer>>
   /** Statuses of expected errors. */
   readonly errors?: readonly number[]
 }
@@ -73,7 +73,7 @@ const staleText =
 /** The schema of a route: what Fastify checks of a request and what the OpenAPI document says. */
 export function operation(op: Operation): FastifySchema {
   const responses: Record<number, unknown> = {}
-  for (const [status, given] of Object.entries(op.answers)) responses[Number(status)] = responseOf(given)
+  for (const [status, given] of Object.entries(op.responses)) responses[Number(status)] = responseOf(given)
   for (const status of op.errors ?? [500]) {
     const isStale = status === 500 && op.query?.version !== undefined
     const description = isStale ? staleText : (errorTexts[status] ?? '')

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, text } from '../../model/spec/schema.js'
-import { answer } from './answer.js'
+import { answer } from './response.js'
 import { operation } from './operation.js'
 
 export const pathOperation = operation({
@@ -16,7 +16,7 @@ export const pathOperation = operation({
         'The file as the client sees it: the boot ID of its kernel, the device and the inode, joined by colons.',
     }),
   },
-  answers: {
+  responses: {
     200: {
       description: 'The result.',
       schema: answer(

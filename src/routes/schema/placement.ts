@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { strategies } from '../../model/placement.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, oneOf, optional } from './answer.js'
+import { answer, oneOf, optional } from './response.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
 import { LeftDataSchema } from './status.js'
@@ -134,7 +134,7 @@ export const placementOperations = {
       }),
       dryRun: flagArgument('Only returns what would move.'),
     },
-    answers: { 200: { description: 'The moves.', schema: RebalancePreviewSchema } },
+    responses: { 200: { description: 'The moves.', schema: RebalancePreviewSchema } },
     errors: [400, 404, 500, 503],
   }),
   explain: operation({
@@ -143,7 +143,7 @@ export const placementOperations = {
     summary: 'Explain why a task does not run, or runs on its node',
     description: 'Checks for each node whether it can run the task now.',
     params: idParams('task'),
-    answers: { 200: { description: 'The explanation.', schema: TaskExplanationSchema } },
+    responses: { 200: { description: 'The explanation.', schema: TaskExplanationSchema } },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int64, list, struct, text } from '../../model/spec/schema.js'
-import { answer, oneOf, time } from './answer.js'
+import { answer, oneOf, time } from './response.js'
 import { nodeId } from './objects.js'
 import { operation } from './operation.js'
 
@@ -81,7 +81,7 @@ export const recoveryOperations = {
     description:
       'Makes this node the only manager, when at least half of the managers will never come back. All objects, certificates and join tokens remain. Refused while the swarm has a leader.',
     body: RecoverRequestSchema,
-    answers: { 200: { description: 'The swarm has been recovered.', schema: RecoveredSchema } },
+    responses: { 200: { description: 'The swarm has been recovered.', schema: RecoveredSchema } },
     errors: [400, 500, 503],
   }),
   backup: operation({
@@ -91,7 +91,7 @@ export const recoveryOperations = {
     description:
       'Returns a tar archive with all objects of the swarm and the identity of this manager. Secrets and keys in it are encrypted.',
     body: BackupRequestSchema,
-    answers: { 200: { description: 'The backup.', schema: archive, mediaTypes: [archiveType] } },
+    responses: { 200: { description: 'The backup.', schema: archive, mediaTypes: [archiveType] } },
     errors: [400, 500, 503],
   }),
   restore: operation({
@@ -104,7 +104,7 @@ export const recoveryOperations = {
       listenAddr: listenAddr('the one in the backup'),
       advertiseAddr: advertiseAddr('the one in the backup, which this host must then have'),
     },
-    answers: { 200: { description: 'The backup has been restored.', schema: BackupManifestSchema } },
+    responses: { 200: { description: 'The backup has been restored.', schema: BackupManifestSchema } },
     errors: [400, 500, 503],
   }),
 }

@@ -41,7 +41,7 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       summary: `List ${kind}s`,
       description: listOrder,
       query: { filters: filtersArgument(keys) },
-      answers: { 200: { description: `The ${kind}s.`, schema: Type.Array(object) } },
+      responses: { 200: { description: `The ${kind}s.`, schema: Type.Array(object) } },
       errors: [400, 500, 503],
     }),
     inspect: operation({
@@ -50,7 +50,7 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       summary: `Inspect a ${kind}`,
       description: about[kind],
       params: idParams(kind),
-      answers: { 200: { description: `The ${kind}.`, schema: object } },
+      responses: { 200: { description: `The ${kind}.`, schema: object } },
       errors: [400, 404, 500, 503],
     }),
     create: operation({
@@ -59,7 +59,7 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       summary: `Create a ${kind}`,
       description: `Containers can read it if their service refers to it in \`TaskTemplate.ContainerSpec.${tag}s\`.`,
       body: spec,
-      answers: { 201: { description: `The ${kind} has been created.`, schema: IdResponseSchema } },
+      responses: { 201: { description: `The ${kind} has been created.`, schema: IdResponseSchema } },
       errors: [400, 409, 500, 503],
     }),
     update: operation({
@@ -70,7 +70,7 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       params: idParams(kind),
       query: { version: versionArgument },
       body: spec,
-      answers: { 200: `The ${kind} has been updated.` },
+      responses: { 200: `The ${kind} has been updated.` },
       errors: [400, 404, 500, 503],
     }),
     remove: operation({
@@ -79,7 +79,7 @@ function dataOperations(kind: 'secret' | 'config'): DataOperations {
       summary: `Remove a ${kind}`,
       description: `Refused while a service refers to the ${kind}.`,
       params: idParams(kind),
-      answers: { 204: `The ${kind} has been removed.` },
+      responses: { 204: `The ${kind} has been removed.` },
       errors: [400, 404, 500, 503],
     }),
   }

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { text, texts } from '../../model/spec/schema.js'
-import { answer, nullable } from './answer.js'
+import { answer, nullable } from './response.js'
 import { ServiceSchema } from './objects.js'
 import {
   filtersArgument,
@@ -52,7 +52,7 @@ export const logArguments = {
   }),
 }
 
-export const logAnswer = {
+export const logResponse = {
   description:
     'The log. Each message has a header of 8 bytes: 1 for stdout, 2 for stderr or 3 for an error of the daemon, then three zeros and the length as a 32-bit big-endian number. Logs of containers with a terminal have no headers.',
   schema: Type.String({ format: 'binary' }),
@@ -69,7 +69,7 @@ export const serviceOperations = {
       filters: filtersArgument('`id`, `name`, `label`, `mode`, `runtime`'),
       status: flagArgument('Adds `ServiceStatus`: how many tasks of each service run.'),
     },
-    answers: { 200: { description: 'The services.', schema: Type.Array(ServiceSchema) } },
+    responses: { 200: { description: 'The services.', schema: Type.Array(ServiceSchema) } },
     errors: [400, 500, 503],
   }),
   inspect: operation({
@@ -79,7 +79,7 @@ export const serviceOperations = {
     description: 'To change the service, edit the `Spec` of the answer and send all of it as an update.',
     params: idParams('service'),
     query: { insertDefaults: flagArgument('Adds default values to members that the spec leaves open.') },
-    answers: { 200: { description: 'The service.', schema: ServiceSchema } },
+    responses: { 200: { description: 'The service.', schema: ServiceSchema } },
     errors: [400, 404, 500, 503],
   }),
   create: operation({
@@ -89,7 +89,7 @@ export const serviceOperations = {
     description: 'Answers before the tasks start. `GET /tasks` shows their progress.',
     headers: registryAuth,
     body: ServiceSpecSchema,
-    answers: { 201: { description: 'The service has been created.', schema: ServiceCreateResultSchema } },
+    responses: { 201: { description: 'The service has been created.', schema: ServiceCreateResultSchema } },
     errors: [400, 403, 409, 500, 503],
   }),
   update: operation({
@@ -116,7 +116,7 @@ export const serviceOperations = {
     },
     headers: registryAuth,
     body: ServiceSpecSchema,
-    answers: { 200: { description: 'The update has started.', schema: ServiceUpdateResultSchema } },
+    responses: { 200: { description: 'The update has started.', schema: ServiceUpdateResultSchema } },
     errors: [400, 403, 404, 500, 501, 503],
   }),
   remove: operation({
@@ -125,7 +125,7 @@ export const serviceOperations = {
     summary: 'Remove a service',
     description: 'The nodes then stop its tasks and remove their containers.',
     params: idParams('service'),
-    answers: { 200: 'The service has been removed.' },
+    responses: { 200: 'The service has been removed.' },
     errors: [400, 404, 500, 503],
   }),
   logs: operation({
@@ -135,7 +135,7 @@ export const serviceOperations = {
     description: 'Returns what the containers of all its tasks have written. Set `stdout`, `stderr` or both.',
     params: idParams('service'),
     query: logArguments,
-    answers: { 200: logAnswer },
+    responses: { 200: logResponse },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -8,7 +8,7 @@ import {
   type Spec,
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text } from '../../model/spec/schema.js'
-import { answer, oneOf, optional, time } from './answer.js'
+import { answer, oneOf, optional, time } from './response.js'
 import { SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 
@@ -117,7 +117,7 @@ export const stackOperations = {
     description:
       'To go back to a deployment, pass its `stack` to `StackDeploy`, with `prune`. Secrets and configs are kept as long as a deployment in the list uses them.',
     params,
-    answers: {
+    responses: {
       200: {
         description: 'The deployments.',
         schema: answer(
@@ -140,7 +140,7 @@ export const stackOperations = {
     params,
     query: { prune },
     body: StackSpecSchema,
-    answers: {
+    responses: {
       200: {
         description: 'The plan.',
         schema: answer(
@@ -185,7 +185,7 @@ export const stackOperations = {
       }),
     },
     body: StackSpecSchema,
-    answers: {
+    responses: {
       200: {
         description: 'The stack is stored, and its tasks are about to start.',
         schema: answer('StackDeployment', { changes }, 'What a deployment has done.'),

@@ -2,7 +2,7 @@ import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
-import { answer, nullable, oneOf, optional, time } from './answer.js'
+import { answer, nullable, oneOf, optional, time } from './response.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 
@@ -144,7 +144,7 @@ export const statusOperations = {
         description: 'ID or name of a service, or name of a stack. If absent, all services are returned.',
       }),
     },
-    answers: { 200: { description: 'The state of the swarm.', schema: SwarmStateSchema } },
+    responses: { 200: { description: 'The state of the swarm.', schema: SwarmStateSchema } },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -6,7 +6,7 @@ import {
   SwarmUnlockRequestSchema,
 } from '../../model/spec/index.js'
 import { text } from '../../model/spec/schema.js'
-import { answer } from './answer.js'
+import { answer } from './response.js'
 import { SwarmSchema } from './objects.js'
 import { flagArgument, operation, versionArgument } from './operation.js'
 
@@ -22,7 +22,7 @@ export const swarmOperations = {
     id: 'SwarmInspect',
     summary: 'Inspect the swarm',
     description: 'Returns the settings of the swarm and its join tokens. Only managers can answer.',
-    answers: { 200: { description: 'The swarm.', schema: SwarmSchema } },
+    responses: { 200: { description: 'The swarm.', schema: SwarmSchema } },
     errors: [500, 503],
   }),
   init: operation({
@@ -31,7 +31,7 @@ export const swarmOperations = {
     summary: 'Initialize a swarm',
     description: 'Creates a swarm with this node as its first manager. `ListenAddr` is required.',
     body: SwarmInitRequestSchema,
-    answers: { 200: { description: 'The ID of this node.', schema: Type.String() } },
+    responses: { 200: { description: 'The ID of this node.', schema: Type.String() } },
     errors: [400, 500, 503],
   }),
   join: operation({
@@ -41,7 +41,7 @@ export const swarmOperations = {
     description:
       'Answers when the node has joined. If that takes too long, the answer is an error, but the node keeps trying: `GET /info` shows its state.',
     body: SwarmJoinRequestSchema,
-    answers: { 200: 'The node has joined the swarm.' },
+    responses: { 200: 'The node has joined the swarm.' },
     errors: [400, 500, 503],
   }),
   leave: operation({
@@ -55,7 +55,7 @@ export const swarmOperations = {
         'Required on managers. The swarm may lose its quorum and, with the last manager, all its objects.',
       ),
     },
-    answers: { 200: 'The node has left the swarm.' },
+    responses: { 200: 'The node has left the swarm.' },
     errors: [500, 503],
   }),
   update: operation({
@@ -71,7 +71,7 @@ export const swarmOperations = {
       rotateManagerUnlockKey: flagArgument('Replaces the unlock key of managers.'),
     },
     body: SwarmSpecSchema,
-    answers: { 200: 'The swarm has been updated.' },
+    responses: { 200: 'The swarm has been updated.' },
     errors: [400, 500, 503],
   }),
   unlockKey: operation({
@@ -79,7 +79,7 @@ export const swarmOperations = {
     id: 'SwarmUnlockkey',
     summary: 'Get the unlock key',
     description: 'Keep the key outside of the swarm: a locked manager cannot show it.',
-    answers: { 200: { description: 'The key.', schema: UnlockKeyResponseSchema } },
+    responses: { 200: { description: 'The key.', schema: UnlockKeyResponseSchema } },
     errors: [500, 503],
   }),
   unlock: operation({
@@ -88,7 +88,7 @@ export const swarmOperations = {
     summary: 'Unlock a manager',
     description: 'With autolock, a manager is locked after each restart.',
     body: SwarmUnlockRequestSchema,
-    answers: { 200: 'The manager has been unlocked.' },
+    responses: { 200: 'The manager has been unlocked.' },
     errors: [400, 401, 409, 500, 503],
   }),
 }

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { GenericResourceSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
-import { answer, mapOf, nullable, oneOf, optional, time } from './answer.js'
+import { answer, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { SwarmInfoSchema } from './objects.js'
 
 /** Names and values, for people. */

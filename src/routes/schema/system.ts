@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, stringMap, text } from '../../model/spec/schema.js'
-import { answer, optional } from './answer.js'
+import { answer, optional } from './response.js'
 import { filtersArgument, operation } from './operation.js'
 import { SystemInfoSchema } from './system-info.js'
 
@@ -75,28 +75,28 @@ export const systemOperations = {
     id: 'SystemPing',
     summary: 'Check whether the daemon responds',
     description: pingText,
-    answers: { 200: { description: 'Always `OK`.', schema: Type.String(), mediaTypes: ['text/plain'] } },
+    responses: { 200: { description: 'Always `OK`.', schema: Type.String(), mediaTypes: ['text/plain'] } },
   }),
   pingHead: operation({
     tag: 'System',
     id: 'SystemPingHead',
     summary: 'Check whether the daemon responds, without a body',
     description: pingText,
-    answers: { 200: 'The daemon responds.' },
+    responses: { 200: 'The daemon responds.' },
   }),
   version: operation({
     tag: 'System',
     id: 'SystemVersion',
     summary: 'Get versions',
     description: 'Returns the versions of Skep, of the engine and of the API.',
-    answers: { 200: { description: 'The versions.', schema: SystemVersionSchema } },
+    responses: { 200: { description: 'The versions.', schema: SystemVersionSchema } },
   }),
   info: operation({
     tag: 'System',
     id: 'SystemInfo',
     summary: 'Get information about this host',
     description: 'Describes the host, its engine, and its role in the swarm. Works on every node.',
-    answers: { 200: { description: 'The information.', schema: SystemInfoSchema } },
+    responses: { 200: { description: 'The information.', schema: SystemInfoSchema } },
   }),
   events: operation({
     tag: 'System',
@@ -113,7 +113,7 @@ export const systemOperations = {
         '`type`, `event`, `scope`, `label`, `image`, and kinds of objects with their names or IDs, such as `service`',
       ),
     },
-    answers: {
+    responses: {
       200: {
         description: 'The events, one `EventMessage` per line.',
         schema: Type.String({ format: 'binary' }),

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { TaskSchema } from './objects.js'
 import { filtersArgument, idParams, listOrder, operation } from './operation.js'
-import { logAnswer, logArguments } from './services.js'
+import { logResponse, logArguments } from './services.js'
 
 export const taskOperations = {
   list: operation({
@@ -14,7 +14,7 @@ export const taskOperations = {
         '`id`, `name`, `label` (of the service), `service`, `node`, `desired-state`, `runtime`',
       ),
     },
-    answers: { 200: { description: 'The tasks.', schema: Type.Array(TaskSchema) } },
+    responses: { 200: { description: 'The tasks.', schema: Type.Array(TaskSchema) } },
     errors: [400, 404, 500, 503],
   }),
   inspect: operation({
@@ -23,7 +23,7 @@ export const taskOperations = {
     summary: 'Inspect a task',
     description: '`Status` shows whether the task runs and, if not, why.',
     params: idParams('task'),
-    answers: { 200: { description: 'The task.', schema: TaskSchema } },
+    responses: { 200: { description: 'The task.', schema: TaskSchema } },
     errors: [400, 404, 500, 503],
   }),
   logs: operation({
@@ -33,7 +33,7 @@ export const taskOperations = {
     description: 'Returns what the container of the task has written. Set `stdout`, `stderr` or both.',
     params: idParams('task'),
     query: logArguments,
-    answers: { 200: logAnswer },
+    responses: { 200: logResponse },
     errors: [400, 404, 500, 503],
   }),
 }

@@ -6,7 +6,7 @@ import {
   VolumeUpdateOptionsSchema,
 } from '../../model/spec/index.js'
 import { int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './answer.js'
+import { answer, nullable, oneOf, optional, time } from './response.js'
 import { head, nodeId } from './objects.js'
 import { filtersArgument, flagArgument, idParams, operation, versionArgument } from './operation.js'
 
@@ -98,7 +98,7 @@ export const volumeOperations = {
     description:
       'Lists the volumes of this host. On a manager, the list also contains the volumes of the swarm.',
     query: { filters: filtersArgument('`name`, `driver`, `label`, `dangling`') },
-    answers: { 200: { description: 'The volumes.', schema: VolumeListResultSchema } },
+    responses: { 200: { description: 'The volumes.', schema: VolumeListResultSchema } },
     errors: [400, 500],
   }),
   inspect: operation({
@@ -107,7 +107,7 @@ export const volumeOperations = {
     summary: 'Inspect a volume',
     description: 'Finds volumes of this host and, on a manager, volumes of the swarm.',
     params,
-    answers: { 200: { description: 'The volume.', schema: VolumeSchema } },
+    responses: { 200: { description: 'The volume.', schema: VolumeSchema } },
     errors: [400, 404, 500],
   }),
   create: operation({
@@ -117,7 +117,7 @@ export const volumeOperations = {
     description:
       'Creates a volume of this host or, with `ClusterVolumeSpec`, of the swarm. Skep does not support CSI plugins yet, so tasks cannot use volumes of the swarm.',
     body: VolumeCreateOptionsSchema,
-    answers: { 201: { description: 'The volume has been created.', schema: VolumeSchema } },
+    responses: { 201: { description: 'The volume has been created.', schema: VolumeSchema } },
     errors: [400, 404, 409, 500, 503],
   }),
   update: operation({
@@ -128,7 +128,7 @@ export const volumeOperations = {
     params,
     query: { version: versionArgument },
     body: VolumeUpdateOptionsSchema,
-    answers: { 200: 'The volume has been updated.' },
+    responses: { 200: 'The volume has been updated.' },
     errors: [400, 404, 500, 503],
   }),
   remove: operation({
@@ -142,7 +142,7 @@ export const volumeOperations = {
         'Does not fail if the volume does not exist. Also removes a volume of the swarm that is in use.',
       ),
     },
-    answers: { 204: 'The volume has been removed.' },
+    responses: { 204: 'The volume has been removed.' },
     errors: [400, 404, 409, 500],
   }),
 }

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf } from './answer.js'
+import { answer, nullable, oneOf } from './response.js'
 import { operation } from './operation.js'
 
 const ChangedObjectSchema = answer(
@@ -52,7 +52,7 @@ export const watchOperation = operation({
       description: 'Ends the stream after this number of seconds.',
     }),
   },
-  answers: {
+  responses: {
     200: {
       description: 'The changes, one `WatchMessage` per line.',
       schema: Type.String({ format: 'binary' }),

@@ -3,7 +3,7 @@ import { findService } from '../../manager/control/lookup.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatTime } from '../../model/time.js'
 import type { RouteContext, WithId } from '../context.js'
-import { sendJson } from '../http/answer.js'
+import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
 

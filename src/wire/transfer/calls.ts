@@ -61,8 +61,8 @@ export function handle<Args extends TSchema, Result extends TSchema>(
   return {
     name: call.name,
     run: (args, context) => {
-      if (call.args.fits(args)) return run(args, context)
-      throw new SwarmError('InvalidArgument', `malformed call ${call.name}${call.args.misfit(args)}`)
+      if (call.args.validate(args)) return run(args, context)
+      throw new SwarmError('InvalidArgument', `malformed call ${call.name}${call.args.errors(args)}`)
     },
   }
 }
@@ -217,7 +217,7 @@ async function readResult<Args extends TSchema, Result extends TSchema>(
   const response = await readLine(tunnel).catch((error: unknown) => {
     throw unreachable(peer, error)
   })
-  if (responseShape.fits(response)) {
+  if (responseShape.validate(response)) {
     if ('error' in response) {
       const text = String(plain(Type.String(), cutText(response.error, maxErrorBytes)))
       throw new SwarmError(
@@ -226,7 +226,7 @@ async function readResult<Args extends TSchema, Result extends TSchema>(
       )
     }
     const result = plain(call.result.schema, response.result)
-    if (call.result.fits(result)) return result
+    if (call.result.validate(result)) return result
   }
   throw new SwarmError('FailedPrecondition', `${peer.name} sent a malformed response to ${call.name}`)
 }

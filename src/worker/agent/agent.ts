@@ -59,7 +59,7 @@ interface Parts {
 const describeEveryMs = 20_000
 const applyRetryMs = 1000
 /** Limits how long a start, or a description of the node, waits for the engine. */
-const engineAnswerMs = 3000
+const engineTimeoutMs = 3000
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
 const startingMs = 6000
@@ -129,7 +129,7 @@ export class Agent {
   async startInTime(mustBeThere: boolean): Promise<void> {
     try {
       const started = this.start().then(() => true)
-      if ((await inTime(this.#env, engineAnswerMs, started)) === true) return
+      if ((await inTime(this.#env, engineTimeoutMs, started)) === true) return
       this.#awaits = 'the container engine is slow to answer'
     } catch (error) {
       if (!isPassing(error)) throw error
@@ -386,7 +386,7 @@ export class Agent {
     const own = { ...(await executor.describe()), Hostname: hostname }
     const description = describe?.(own) ?? own
     if (network === undefined) return { description }
-    this.#driverProblem = await withDeadline(this.#env, engineAnswerMs, async (signal) => {
+    this.#driverProblem = await withDeadline(this.#env, engineTimeoutMs, async (signal) => {
       try {
         return await executor.dataPathProblem?.(signal)
       } catch (error) {

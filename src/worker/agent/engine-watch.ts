@@ -6,9 +6,9 @@ const lookEveryMs = 5000
 /** While something is wrong. */
 const lookAgainMs = 1000
 /** An engine that says nothing for so long is as good as gone. Ones under load take seconds for a call. */
-const answerTimeoutMs = 10_000
+const responseTimeoutMs = 10_000
 /** Longest expected restart of the engine, or of its host's services. */
-const patienceMs = 15_000
+const waitTimeoutMs = 15_000
 
 export interface EngineWatchListener {
   /** The engine has been away for too long. Called once, until it is back. */
@@ -53,7 +53,7 @@ export class EngineWatch {
       this.#awaySinceMs = undefined
     } catch (error) {
       this.#awaySinceMs ??= beganMs
-      const isLong = this.#env.monotonicMs() - this.#awaySinceMs >= patienceMs
+      const isLong = this.#env.monotonicMs() - this.#awaySinceMs >= waitTimeoutMs
       if (isLong && !this.#isGone && !this.#stopped) {
         this.#isGone = true
         this.#listener.onAway(errorText(error))
@@ -68,11 +68,11 @@ export class EngineWatch {
 
   /** @throws after a while, whatever the engine does. */
   #answers(): Promise<void> {
-    return withDeadline(this.#env, answerTimeoutMs, (signal) =>
+    return withDeadline(this.#env, responseTimeoutMs, (signal) =>
       Promise.race([
         this.#ping(signal),
         new Promise<never>((_resolve, reject) => {
-          const text = `the container engine does not answer within ${answerTimeoutMs / 1000} s`
+          const text = `the container engine does not answer within ${responseTimeoutMs / 1000} s`
           signal.addEventListener('abort', () => reject(new Error(text)), { once: true })
         }),
       ]),

@@ -1,4 +1,4 @@
 export { Agent, type AgentOptions } from './agent.js'
 export { simulatedNetwork, type NetworkConsumer } from './network-tables.js'
 export type { StoredTask, TaskStorage } from './task-database.js'
-export { doctorPath, EngineGate } from './engine-gate.js'
+export { doctorPath, EngineProxy } from './engine-proxy.js'

@@ -34,31 +34,31 @@ export async function findTail(
     /** The first time of which all messages are there. */
     let markNs: bigint | undefined
     /** Messages, and those of them that the reader wants: before that time, all, and the last ones. */
-    const before = { count: 0, wanted: 0 }
-    const seen = { count: 0, wanted: 0 }
+    const before = { count: 0, desired: 0 }
+    const seen = { count: 0, desired: 0 }
     const last = new Uint8Array(tail)
     for await (const messages of read(
       { ...options, stdout: true, stderr: true, follow: false, tail: asked },
       signal,
     )) {
       for (const { timestampNs, stream } of messages) {
-        const wanted = options[stream] ? 1 : 0
+        const desired = options[stream] ? 1 : 0
         firstNs ??= timestampNs
         if (markNs === undefined && timestampNs > firstNs) markNs = timestampNs
         if (markNs === undefined || timestampNs < markNs) {
           before.count++
-          before.wanted += wanted
+          before.desired += desired
         }
-        if (tail > 0) last[seen.count % tail] = wanted
+        if (tail > 0) last[seen.count % tail] = desired
         seen.count++
-        seen.wanted += wanted
+        seen.desired += desired
       }
     }
-    const skip = seen.wanted - last.reduce((sum, wanted) => sum + wanted, 0)
+    const skip = seen.desired - last.reduce((sum, desired) => sum + desired, 0)
     // That was the whole log.
     if (seen.count < asked || signal.aborted) return { ...all, skip }
     if (markNs !== undefined && before.count <= seen.count - tail)
-      return { sinceNs: markNs, skip: skip - before.wanted }
+      return { sinceNs: markNs, skip: skip - before.desired }
   }
 }
 

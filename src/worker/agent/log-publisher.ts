@@ -96,8 +96,8 @@ export class LogPublisher {
   /** The task's log if the subscription is about it. */
   #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
     const { id, serviceId = '', nodeId = '' } = manager.task
-    const isWanted = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
-    if (!isWanted) return []
+    const isDesired = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
+    if (!isDesired) return []
     const onBegin = (position: LogPosition) => feed.begin(id, position)
     const messages = readLog(manager, message.options, starts.get(id), onBegin, abort.signal)
     return [{ taskId: id, serviceId, nodeId, messages }]
@@ -120,7 +120,7 @@ async function* readLog(
   if (state < TaskState.Starting || state === TaskState.Rejected) return
   const controller = manager.resolve()
   if (controller === undefined) return
-  const read: ReadLog = (wanted, until) => controller.logs(wanted, until)
+  const read: ReadLog = (desired, until) => controller.logs(desired, until)
   if (start === undefined) {
     yield* read(options, signal)
     return

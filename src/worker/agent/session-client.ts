@@ -18,12 +18,12 @@ import {
 const build = { release: packageVersion(), clusterVersion: latestClusterVersion }
 
 /** Time for a connection, for the first message, and for the answer to each heartbeat. */
-const answerTimeoutMs = 5000
+const responseTimeoutMs = 5000
 /**
  * Upper limit of the connect timeout, which grows with each failure. When thousands of nodes connect at once, giving up
  * early wastes the manager's work.
  */
-const maxPatienceMs = 20_000
+const maxTimeoutMs = 20_000
 /** Extra time for the dialler, which has its own timeout and names the manager in its error. */
 const dialGraceMs = 200
 /** Behaviour: moby/swarmkit agent/session.go: the wait is uniform in [0, backoff). */
@@ -81,7 +81,7 @@ export class SessionClient {
   #running: Promise<void> | undefined
   /** In how long all nodes come back when their manager is gone. */
   #reconnectSpreadMs = 0
-  #patienceMs = answerTimeoutMs
+  #waitTimeoutMs = responseTimeoutMs
   #whenOpen: () => void = () => undefined
   #isRemoved = false
 
@@ -159,12 +159,12 @@ export class SessionClient {
           this.#isRemoved = true
           this.#listener.onRemoved(reason)
         }
-        this.#patienceMs = wasOpen ? answerTimeoutMs : Math.min(2 * this.#patienceMs, maxPatienceMs)
+        this.#waitTimeoutMs = wasOpen ? responseTimeoutMs : Math.min(2 * this.#waitTimeoutMs, maxTimeoutMs)
         if (wasOpen) backoffMs = Math.max(0, (this.#reconnectSpreadMs - initialBackoffMs) / 2)
         this.#env.log.info({ code, reason }, 'the session with the manager ended')
       } catch (error) {
         if (signal.aborted) return
-        this.#patienceMs = Math.min(2 * this.#patienceMs, maxPatienceMs)
+        this.#waitTimeoutMs = Math.min(2 * this.#waitTimeoutMs, maxTimeoutMs)
         this.#env.log.info({ err: errorText(error) }, 'no session with a manager')
       }
       backoffMs = Math.min(initialBackoffMs + 2 * backoffMs, maxBackoffMs)
@@ -205,7 +205,7 @@ export class SessionClient {
         return
       }
       connection.onClose(end)
-      this.#await(live, 'the manager does not answer the greeting', this.#patienceMs)
+      this.#await(live, 'the manager does not answer the greeting', this.#waitTimeoutMs)
       connection.onMessage((data) => this.#take(live, data))
       const hello: AgentMessage = { type: 'hello', protocol: protocolVersion, build, ...live.greeting }
       connection.send(encodeMessage(hello))
@@ -272,7 +272,7 @@ export class SessionClient {
     this.#await(live, 'the manager is silent')
   }
 
-  #await(live: Live, text: string, timeoutMs = answerTimeoutMs): void {
+  #await(live: Live, text: string, timeoutMs = responseTimeoutMs): void {
     live.cancelTimer()
     live.cancelTimer = this.#env.after(timeoutMs, () => live.give(CloseCode.Silent, text))
   }
@@ -286,7 +286,7 @@ export class SessionClient {
         cancelTimer()
         reject(new Error(text))
       }
-      const timeoutMs = this.#patienceMs
+      const timeoutMs = this.#waitTimeoutMs
       const cancelTimer = this.#env.after(timeoutMs + dialGraceMs, () => giveUp('no manager answers'))
       this.#cancelConnect = () => giveUp('the agent stops')
       this.#dial(timeoutMs).then(

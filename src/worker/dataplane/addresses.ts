@@ -7,10 +7,10 @@ import { reservedPrefix6 as prefix6 } from '../../model/reserved-ranges.js'
  */
 
 /** Gateway legs of the containers of one node: the same range on each. */
-export const legSubnet = '242.0.0.0/16'
-export const legGateway = '242.0.0.1'
-export const legSubnet6 = `${prefix6}:2::/64`
-export const legGateway6 = `${prefix6}:2::1`
+export const gatewaySubnet = '242.0.0.0/16'
+export const gatewayAddress = '242.0.0.1'
+export const gatewaySubnet6 = `${prefix6}:2::/64`
+export const gatewayAddress6 = `${prefix6}:2::1`
 
 export const loopbackSubnet = '127.0.0.0/8'
 
@@ -52,7 +52,7 @@ export const tunnelSubnet = '243.0.0.0/16'
 export const tunnelAddress = (index: number): string => addressIn(243, index)
 
 /** The ranges above. They must appear only on Skep's own interfaces. */
-export const ownSubnets = [nodeSubnet, taskSubnet, legSubnet, tunnelSubnet]
+export const ownSubnets = [nodeSubnet, taskSubnet, gatewaySubnet, tunnelSubnet]
 export const ownSubnets6 = [`${prefix6}::/48`]
 
 /** Hardware address of a node's VXLAN devices. */

@@ -1,5 +1,5 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises'
-import { Merging } from './merging.js'
+import { Coalescer } from './coalescer.js'
 
 /**
  * Keeps data across restarts of skepd, until the next boot. The file needs no fsync: its first line names the boot, so
@@ -7,7 +7,7 @@ import { Merging } from './merging.js'
  */
 export class BootFile<T> {
   readonly #path: string
-  readonly #changes = new Merging(() => this.#save())
+  readonly #changes = new Coalescer(() => this.#save())
   #state: T | undefined
 
   constructor(path: string) {

@@ -20,7 +20,7 @@ import { concernsHost, haveSameNodes } from './plan/host-tables.js'
 import { planMesh, portsOf, proxyCandidates, type MeshInput } from './plan/mesh.js'
 import { planOverlay } from './plan/overlay.js'
 import { mtuOf, tunnelMtu } from './plan/underlay.js'
-import type { ProxiedPort, WantedNamespace } from './plan/wanted.js'
+import type { ProxiedPort, DesiredNamespace } from './plan/desired.js'
 import { claimOf, collide, meshAddresses } from './plan/published.js'
 import { PortHolder } from './ports/holder.js'
 import { Ipv6Proxy } from './ports/ipv6-proxy.js'
@@ -29,7 +29,7 @@ import { listeningSockets } from './ports/listening-sockets.js'
 import { usableNodes, type UsableNodes } from './usable-nodes.js'
 import { DriftWatch } from './watch/drift-watch.js'
 
-export interface DataplaneOptions {
+export interface KernelDataPathOptions {
   readonly env: Env
   /** An existing folder, which keeps the containers of this host across restarts. */
   readonly stateDir: string
@@ -56,7 +56,7 @@ const failedOpenMs = 60_000
 
 const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
 
-export class Dataplane implements DataPath {
+export class KernelDataPath implements DataPath {
   readonly #env: Env
   readonly #addr: string
   readonly #dns: DnsSupervisor | undefined
@@ -88,7 +88,7 @@ export class Dataplane implements DataPath {
   #closed = false
 
   constructor(
-    { env, addr, stateDir, dns, libc }: DataplaneOptions & { readonly libc: Libc | undefined },
+    { env, addr, stateDir, dns, libc }: KernelDataPathOptions & { readonly libc: Libc | undefined },
     programs: Programs,
     facts: HostFacts,
     tunnel: Tunnel,
@@ -275,8 +275,10 @@ export class Dataplane implements DataPath {
   /** The parts whose plans depend on an endpoint. */
   #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
     if (networkId === gatewayNetworkId) return [hostPart]
-    const hasLeg = this.endpoints().some((other) => other.sandbox === sandbox && partOf(other) === hostPart)
-    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasLeg)]
+    const hasGatewayEndpoint = this.endpoints().some(
+      (other) => other.sandbox === sandbox && partOf(other) === hostPart,
+    )
+    return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasGatewayEndpoint)]
   }
 
   /** No container may start while the host's rules are missing. So a host part that has failed is always tried again. */
@@ -458,7 +460,7 @@ export class Dataplane implements DataPath {
   }
 
   /** @returns undefined where nothing is wanted: the engine has no such network, or nothing needs one. */
-  async #plan(part: string): Promise<WantedNamespace | undefined> {
+  async #plan(part: string): Promise<DesiredNamespace | undefined> {
     const { ipv6, hostIpv6, idleTimeouts } = this.#facts
     const { underlay } = this.#addresses
     const tables = this.#tables
@@ -483,7 +485,7 @@ export class Dataplane implements DataPath {
     const opened = this.#networks.get(part)
     if (opened === undefined) return undefined
     const table = tables?.networks.get(part)
-    const wanted = planOverlay({
+    const desired = planOverlay({
       ...shared,
       ipv6,
       broadcast: this.#facts.broadcast,
@@ -495,6 +497,6 @@ export class Dataplane implements DataPath {
       port: tables?.port ?? 0,
       local: this.endpoints().filter(({ networkId }) => networkId === part),
     })
-    return { ...wanted, isIncomplete }
+    return { ...desired, isIncomplete }
   }
 }

@@ -4,14 +4,14 @@ import { DirectPrograms } from './apply/direct-programs.js'
 import { lockHostNetwork } from './apply/lock.js'
 import { probeHost } from './apply/probe.js'
 import { BootFile } from './boot-file.js'
-import { Dataplane, type DataplaneOptions } from './dataplane.js'
+import { KernelDataPath, type KernelDataPathOptions } from './dataplane.js'
 import { Tunnel } from './encryption/tunnel.js'
 import type { DataPath } from './interface.js'
 import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
 /** Carries the networks of this host, or says in its description why it cannot. */
-export async function openDataPath(options: DataplaneOptions): Promise<DataPath> {
+export async function openDataPath(options: KernelDataPathOptions): Promise<DataPath> {
   const { env, addr, stateDir } = options
   const programs = new DirectPrograms()
   const probed = await probeHost(programs, new BootFile(join(stateDir, 'trials.json')))
@@ -29,7 +29,7 @@ export async function openDataPath(options: DataplaneOptions): Promise<DataPath>
       env.log.warn({ error: errorText(error) }, 'dataplane: cannot load koffi; polling the kernel instead')
       return undefined
     })
-    const dataplane = new Dataplane({ ...options, libc }, programs, probed.facts, tunnel, release)
+    const dataplane = new KernelDataPath({ ...options, libc }, programs, probed.facts, tunnel, release)
     await dataplane.start()
     return dataplane
   } catch (error) {

@@ -4,8 +4,8 @@ import { firstError, type Programs } from './apply/programs.js'
 import { ourNamespaces } from './apply/vxlan-owner.js'
 import { namespaceOf, type Drift } from './interface.js'
 import type { LocalEndpoint } from './local-endpoint.js'
-import { Merging } from './merging.js'
-import type { WantedNamespace } from './plan/wanted.js'
+import { Coalescer } from './coalescer.js'
+import type { DesiredNamespace } from './plan/desired.js'
 
 /** ID of the part that all networks share: the host's own namespace. Others have their network's ID. */
 export const hostPart = 'host'
@@ -13,16 +13,16 @@ export const hostPart = 'host'
 interface Part {
   readonly namespace: Namespace
   /** The only one that changes the namespace. */
-  readonly work: Merging<readonly Drift[]>
+  readonly work: Coalescer<readonly Drift[]>
 }
 
 /** Gives what a part should hold now; undefined: it should not exist. */
-export type PartPlan = (id: string) => Promise<WantedNamespace | undefined>
+export type PartPlan = (id: string) => Promise<DesiredNamespace | undefined>
 
 /** Follows the work on parts. Its methods do not throw. */
 export interface PartObserver {
   /** Is called before and after each change of a part. Before the first one, its namespace may not exist. */
-  observe(id: string, wanted: WantedNamespace, applied: Applied): void
+  observe(id: string, desired: DesiredNamespace, applied: Applied): void
   /** The part is about to be removed. */
   forget(id: string): void
 }
@@ -96,9 +96,9 @@ export class Parts {
       ids.map((id) => {
         const { namespace, work } = this.#part(id)
         return work.alone(async () => {
-          const wanted = await this.#plan(id)
-          if (wanted === undefined) return []
-          const differences = await namespace.differences(wanted)
+          const desired = await this.#plan(id)
+          if (desired === undefined) return []
+          const differences = await namespace.differences(desired)
           return differences.map((what) => ({ networkId: id, what }))
         })
       }),
@@ -165,7 +165,7 @@ export class Parts {
     if (known !== undefined) return known
     const name = id === hostPart ? undefined : namespaceOf(id)
     const namespace = new Namespace(name, this.#programs, this.#env.log, () => this.#names())
-    const part = { namespace, work: new Merging(() => this.#work(id, namespace)) }
+    const part = { namespace, work: new Coalescer(() => this.#work(id, namespace)) }
     this.#parts.set(id, part)
     return part
   }
@@ -183,27 +183,27 @@ export class Parts {
 
   async #change(id: string, namespace: Namespace): Promise<readonly Drift[]> {
     if (this.#isClosed) return []
-    const wanted = await this.#plan(id)
-    if (wanted === undefined) {
+    const desired = await this.#plan(id)
+    if (desired === undefined) {
       this.#observer.forget(id)
       await namespace.remove()
       this.#removed.add(id)
       return []
     }
     this.#removed.delete(id)
-    this.#observer.observe(id, wanted, namespace.applied)
+    this.#observer.observe(id, desired, namespace.applied)
     try {
-      return await this.#bringTo(wanted, id, namespace)
+      return await this.#bringTo(desired, id, namespace)
     } finally {
-      this.#observer.observe(id, wanted, namespace.applied)
+      this.#observer.observe(id, desired, namespace.applied)
     }
   }
 
-  async #bringTo(wanted: WantedNamespace, id: string, namespace: Namespace): Promise<readonly Drift[]> {
+  async #bringTo(desired: DesiredNamespace, id: string, namespace: Namespace): Promise<readonly Drift[]> {
     if (!this.#doubted.delete(id)) {
-      await namespace.apply(wanted)
+      await namespace.apply(desired)
       return []
     }
-    return this.noteRepairs(id, await namespace.repair(wanted))
+    return this.noteRepairs(id, await namespace.repair(desired))
   }
 }

@@ -1,4 +1,4 @@
-import type { EngineInfo } from '../engine/answers.js'
+import type { EngineInfo } from '../engine/responses.js'
 
 /** Input of the checks. Each member is measured on its own. */
 export interface Facts {

@@ -23,7 +23,7 @@ export interface HostEngine {
    * `GET path` with a deadline. Returns the previous answer if the engine is too slow.
    * @throws {SwarmError} Unavailable when the engine cannot be reached; DeadlineExceeded without a previous answer.
    */
-  ask(path: string): Promise<LatestAnswer>
+  ask(path: string): Promise<LatestResponse>
   /**
    * The head of an answer, with its body still to come: events, logs. The signal cuts it off.
    * @throws {SwarmError} Unavailable when the engine cannot be reached.
@@ -62,7 +62,7 @@ export interface EngineResponse {
   readonly body: Buffer
 }
 
-export interface LatestAnswer extends EngineResponse {
+export interface LatestResponse extends EngineResponse {
   /** True for a previous answer. */
   readonly isOld: boolean
 }

@@ -1,4 +1,4 @@
-import { networkShape, readAnswer } from './answers.js'
+import { networkShape, readResponse } from './responses.js'
 import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
 
@@ -9,6 +9,6 @@ import { swarmNetworkIdLabel } from './swarm-networks.js'
 export async function findLocalNetwork(engine: HostEngine, nameOrId: string): Promise<string | undefined> {
   const { status, body } = await engine.ask(`/networks/${encodeURIComponent(nameOrId)}`)
   if (status !== 200) return undefined
-  const { Name, Labels } = readAnswer(networkShape, 'GET /networks/{id}', body)
+  const { Name, Labels } = readResponse(networkShape, 'GET /networks/{id}', body)
   return Labels?.[swarmNetworkIdLabel] === undefined ? Name : undefined
 }

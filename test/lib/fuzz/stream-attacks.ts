@@ -23,7 +23,7 @@ const block = 256 * 1024
 const endlessBytes = 32 * 2 ** 20
 /** Ends an input that the process works through slowly. */
 const endlessMs = isSoak ? 3000 : 100
-const crowd = 300
+const fleet = 300
 
 /** A connection whose errors are expected. */
 class Client {
@@ -132,7 +132,7 @@ function flood(dial: Dial, maxClients: number): Attack {
     run: async (victim) => {
       const clients: Client[] = []
       try {
-        while (clients.length < crowd) {
+        while (clients.length < fleet) {
           const client = new Client(dial)
           clients.push(client)
           client.socket.resume()

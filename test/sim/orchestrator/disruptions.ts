@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '../../../src/model/objects.js'
 import { TaskState } from '../../../src/model/task-state.js'
 import { updateRules } from '../../../src/manager/orchestrator/spec.js'
-import { drainPatienceMs } from '../../../src/manager/orchestrator/update/rollout.js'
+import { drainTimeoutMs } from '../../../src/manager/orchestrator/update/rollout.js'
 import type { Change } from '../../../src/store/apply.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
 
@@ -50,7 +50,7 @@ export class Disruptions {
       return undefined
     if (view.tasks.by('slot', key).some((task) => isServing(task))) return undefined
     const drainedAtMs = this.#drainedAtMs.get(after.nodeId ?? '') ?? Infinity
-    if (after.updatedAtMs >= drainedAtMs + drainPatienceMs) return undefined
+    if (after.updatedAtMs >= drainedAtMs + drainTimeoutMs) return undefined
     down.add(key)
     const { parallelism } = updateRules(service)
     if (parallelism === 0 || down.size <= parallelism) return undefined

@@ -150,15 +150,15 @@ class History {
   }
 
   wrongWithJob({ id, spec, jobStatus }: Service): string[] {
-    const wanted = spec.Mode?.ReplicatedJob?.TotalCompletions
+    const desired = spec.Mode?.ReplicatedJob?.TotalCompletions
     const tasks = this.h.tasks(id).filter((task) => task.jobIteration === jobStatus?.iteration)
     const complete = tasks.filter((task) => task.status.state === TaskState.Complete)
     const nodes = new Set(complete.map(({ nodeId }) => nodeId))
     // A node that was removed or came back may have done it, too.
     const enough =
-      wanted === undefined ? this.nodes.every((node) => nodes.has(node)) : complete.length === wanted
+      desired === undefined ? this.nodes.every((node) => nodes.has(node)) : complete.length === desired
     const active = tasks.filter((task) => task.desiredState <= TaskState.Complete && task.status.state <= 512)
-    const wrong = enough ? [] : [`${spec.Name}: ${complete.length} completed, wanted ${wanted}`]
+    const wrong = enough ? [] : [`${spec.Name}: ${complete.length} completed, wanted ${desired}`]
     return active.length === 0 ? wrong : [...wrong, `${spec.Name}: ${active.length} still run`]
   }
 
@@ -172,11 +172,11 @@ class History {
         wrong.push(...this.wrongWithJob(service))
         continue
       }
-      const wanted = service.spec.Mode?.Replicated?.Replicas ?? this.nodes.length
+      const desired = service.spec.Mode?.Replicated?.Replicas ?? this.nodes.length
       const live = h.live(id)
       const name = service.spec.Name
-      if (h.running(id).length !== wanted || live.length !== wanted) {
-        wrong.push(`${name}: ${h.running(id).length} of ${live.length} tasks run, wanted ${wanted}`)
+      if (h.running(id).length !== desired || live.length !== desired) {
+        wrong.push(`${name}: ${h.running(id).length} of ${live.length} tasks run, wanted ${desired}`)
       }
       if (live.some((task) => task.desiredState !== TaskState.Running)) wrong.push(`${name}: not promoted`)
       const places = new Set(live.map((task) => (task.slot === 0 ? task.nodeId : task.slot)))

@@ -59,11 +59,11 @@ export async function runUpdates(seed: number): Promise<void> {
   const settled = () => {
     const service = h.service(id)
     const live = h.live(id)
-    const isAsWanted = live.every(
+    const isAsDesired = live.every(
       (task) => !isTaskDirty(service, task, h.store.view.nodes.get(task.nodeId ?? '')),
     )
     const isOver = [undefined, 'completed'].includes(service.updateStatus?.state)
-    return isAsWanted && isOver && live.length === replicas && h.running(id).length === replicas
+    return isAsDesired && isOver && live.length === replicas && h.running(id).length === replicas
   }
   await h.until(`seed ${seed} to settle`, settled, 1_200_000)
   await h.updateService(id, withImage('good:2'))

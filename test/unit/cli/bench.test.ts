@@ -22,10 +22,10 @@ const withLength = 'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent
 const chunked =
   'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n[1,\r\n1\r\n2\r\n3\r\n,3]\r\n0\r\n\r\n'
 
-for (const [name, answer] of Object.entries({ 'with its length': withLength, 'in chunks': chunked })) {
+for (const [name, response] of Object.entries({ 'with its length': withLength, 'in chunks': chunked })) {
   test(`an answer ${name} is read completely wherever it is cut, and leaves nothing for the next`, async () => {
-    for (let at = 1; at < answer.length; at++) {
-      const { connection, requests } = answering(answer.slice(0, at), answer.slice(at))
+    for (let at = 1; at < response.length; at++) {
+      const { connection, requests } = answering(response.slice(0, at), response.slice(at))
       for (const keepBody of [true, false, true]) {
         const { status, bodyBytes, body } = await connection.call('GET / HTTP/1.1\r\n\r\n', keepBody)
         assert.deepEqual([status, bodyBytes, body.toString()], [200, 7, keepBody ? '[1,2,3]' : ''])

@@ -11,7 +11,7 @@ const web = (Image: string, Labels = {}): ServiceSpec => ({
   TaskTemplate: { ContainerSpec: { Image } },
 })
 
-const answers = {
+const responses = {
   digest: b,
   platforms: [
     { architecture: 'arm64', os: 'linux' },
@@ -28,9 +28,9 @@ const local = web(`app:1@${a}`, { 'skep.image': 'local' })
 
 type Case = readonly [ImageFacts['registry'], ImageFacts['local'], ServiceSpec | undefined, string, RegExp]
 const cases: Readonly<Record<string, Case>> = {
-  'a new digest under the same tag': [answers, pulled, pinned, `app:1@${b}`, /^$/],
+  'a new digest under the same tag': [responses, pulled, pinned, `app:1@${b}`, /^$/],
   'an image in the registry, and another one built by hand': [
-    answers,
+    responses,
     built,
     undefined,
     `app:1@${b}`,
@@ -72,9 +72,9 @@ test('a service gets the platform of its file, or else those of its image', () =
     return [imageOf(spec), spec.TaskTemplate?.Placement?.Platforms]
   }
   const ofImage = [{ OS: 'linux', Architecture: 'arm64' }, { OS: 'linux' }]
-  assert.deepEqual(choose(web('app:1'), answers, onAmd64(`app:1@${b}`)), [`app:1@${b}`, ofImage])
-  assert.deepEqual(choose(pinned, answers), [`app:1@${a}`, ofImage])
-  assert.deepEqual(choose(onAmd64('app:1'), answers), [`app:1@${b}`, amd64])
+  assert.deepEqual(choose(web('app:1'), responses, onAmd64(`app:1@${b}`)), [`app:1@${b}`, ofImage])
+  assert.deepEqual(choose(pinned, responses), [`app:1@${a}`, ofImage])
+  assert.deepEqual(choose(onAmd64('app:1'), responses), [`app:1@${b}`, amd64])
   for (const sent of [web('app:1'), pinned])
     assert.deepEqual(choose(sent, away, onAmd64(`app:1@${a}`)), [`app:1@${a}`, amd64])
   assert.deepEqual(choose(pinned, away, onAmd64(`app:1@${b}`)), [`app:1@${a}`, undefined])

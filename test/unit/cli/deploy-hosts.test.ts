@@ -69,14 +69,14 @@ volumes: { sock: &memory { driver_opts: { type: tmpfs, device: tmpfs } }, own: *
 })
 
 test('an external object must exist in the swarm', async () => {
-  const answers: Readonly<Record<string, unknown>> = {
+  const responses: Readonly<Record<string, unknown>> = {
     '/networks/there': { Scope: 'swarm' },
     '/networks/local': { Scope: 'local' },
     '/secrets/there': {},
     '/skep/v1/volumes': { volumes: [{ name: 'there' }], warnings: ['node-2 is down'] },
   }
   const json = (_: string, path: string) =>
-    path in answers ? Promise.resolve(answers[path]) : Promise.reject(new DaemonError(404, 'not found'))
+    path in responses ? Promise.resolve(responses[path]) : Promise.reject(new DaemonError(404, 'not found'))
   const check = (kind: string, name: string) =>
     checkExternals(
       { json },

@@ -4,7 +4,7 @@ import { DaemonError } from '../../../src/cli/daemon-client.js'
 import { expectedServices } from '../../../src/cli/deploy/apply.js'
 import { commit } from '../../../src/cli/deploy/commit.js'
 import { follow } from '../../../src/cli/deploy/follow.js'
-import { OutOfTime, Patience } from '../../../src/cli/deploy/patience.js'
+import { OutOfTime, DeployTimeout } from '../../../src/cli/deploy/timeout.js'
 import { DeployProgress } from '../../../src/cli/deploy/progress.js'
 import { planText, type DeployPlan } from '../../../src/cli/deploy/text.js'
 
@@ -89,18 +89,18 @@ test('a migration must complete', () => {
 })
 
 /** Returns or throws the answers in turn, and then repeats the last one. */
-function answering<T>(...answers: readonly (T | Error)[]): () => Promise<T> {
+function answering<T>(...responses: readonly (T | Error)[]): () => Promise<T> {
   let calls = 0
   return () => {
-    const answer = answers[Math.min(calls++, answers.length - 1)]
-    assert.ok(answer)
-    return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer)
+    const response = responses[Math.min(calls++, responses.length - 1)]
+    assert.ok(response)
+    return response instanceof Error ? Promise.reject(response) : Promise.resolve(response)
   }
 }
 
-function aMinute(): Patience {
+function aMinute(): DeployTimeout {
   let nowMs = 0
-  return new Patience({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, 60_000)
+  return new DeployTimeout({ nowMs: () => nowMs, sleep: (ms) => Promise.resolve(void (nowMs += ms)) }, 60_000)
 }
 
 const away = new Error('Cannot connect to the daemon')

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
-import { Crowd } from '../../../src/cli/sim/crowd.js'
+import { Fleet } from '../../../src/cli/sim/fleet.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { PortCluster } from '../../lib/cluster-port.js'
@@ -18,9 +18,9 @@ test('a join, from the request for the root to the first session, stays within i
   // OpenSSL compares dates with the machine's clock.
   const env = systemEnv(silentLog)
   const cluster = await PortCluster.found(env)
-  const crowds: Crowd[] = []
+  const fleets: Fleet[] = []
   t.after(async () => {
-    await Promise.all(crowds.map((crowd) => crowd.leave()))
+    await Promise.all(fleets.map((fleet) => fleet.leave()))
     await cluster.close()
   })
   const { leader, address: manager } = cluster
@@ -28,13 +28,13 @@ test('a join, from the request for the root to the first session, stays within i
   const shape = { cpus: 1, memoryBytes: 2 ** 30, labels: [] }
   /** @returns the latest entry of the log that was about a node. */
   const join = async () => {
-    const names = [`node-${crowds.length + 1}`]
-    const crowd = new Crowd(env, { names, shape, manager, token: joinTokens.worker, randomInt: () => 0 })
-    crowds.push(crowd)
-    await crowd.join(new AbortController().signal, () => undefined)
+    const names = [`node-${fleets.length + 1}`]
+    const fleet = new Fleet(env, { names, shape, manager, token: joinTokens.worker, randomInt: () => 0 })
+    fleets.push(fleet)
+    await fleet.join(new AbortController().signal, () => undefined)
     await eventually('the node to be ready', () => {
       const ready = leader.view.nodes.list().filter(({ status }) => status.state === 'ready')
-      return ready.length === crowds.length
+      return ready.length === fleets.length
     })
     return Math.max(...leader.view.nodes.list().map(({ version }) => version))
   }

@@ -72,14 +72,14 @@ async function restarted(t: TestContext) {
 test('requests skip the read barrier only while the manager serves and raft allows it', async (t) => {
   const { env, raft, manager } = await restarted(t)
   raft.canReadNow = true
-  assert.equal(manager.canAnswerNow, false)
+  assert.equal(manager.canRespondNow, false)
   await runFor(env, 1000)
-  assert.equal(manager.canAnswerNow, true)
+  assert.equal(manager.canRespondNow, true)
   raft.canReadNow = false
-  assert.equal(manager.canAnswerNow, false)
+  assert.equal(manager.canRespondNow, false)
   raft.canReadNow = true
   const stopped = manager.stop()
-  assert.equal(manager.canAnswerNow, false)
+  assert.equal(manager.canRespondNow, false)
   await stopped
 })
 

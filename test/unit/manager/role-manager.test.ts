@@ -10,7 +10,7 @@ import { FakeRaft } from './fake-raft.js'
 /** Nodes with the role that they have and the one that they shall have; this leader runs on `n1`. */
 async function newRoles(
   t: TestContext,
-  nodes: Readonly<Record<string, readonly [is: Role, wanted: Role]>>,
+  nodes: Readonly<Record<string, readonly [is: Role, desired: Role]>>,
   prepare: (raft: FakeRaft) => void,
 ) {
   const env = new SimulatedEnv()
@@ -18,10 +18,10 @@ async function newRoles(
   prepare(raft)
   const store = instantStore(env)
   await store.update((tx) => {
-    for (const [id, [role, wanted]] of Object.entries(nodes)) {
+    for (const [id, [role, desired]] of Object.entries(nodes)) {
       tx.create('nodes', {
         id,
-        spec: { Labels: {}, Role: wanted, Availability: 'active' },
+        spec: { Labels: {}, Role: desired, Availability: 'active' },
         role,
         status: { state: 'ready', message: '', addr: '' },
         ...(role === 'manager' && { managerAddr: `${id}:2377` }),

@@ -31,8 +31,8 @@ test('11.4 templates are expanded, and refused, as Go does it', () => {
       return error.message
     }
   }
-  const answers = Object.keys(recorded).map((source) => [source, answer(source)])
-  assert.deepEqual(Object.fromEntries(answers), recorded)
+  const responses = Object.keys(recorded).map((source) => [source, answer(source)])
+  assert.deepEqual(Object.fromEntries(responses), recorded)
 })
 
 test('an endless template is refused', () => {

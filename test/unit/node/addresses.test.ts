@@ -26,7 +26,7 @@ const bridge: NetworkInterface = {
 }
 
 function resolved(
-  wanted: Partial<Parameters<typeof resolveAddresses>[0]>,
+  desired: Partial<Parameters<typeof resolveAddresses>[0]>,
   interfaces: readonly NetworkInterface[],
 ) {
   return resolveAddresses(
@@ -35,7 +35,7 @@ function resolved(
       advertiseAddr: '',
       dataPathAddr: '',
       defaultAdvertiseAddr: undefined,
-      ...wanted,
+      ...desired,
     },
     interfaces,
   )
@@ -43,11 +43,11 @@ function resolved(
 
 function refused(
   text: string,
-  wanted: Partial<Parameters<typeof resolveAddresses>[0]>,
+  desired: Partial<Parameters<typeof resolveAddresses>[0]>,
   interfaces = [lo, eth0],
 ) {
   assert.throws(
-    () => resolved(wanted, interfaces),
+    () => resolved(desired, interfaces),
     (error) => hasCode(error, 'InvalidArgument') && error.message === text,
   )
 }
@@ -115,19 +115,19 @@ describe('addresses of a node', () => {
 
   test('a DNS name that has an address is advertised as it is', () => {
     const names = new Map([['manager-1.example', '10.0.0.5']])
-    const wanted = {
+    const desired = {
       listenAddr: '0.0.0.0:2377',
       advertiseAddr: 'manager-1.example:4500',
       dataPathAddr: '',
       defaultAdvertiseAddr: undefined,
     }
-    assert.deepEqual(resolveAddresses(wanted, [lo, eth0], names), {
+    assert.deepEqual(resolveAddresses(desired, [lo, eth0], names), {
       listen: { host: '0.0.0.0', port: 2377 },
       advertise: { host: 'manager-1.example', port: 4500 },
       dataPath: '',
       local: '10.0.0.5',
     })
-    assert.throws(() => resolveAddresses(wanted, [lo, eth0]), /^SwarmError: advertise address must be/)
+    assert.throws(() => resolveAddresses(desired, [lo, eth0]), /^SwarmError: advertise address must be/)
     assert.equal(nameIn('manager-1.example:4500', [lo, eth0]), 'manager-1.example')
     for (const text of ['', ':4500', 'eth0', '10.0.0.5', '[::1]:3', 'a:b:c'])
       assert.equal(nameIn(text, [lo, eth0]), undefined, text)

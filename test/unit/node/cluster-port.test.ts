@@ -150,16 +150,16 @@ describe('the cluster port', () => {
   })
 
   test('a demoted manager gets a certificate of a worker for its old one', async () => {
-    const answer = await peerOf('demoted manager').call('certificate', { csrPem: createCsr(generateKey()) })
-    const { certificatePem } = readIssued(answer)
+    const response = await peerOf('demoted manager').call('certificate', { csrPem: createCsr(generateKey()) })
+    const { certificatePem } = readIssued(response)
     assert.equal(certificateIdentity(parseCertificate(certificatePem)).role, 'worker')
   })
 
   test('a new certificate comes with a list of managers, so that the first session can avoid the leader', async () => {
-    const answer = await peerOf('worker')
+    const response = await peerOf('worker')
       .at(follower)
       .call('certificate', { csrPem: createCsr(generateKey()) })
-    const { managers = [] } = readIssued(answer)
+    const { managers = [] } = readIssued(response)
     const weightOf = (run: ManagerRun) =>
       managers.find(({ addr }) => addr === run.state.advertiseAddr)?.weight ?? 0
     assert.ok(weightOf(cluster.run) > 0)

@@ -180,7 +180,7 @@ test('a node can identify a manager whose certificate has expired', async (t) =>
   const worker = node({ nodeId: 'worker1', role: 'worker' })
   await assert.rejects(call('next', worker), { code: 'Unavailable', message: /certificate has expired/ })
   const lenient = { rootPem: root.certificate.pem, nowMs: env.nowMs() }
-  const callWith = (mayAnswer: (identity: NodeIdentity | undefined) => boolean) =>
+  const callWith = (mayRespond: (identity: NodeIdentity | undefined) => boolean) =>
     callNode(
       env,
       address,
@@ -189,7 +189,7 @@ test('a node can identify a manager whose certificate has expired', async (t) =>
       {
         tls: lenientTlsOptions(clientTlsOptions(worker)),
         verify: (socket) => {
-          if (!mayAnswer(peerIdentity(socket, lenient))) throw new Error('somebody else')
+          if (!mayRespond(peerIdentity(socket, lenient))) throw new Error('somebody else')
         },
       },
     )
@@ -210,8 +210,8 @@ test('a refused client cannot keep its connection', { timeout: 60_000 }, async (
   const closed = new Promise((resolve) => socket.once('close', resolve))
   t.after(() => socket.destroy())
   socket.write('GET /plain HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
-  const [answer] = (await once(socket, 'data')) as [Buffer]
-  assert.match(answer.toString(), /403 Forbidden/)
+  const [response] = (await once(socket, 'data')) as [Buffer]
+  assert.match(response.toString(), /403 Forbidden/)
   // Only writing shows that nobody is there.
   const writing = setInterval(() => socket.write('x'), 10)
   await closed

@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { foundCluster } from '../../../src/node/founding.js'
+import { bootstrapCluster } from '../../../src/node/bootstrap.js'
 import { planInit } from '../../../src/node/init-request.js'
 import { Replica } from '../../../src/node/replica.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
@@ -25,7 +25,7 @@ before(async () => {
   root = mkdtempSync(join(tmpdir(), 'skep-damage-'))
   const directory = new SwarmDirectory(join(root, 'whole'))
   directory.create()
-  const { keys } = await foundCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
+  const { keys } = await bootstrapCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
   if (keys.dataKey === undefined) await keys.createDataKey(env)
   await Replica.create(env, directory, keys)
   directory.writeState(state)

@@ -13,9 +13,9 @@ test('without a setting, the managers find out the address', () => {
 })
 
 test('an address, or none, needs no list of interfaces', () => {
-  for (const wanted of ['', '10.1.0.5']) {
-    const path = addressedDataPath(dataPath({ addr: 'x' }), wanted, () => assert.fail('listed'))
-    assert.equal(path.description.addr, wanted)
+  for (const desired of ['', '10.1.0.5']) {
+    const path = addressedDataPath(dataPath({ addr: 'x' }), desired, () => assert.fail('listed'))
+    assert.equal(path.description.addr, desired)
   }
 })
 

@@ -47,8 +47,8 @@ test('settings of a forced init are added to the existing ones, and never turn a
     EncryptionConfig: { AutoLockManagers: true },
   }
   assert.deepEqual(mergedSwarmSpec(spec, undefined, false), spec)
-  const wanted = { Labels: {}, Raft: { ElectionTick: 0 }, CAConfig: { NodeCertExpiry: 0, ForceRotate: 0 } }
-  assert.deepEqual(mergedSwarmSpec(spec, wanted, false), spec)
+  const desired = { Labels: {}, Raft: { ElectionTick: 0 }, CAConfig: { NodeCertExpiry: 0, ForceRotate: 0 } }
+  assert.deepEqual(mergedSwarmSpec(spec, desired, false), spec)
   const changed = mergedSwarmSpec(
     defaultSwarmSpec,
     { Labels: { b: '2' }, Raft: { SnapshotInterval: 5 } },

@@ -117,9 +117,9 @@ async function upgradeTo(t: TestContext, isTrusted: boolean) {
     const socket = connect((server.address() as AddressInfo).port, '127.0.0.1')
     const upgrade = 'Connection: Upgrade\r\nUpgrade: websocket'
     socket.write(`GET /v1.41/containers/c/attach/ws HTTP/1.1\r\n${headers}\r\n${upgrade}\r\n\r\n`)
-    const [answer] = (await once(socket, 'data')) as [Buffer]
+    const [response] = (await once(socket, 'data')) as [Buffer]
     socket.destroy()
-    return answer.toString().split('\r\n')[0]
+    return response.toString().split('\r\n')[0]
   }
   return { ask, engine }
 }

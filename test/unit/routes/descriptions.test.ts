@@ -25,9 +25,9 @@ interface Document {
 
 async function readDocument(): Promise<Document> {
   const { app } = testApp()
-  const answer = await app.inject('/openapi.json')
+  const response = await app.inject('/openapi.json')
   await app.close()
-  return answer.json<Document>()
+  return response.json<Document>()
 }
 
 /** The members that a schema declares itself, with their paths. Those behind a reference belong to its target. */

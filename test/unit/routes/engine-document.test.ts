@@ -14,12 +14,12 @@ test('every documented operation of the engine reaches it byte for byte', async 
     const [method = '', template = ''] = name.split(' ')
     const path = template.replace('{id}', 'registry.local%2Fa:b') + query
     const hasBody = method === 'POST' || method === 'PUT'
-    const answer = await app.inject({
+    const response = await app.inject({
       method: method as 'GET',
       url: `/v1.41${path}`,
       ...(hasBody && { headers: { 'content-type': 'application/json' }, payload: body }),
     })
-    assert.equal(answer.headers['x-engine'], 'fake', `${name}: ${answer.body}`)
+    assert.equal(response.headers['x-engine'], 'fake', `${name}: ${response.body}`)
     const passed = { method, path, apiVersion: '1.41', body: hasBody ? body : '' }
     assert.deepEqual(engine.passed.at(-1), passed)
   }

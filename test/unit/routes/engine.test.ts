@@ -26,14 +26,14 @@ describe('what the engine answers', () => {
       ['GET', '/plugins'],
       ['DELETE', '/volumes/v?force=1'],
     ] as const) {
-      const answer = await app.inject({
+      const response = await app.inject({
         method,
         url: `/v1.41${url}`,
         ...(method === 'POST' && { headers: { 'content-type': 'application/x-tar' }, payload: 'not JSON' }),
       })
-      assert.equal(answer.statusCode, 200, url)
-      assert.equal(answer.headers['x-engine'], 'fake')
-      assert.equal(answer.headers['api-version'], undefined)
+      assert.equal(response.statusCode, 200, url)
+      assert.equal(response.headers['x-engine'], 'fake')
+      assert.equal(response.headers['api-version'], undefined)
       const body = method === 'POST' ? 'not JSON' : ''
       assert.deepEqual(engine.passed.at(-1), { method, path: url, apiVersion: '1.41', body })
     }

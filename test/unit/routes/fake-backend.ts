@@ -9,7 +9,7 @@ import type {
   EngineResponse,
   EngineStreamResponse,
   HostEngine,
-  LatestAnswer,
+  LatestResponse,
 } from '../../../src/worker/engine/interface.js'
 import type { Finding } from '../../../src/worker/doctor/index.js'
 import type { PortMapping } from '../../../src/worker/dataplane/local-endpoint.js'
@@ -29,7 +29,7 @@ import type {
 } from '../../../src/routes/backend.js'
 import type { BrowserGuard } from '../../../src/routes/http/browsers.js'
 import { Store } from '../../../src/store/store.js'
-import { documented } from '../../lib/documented-answers.js'
+import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 /** A store whose log is only this process: what is proposed is applied in the next turn. */
@@ -73,7 +73,7 @@ export class FakeEngine implements HostEngine {
     return Promise.resolve({ status, headers: { 'content-type': 'application/json' }, body })
   }
 
-  async ask(path: string): Promise<LatestAnswer> {
+  async ask(path: string): Promise<LatestResponse> {
     return { ...(await this.call({ method: 'GET', path })), isOld: false }
   }
 

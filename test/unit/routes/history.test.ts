@@ -11,8 +11,8 @@ function spec(tag: string, env: readonly string[] = []): object {
 
 async function post({ app }: TestApp, url: string, body: object): Promise<number> {
   const headers = { 'content-type': 'application/json' }
-  const answer = await app.inject({ method: 'POST', url, headers, payload: JSON.stringify(body) })
-  return answer.statusCode
+  const response = await app.inject({ method: 'POST', url, headers, payload: JSON.stringify(body) })
+  return response.statusCode
 }
 
 /** A service that was updated twice. */
@@ -28,9 +28,9 @@ async function updatedService() {
 }
 
 async function historyOf({ app }: TestApp): Promise<History> {
-  const answer = await app.inject('/skep/v1/services/web/history')
-  assert.equal(answer.statusCode, 200, answer.body)
-  return answer.json<History>()
+  const response = await app.inject('/skep/v1/services/web/history')
+  assert.equal(response.statusCode, 200, response.body)
+  return response.json<History>()
 }
 
 test('6.25 the history has the newest spec first, each with its difference from the one before', async () => {
@@ -57,8 +57,11 @@ test('6.25 the history has the newest spec first, each with its difference from 
 test('6.25 a rollback names a number of the history', async () => {
   const context = await updatedService()
   const rollback = async (query: string) => {
-    const answer = await context.app.inject({ method: 'POST', url: `/skep/v1/services/web/rollback${query}` })
-    return [answer.statusCode, answer.json<{ readonly message?: string }>().message]
+    const response = await context.app.inject({
+      method: 'POST',
+      url: `/skep/v1/services/web/rollback${query}`,
+    })
+    return [response.statusCode, response.json<{ readonly message?: string }>().message]
   }
   assert.deepEqual(await rollback(''), [
     400,

@@ -95,7 +95,7 @@ describe('filters', () => {
 
   test('labels must all match', () => {
     const labels = { a: '1', b: '' }
-    for (const [wanted, expected] of [
+    for (const [desired, expected] of [
       [['a'], true],
       [['a=1'], true],
       [['a='], true],
@@ -105,7 +105,7 @@ describe('filters', () => {
       [['toString'], false],
       [[], true],
     ] as const) {
-      assert.equal(parse({ label: wanted }).allowsLabels('label', labels), expected, wanted.join())
+      assert.equal(parse({ label: desired }).allowsLabels('label', labels), expected, desired.join())
     }
   })
 

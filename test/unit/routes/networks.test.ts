@@ -67,19 +67,19 @@ async function networkApp(t: TestContext): Promise<TestApp> {
 
 async function names({ app }: TestApp, filters?: object): Promise<readonly string[]> {
   const query = filters === undefined ? '' : `?filters=${encodeURIComponent(JSON.stringify(filters))}`
-  const answer = await app.inject(`/networks${query}`)
-  assert.equal(answer.statusCode, 200, answer.body)
-  return answer.json<{ Name: string; Scope: string }[]>().map(({ Name, Scope }) => `${Scope}/${Name}`)
+  const response = await app.inject(`/networks${query}`)
+  assert.equal(response.statusCode, 200, response.body)
+  return response.json<{ Name: string; Scope: string }[]>().map(({ Name, Scope }) => `${Scope}/${Name}`)
 }
 
 async function outcome({ app }: TestApp, method: 'GET' | 'POST' | 'DELETE', url: string, body?: object) {
-  const answer = await app.inject({
+  const response = await app.inject({
     method,
     url,
     ...(body && { headers: json, payload: JSON.stringify(body) }),
   })
-  const { Id, message } = answer.body === '' ? {} : answer.json<{ Id?: string; message?: string }>()
-  return `${answer.statusCode} ${message ?? Id ?? ''}`.trimEnd()
+  const { Id, message } = response.body === '' ? {} : response.json<{ Id?: string; message?: string }>()
+  return `${response.statusCode} ${message ?? Id ?? ''}`.trimEnd()
 }
 
 describe('networks of the cluster and of the host', () => {
@@ -276,8 +276,8 @@ describe('networks of the cluster and of the host', () => {
   test('prune removes unused networks of both kinds', async (t) => {
     const app = await networkApp(t)
     const filters = encodeURIComponent('{"label!":["tier"]}')
-    const answer = await app.app.inject({ method: 'POST', url: `/networks/prune?filters=${filters}` })
-    assert.equal(answer.body, '{"NetworksDeleted":["both","mine"]}\n')
+    const response = await app.app.inject({ method: 'POST', url: `/networks/prune?filters=${filters}` })
+    assert.equal(response.body, '{"NetworksDeleted":["both","mine"]}\n')
     assert.equal(app.engine.calls.at(-1)?.path, `/networks/prune?filters=${filters}`)
     assert.deepEqual(
       app.store.view.networks.list().map(({ id }) => id),

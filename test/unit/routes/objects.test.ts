@@ -26,9 +26,9 @@ async function appWith(
 /** IDs of what a list shows. */
 async function listed({ app }: TestApp, path: string, filters?: object): Promise<readonly string[]> {
   const query = filters === undefined ? '' : `?filters=${encodeURIComponent(JSON.stringify(filters))}`
-  const answer = await app.inject(`${path}${query}`)
-  assert.equal(answer.statusCode, 200, answer.body)
-  return answer.json<{ ID: string }[]>().map(({ ID }) => ID)
+  const response = await app.inject(`${path}${query}`)
+  assert.equal(response.statusCode, 200, response.body)
+  return response.json<{ ID: string }[]>().map(({ ID }) => ID)
 }
 
 async function refused(
@@ -37,13 +37,13 @@ async function refused(
   method: 'GET' | 'POST' | 'DELETE' = 'GET',
   body?: object,
 ) {
-  const answer = await app.inject({
+  const response = await app.inject({
     method,
     url,
     ...(body && { headers: json, payload: JSON.stringify(body) }),
   })
-  assert.ok(answer.statusCode >= 400, `${url}: ${answer.body}`)
-  return `${answer.statusCode} ${answer.json<{ message: string }>().message}`
+  assert.ok(response.statusCode >= 400, `${url}: ${response.body}`)
+  return `${response.statusCode} ${response.json<{ message: string }>().message}`
 }
 
 describe('services', () => {
@@ -121,9 +121,9 @@ describe('services', () => {
     ])
     assert.deepEqual(await status('services?status=0'), [undefined, undefined, undefined])
     assert.deepEqual(await status('v1.40/services?status=zz'), [undefined, undefined, undefined])
-    const answer = await app.inject('/v1.41/services?status=zz')
-    assert.equal(answer.statusCode, 400)
-    assert.match(answer.body, /invalid value for status: zz: strconv\.ParseBool/)
+    const response = await app.inject('/v1.41/services?status=zz')
+    assert.equal(response.statusCode, 400)
+    assert.match(response.body, /invalid value for status: zz: strconv\.ParseBool/)
   })
 
   test('can be created, updated, rolled back and removed', async (t) => {
@@ -409,13 +409,13 @@ describe('swarm', () => {
   test('init, join, leave and unlock reach the node', async (t) => {
     const { app, swarm } = await appWith(t)
     const post = async (path: string, body: object) => {
-      const answer = await app.inject({
+      const response = await app.inject({
         method: 'POST',
         url: path,
         headers: json,
         payload: JSON.stringify(body),
       })
-      return `${answer.statusCode} ${answer.body}`
+      return `${response.statusCode} ${response.body}`
     }
     const addresses = {
       listenaddr: '0.0.0.0:2377',

@@ -47,11 +47,11 @@ function needsName({ type, enum: words, items }: Schema): boolean {
 
 async function readDocument(): Promise<Document> {
   const { app } = testApp()
-  const answer = await app.inject('/openapi.json')
+  const response = await app.inject('/openapi.json')
   await app.close()
-  assert.equal(answer.statusCode, 200)
-  assert.equal(answer.headers['content-type'], 'application/json')
-  return answer.json<Document>()
+  assert.equal(response.statusCode, 200)
+  assert.equal(response.headers['content-type'], 'application/json')
+  return response.json<Document>()
 }
 
 describe('the OpenAPI document', async () => {

@@ -129,9 +129,9 @@ async function client(t: TestContext): Promise<Client> {
   const send: Client['send'] = async (method, url, body) => {
     const payload = body === undefined ? {} : { payload: JSON.stringify(body) }
     const headers = { 'content-type': 'application/json' }
-    const answer = await tested.app.inject({ method, url, headers, ...payload })
-    assert.ok(answer.statusCode < 300, `${method} ${url}: ${answer.body}`)
-    return answer.body === '' ? {} : answer.json<Record<string, unknown>>()
+    const response = await tested.app.inject({ method, url, headers, ...payload })
+    assert.ok(response.statusCode < 300, `${method} ${url}: ${response.body}`)
+    return response.body === '' ? {} : response.json<Record<string, unknown>>()
   }
   return { ...tested, send }
 }

@@ -12,13 +12,13 @@ function stack(more: object = {}): object {
 
 async function post({ app }: TestApp, path: string, body: object) {
   const headers = { 'content-type': 'application/json' }
-  const answer = await app.inject({
+  const response = await app.inject({
     method: 'POST',
     url: `/skep/v1/stacks/shop${path}`,
     headers,
     payload: JSON.stringify(body),
   })
-  return { status: answer.statusCode, json: answer.json<Record<string, unknown>>() }
+  return { status: response.statusCode, json: response.json<Record<string, unknown>>() }
 }
 
 test('a plan shows what changes in each service, and what fits on no node', async () => {

@@ -42,9 +42,9 @@ async function swarm(t: TestContext, nodeB: Node['status'] = down): Promise<Test
 }
 
 async function statusOf({ app }: TestApp, name = ''): Promise<SwarmState> {
-  const answer = await app.inject(`/skep/v1/status?name=${name}`)
-  assert.equal(answer.statusCode, 200, answer.body)
-  return answer.json<SwarmState>()
+  const response = await app.inject(`/skep/v1/status?name=${name}`)
+  assert.equal(response.statusCode, 200, response.body)
+  return response.json<SwarmState>()
 }
 
 test('the status names what has not converged, the reason, and the last change', async (t) => {
@@ -90,8 +90,8 @@ test('the status can be limited to one service or one stack', async (t) => {
     (await statusOf(tested, name)).services.map(({ serviceName }) => serviceName)
   assert.deepEqual(await names('shop'), ['shop_web'])
   assert.deepEqual(await names('blog_web'), ['blog_web'])
-  const answer = await tested.app.inject('/skep/v1/status?name=nosuch')
-  assert.deepEqual([answer.statusCode, answer.json()], [404, { message: 'service nosuch not found' }])
+  const response = await tested.app.inject('/skep/v1/status?name=nosuch')
+  assert.deepEqual([response.statusCode, response.json()], [404, { message: 'service nosuch not found' }])
 })
 
 test('without a leader the status says so, and shows what this manager knew last', async (t) => {
@@ -106,15 +106,15 @@ test('without a leader the status says so, and shows what this manager knew last
 test('a node that is no manager refuses to give the status', async (t) => {
   const tested = await swarm(t)
   tested.swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
-  const answer = await tested.app.inject('/skep/v1/status')
-  assert.equal(answer.statusCode, 503)
+  const response = await tested.app.inject('/skep/v1/status')
+  assert.equal(response.statusCode, 503)
 })
 
 test('`docker service ls` does not count tasks on a node that is down', async (t) => {
   const tested = await swarm(t)
   const counts = async () => {
-    const answer = await tested.app.inject('/services?status=true')
-    return answer
+    const response = await tested.app.inject('/services?status=true')
+    return response
       .json<{ ServiceStatus: { RunningTasks: number } }[]>()
       .map(({ ServiceStatus }) => ServiceStatus.RunningTasks)
   }

@@ -83,9 +83,9 @@ describe('logs', () => {
     assert.equal(await type(`/v1.41${logPath}?stdout=1`), 'application/vnd.docker.raw-stream')
     const terminal = await logApp(t, true)
     terminal.swarm.logMessages = () => from([message()])
-    const answer = await terminal.app.inject(`${logPath}?stdout=1`)
-    assert.equal(answer.headers['content-type'], 'application/vnd.docker.raw-stream')
-    assert.equal(answer.body, 'out-line\n')
+    const response = await terminal.app.inject(`${logPath}?stdout=1`)
+    assert.equal(response.headers['content-type'], 'application/vnd.docker.raw-stream')
+    assert.equal(response.body, 'out-line\n')
   })
 
   test('pass all options on', async (t) => {
@@ -130,8 +130,8 @@ describe('logs', () => {
       ['/tasks/nosuch/logs?stdout=1', '404 task nosuch not found'],
       ['/tasks/t2/logs?stdout=1', '500 logs only supported on container tasks'],
     ] as const) {
-      const answer = await app.inject(url)
-      assert.equal(`${answer.statusCode} ${answer.json<{ message: string }>().message}`, expected, url)
+      const response = await app.inject(url)
+      assert.equal(`${response.statusCode} ${response.json<{ message: string }>().message}`, expected, url)
     }
   })
 
@@ -142,10 +142,10 @@ describe('logs', () => {
     }
     const text =
       'skep: node 4sw12oa9y4j3rpem6rthv2a6w cannot be reached; logs of its tasks follow when it is back\n'
-    const answer = await app.inject(`${logPath}?stdout=1&stderr=1&details=1&follow=1`)
-    const [, notice = ''] = /^\0*(\S+ skep: [^\n]*\n)/.exec(answer.body.slice(8)) ?? []
+    const response = await app.inject(`${logPath}?stdout=1&stderr=1&details=1&follow=1`)
+    const [, notice = ''] = /^\0*(\S+ skep: [^\n]*\n)/.exec(response.body.slice(8)) ?? []
     assert.equal(notice, `${detailsOfPlace} ${text}`, 'the CLI wants details with each line')
-    assert.equal(answer.rawPayload[0], 2)
+    assert.equal(response.rawPayload[0], 2)
     assert.equal((await app.inject(`${logPath}?stdout=1&follow=1`)).body.slice(8), 'out-line\n')
     const terminal = await logApp(t, true)
     terminal.swarm.logMessages = swarm.logMessages
@@ -155,8 +155,8 @@ describe('logs', () => {
   test('report later failures in the stream', async (t) => {
     const { app, swarm } = await logApp(t)
     swarm.logMessages = () => from([message()], new SwarmError('Unknown', 'warning: incomplete log stream'))
-    const answer = await app.inject(`${logPath}?stdout=1`)
-    assert.equal(answer.statusCode, 200)
+    const response = await app.inject(`${logPath}?stdout=1`)
+    assert.equal(response.statusCode, 200)
     const text = 'Error grabbing logs: warning: incomplete log stream\n'
     const expected = Buffer.concat([
       Buffer.from([1, 0, 0, 0, 0, 0, 0, 9]),
@@ -164,7 +164,7 @@ describe('logs', () => {
       Buffer.from([3, 0, 0, 0, 0, 0, 0, text.length]),
       Buffer.from(text),
     ])
-    assert.deepEqual(answer.rawPayload, expected)
+    assert.deepEqual(response.rawPayload, expected)
   })
 
   test('end when the server closes', async (t) => {
@@ -173,10 +173,10 @@ describe('logs', () => {
       yield { messages: [message()] }
       await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve()))
     }
-    const answer = app.inject(`${logPath}?stdout=1&follow=1`)
+    const response = app.inject(`${logPath}?stdout=1&follow=1`)
     await new Promise((resolve) => setImmediate(resolve))
     await app.close()
-    assert.equal((await answer).body.slice(8), 'out-line\n')
+    assert.equal((await response).body.slice(8), 'out-line\n')
   })
 })
 
@@ -210,12 +210,12 @@ describe('events', () => {
 
   /** The answer of a request whose `until` is now or will be reached by `env`. */
   async function ended({ app, env }: { app: TestApp['app']; env: SimulatedEnv }, url: string, headers = {}) {
-    const answer = app.inject({ url, headers })
+    const response = app.inject({ url, headers })
     const state = { isDone: false }
-    const done = answer.finally(() => (state.isDone = true))
+    const done = response.finally(() => (state.isDone = true))
     while (!state.isDone) await env.advanceAsync(1)
     await done
-    return answer
+    return response
   }
 
   test('include past ones for a range of time', async (t) => {
@@ -321,7 +321,7 @@ describe('events', () => {
       yield Buffer.from(`${local.slice(50)}\n`)
     })()
     const until = env.nowMs() / 1000 + 60
-    const answer = app.inject(
+    const response = app.inject(
       `/v1.51/events?until=${until}&filters=${encodeURIComponent('{"type":{"container":true,"secret":true}}')}`,
     )
     const { path } = await eventually('a call of the engine', () =>
@@ -331,7 +331,7 @@ describe('events', () => {
     await control.createSecret(secret('now'))
     await new Promise((resolve) => setImmediate(resolve))
     env.advance(61_000)
-    const { headers, body } = await answer
+    const { headers, body } = await response
     assert.equal(headers['content-type'], 'application/json')
     assert.deepEqual([...summary(body)].sort(), ['container start x', 'secret create now'])
     assert.ok(body.includes(`${local}\n`), 'nanoseconds and members of old are as they were')
@@ -344,12 +344,12 @@ describe('events', () => {
     const simulated = new SimulatedEngine(env, world)
     engine.stream = (request, signal) => simulated.stream(request, signal)
     await world.images.pull('busybox', { delayMs: 0 })
-    const answer = app.inject(`/events?until=${env.nowMs() / 1000 + 60}`)
+    const response = app.inject(`/events?until=${env.nowMs() / 1000 + 60}`)
     await env.advanceAsync(1)
     world.create('c', () => ({ Image: 'busybox' }))
     await control.createSecret(secret('a'))
     await env.advanceAsync(61_000)
-    const lines = summary((await answer).body)
+    const lines = summary((await response).body)
     assert.ok(lines.includes('container create c') && lines.includes('secret create a'), lines.join('; '))
     await simulated.close()
   })
@@ -467,12 +467,12 @@ describe('events', () => {
     swarm.state = { ...manager, state: 'inactive', controlAvailable: false }
     // The app looked when it was made: this one sees a node without a manager first.
     await app.inject('/_ping')
-    const answer = app.inject('/events')
+    const response = app.inject('/events')
     swarm.state = manager
     await app.inject('/_ping')
     await control.createSecret(secret('late'))
     await new Promise((resolve) => setImmediate(resolve))
     await app.close()
-    assert.deepEqual(summary((await answer).body), ['secret create late'])
+    assert.deepEqual(summary((await response).body), ['secret create late'])
   })
 })

@@ -37,8 +37,8 @@ test('docker ps can select containers of tasks', async (t) => {
   assert.deepEqual(asked(engine.passed.at(-1)?.path), { limit: '2', filters: { label } })
 
   const list = async (more = '') => {
-    const answer = await app.inject(`/containers/json${query({ 'is-task': ['false'] }, more)}`)
-    return answer.json<{ Id: string }[]>().map(({ Id }) => Id)
+    const response = await app.inject(`/containers/json${query({ 'is-task': ['false'] }, more)}`)
+    return response.json<{ Id: string }[]>().map(({ Id }) => Id)
   }
   assert.deepEqual(await list(), ['c2', 'c3'])
   // The engine would count the task.
@@ -75,9 +75,9 @@ test('a network of the swarm is not dangling if containers of this node use it',
   assert.equal(store.view.networks.size, 2)
   const used = { ...carrier, Labels: { 'skep.network.id': id, 'skep.network.name': 'used' } }
   engine.answer = () => ({ status: 200, json: [used] })
-  const answer = await app.inject(`/networks${query({ dangling: ['false'] })}`)
+  const response = await app.inject(`/networks${query({ dangling: ['false'] })}`)
   assert.deepEqual(
-    answer.json<{ Name: string }[]>().map(({ Name }) => Name),
+    response.json<{ Name: string }[]>().map(({ Name }) => Name),
     ['used'],
   )
 })

@@ -28,11 +28,11 @@ describe('what all routes have in common', () => {
   test('standard headers, with and without version, and the exact type', async (t) => {
     const { app } = await started(t)
     for (const url of ['/nodes', '/v1.24/nodes', '/v1.41/nodes', '/v1.56/nodes', '/v1.40.3/nodes']) {
-      const answer = await app.inject(url)
-      assert.equal(answer.statusCode, 200, url)
-      assert.deepEqual(pick(answer.headers), standardHeaders)
-      assert.equal(answer.headers['content-type'], 'application/json')
-      assert.equal(answer.body, '[]\n')
+      const response = await app.inject(url)
+      assert.equal(response.statusCode, 200, url)
+      assert.deepEqual(pick(response.headers), standardHeaders)
+      assert.equal(response.headers['content-type'], 'application/json')
+      assert.equal(response.body, '[]\n')
     }
   })
 
@@ -65,9 +65,9 @@ describe('what all routes have in common', () => {
       ['GET', '/distribution/a/b/json', '1.30'],
       ['POST', '/networks/prune', '1.25'],
     ] as const) {
-      const answer = await app.inject({ method, url: `/v1.24${url}?x=1` })
-      assert.equal(answer.statusCode, 400, url)
-      assert.deepEqual(answer.json(), { message: `${method} ${url} requires minimum API version ${since}` })
+      const response = await app.inject({ method, url: `/v1.24${url}?x=1` })
+      assert.equal(response.statusCode, 400, url)
+      assert.deepEqual(response.json(), { message: `${method} ${url} requires minimum API version ${since}` })
     }
   })
 
@@ -85,37 +85,37 @@ describe('what all routes have in common', () => {
       ['GET', '/skep/v1/anything'],
       ['POST', '/secrets'],
     ] as const) {
-      const answer = await app.inject({ method, url })
-      assert.equal(answer.statusCode, 404, url)
-      if (method !== 'HEAD') assert.equal(answer.body, '{"message":"page not found"}\n', url)
-      assert.equal(answer.headers['content-type'], 'application/json')
-      assert.equal(answer.headers['api-version'], undefined)
+      const response = await app.inject({ method, url })
+      assert.equal(response.statusCode, 404, url)
+      if (method !== 'HEAD') assert.equal(response.body, '{"message":"page not found"}\n', url)
+      assert.equal(response.headers['content-type'], 'application/json')
+      assert.equal(response.headers['api-version'], undefined)
     }
   })
 
   test('paths that are not clean are redirected', async (t) => {
     const { app } = await started(t)
-    const answer = await app.inject('//v1.41/nodes?a=b')
-    assert.equal(answer.statusCode, 301)
-    assert.equal(answer.headers.location, '/v1.41/nodes?a=b')
+    const response = await app.inject('//v1.41/nodes?a=b')
+    assert.equal(response.statusCode, 301)
+    assert.equal(response.headers.location, '/v1.41/nodes?a=b')
   })
 
   test('OPTIONS on any path', async (t) => {
     const { app } = await started(t)
     for (const url of ['/v1.41/nodes', '/whatever']) {
-      const answer = await app.inject({ method: 'OPTIONS', url })
-      assert.equal(answer.statusCode, 200)
-      assert.equal(answer.body, '')
-      assert.deepEqual(pick(answer.headers), standardHeaders)
+      const response = await app.inject({ method: 'OPTIONS', url })
+      assert.equal(response.statusCode, 200)
+      assert.equal(response.body, '')
+      assert.deepEqual(pick(response.headers), standardHeaders)
     }
   })
 
   test('an unexpected error is a 500 with its text', async (t) => {
     const { app, swarm } = await started(t)
     swarm.manager = () => Promise.reject(new TypeError('boom'))
-    const answer = await app.inject('/nodes')
-    assert.equal(answer.statusCode, 500)
-    assert.equal(answer.body, '{"message":"boom"}\n')
+    const response = await app.inject('/nodes')
+    assert.equal(response.statusCode, 500)
+    assert.equal(response.body, '{"message":"boom"}\n')
   })
 
   test('a node that is not a manager refuses requests for managers', async (t) => {
@@ -129,9 +129,9 @@ describe('what all routes have in common', () => {
       { method: 'DELETE', url: '/secrets/x' },
     ]
     for (const request of requests) {
-      const answer = await app.inject(request)
-      assert.equal(answer.statusCode, 503, JSON.stringify(request))
-      assert.deepEqual(answer.json(), { message: 'This node is not a swarm manager.' })
+      const response = await app.inject(request)
+      assert.equal(response.statusCode, 503, JSON.stringify(request))
+      assert.deepEqual(response.json(), { message: 'This node is not a swarm manager.' })
     }
     // Filters are looked at before, but not those of tasks.
     const filters = encodeURIComponent('{"zz":["a"]}')
@@ -155,15 +155,15 @@ describe('ping', () => {
     ] as const) {
       swarm.state = { ...swarm.state, state, controlAvailable }
       for (const method of ['GET', 'HEAD'] as const) {
-        const answer = await app.inject({ method, url: '/_ping' })
-        assert.equal(answer.statusCode, 200)
-        assert.equal(answer.body, method === 'GET' ? 'OK' : '')
-        assert.equal(answer.headers['content-length'], method === 'GET' ? '2' : '0')
-        assert.equal(answer.headers.swarm, header)
-        assert.equal(answer.headers['content-type'], 'text/plain; charset=utf-8')
-        assert.equal(answer.headers['cache-control'], 'no-cache, no-store, must-revalidate')
-        assert.equal(answer.headers.pragma, 'no-cache')
-        assert.equal(answer.headers['builder-version'], '2')
+        const response = await app.inject({ method, url: '/_ping' })
+        assert.equal(response.statusCode, 200)
+        assert.equal(response.body, method === 'GET' ? 'OK' : '')
+        assert.equal(response.headers['content-length'], method === 'GET' ? '2' : '0')
+        assert.equal(response.headers.swarm, header)
+        assert.equal(response.headers['content-type'], 'text/plain; charset=utf-8')
+        assert.equal(response.headers['cache-control'], 'no-cache, no-store, must-revalidate')
+        assert.equal(response.headers.pragma, 'no-cache')
+        assert.equal(response.headers['builder-version'], '2')
       }
     }
   })
@@ -173,8 +173,8 @@ describe('bodies', () => {
   test('missing bodies and wrong content types', async (t) => {
     const { app } = await started(t)
     const create = async (options: InjectOptions) => {
-      const answer = await app.inject({ method: 'POST', url: '/services/create', ...options })
-      return `${answer.statusCode} ${answer.json<{ message: string }>().message}`
+      const response = await app.inject({ method: 'POST', url: '/services/create', ...options })
+      return `${response.statusCode} ${response.json<{ message: string }>().message}`
     }
     assert.equal(await create({}), '400 mismatched Runtime and *Spec fields')
     assert.equal(await create({ headers: json, payload: '' }), '400 mismatched Runtime and *Spec fields')
@@ -193,8 +193,8 @@ describe('bodies', () => {
     const { app } = testApp(undefined, 1000)
     t.after(() => app.close())
     const payload = JSON.stringify({ Name: 'x'.repeat(2000) })
-    const answer = await app.inject({ method: 'POST', url: '/services/create', headers: json, payload })
-    assert.equal(answer.statusCode, 413)
-    assert.deepEqual(answer.json(), { message: 'request body is too large: the limit is 1000 bytes' })
+    const response = await app.inject({ method: 'POST', url: '/services/create', headers: json, payload })
+    assert.equal(response.statusCode, 413)
+    assert.deepEqual(response.json(), { message: 'request body is too large: the limit is 1000 bytes' })
   })
 })

@@ -6,7 +6,7 @@ const local = { Name: 'local', Driver: 'local', Scope: 'local' }
 const spec = { AccessMode: { MountVolume: {} } }
 
 /** An engine with one volume. */
-const engineAnswer: Answer = ({ method, path }) => {
+const engineResponse: Answer = ({ method, path }) => {
   if (path.startsWith('/volumes?') || path === '/volumes')
     return { status: 200, json: { Volumes: [local], Warnings: null } }
   if (path === '/volumes/create') return { status: 201, json: local }
@@ -19,13 +19,13 @@ function setUp(t: TestContext) {
   const tested = testApp()
   const { app, engine } = tested
   t.after(() => app.close())
-  engine.answer = engineAnswer
+  engine.answer = engineResponse
   const call = async (method: 'GET' | 'POST' | 'PUT' | 'DELETE', url: string, body?: object) => {
     const payload = body === undefined ? {} : { payload: JSON.stringify(body) }
     const headers = { 'content-type': 'application/json' }
-    const answer = await app.inject({ method, url, headers, ...payload })
-    const json = answer.body.startsWith('{') ? answer.json<Record<string, unknown>>() : undefined
-    return { status: answer.statusCode, body: answer.body, json }
+    const response = await app.inject({ method, url, headers, ...payload })
+    const json = response.body.startsWith('{') ? response.json<Record<string, unknown>>() : undefined
+    return { status: response.statusCode, body: response.body, json }
   }
   return { ...tested, call }
 }

@@ -103,7 +103,7 @@ test('the stream ends when this node has another manager, or none', async (t) =>
 
 test('a malformed version is refused', async (t) => {
   const { app } = await setUp(t)
-  const answer = await app.inject('/skep/v1/watch?since=last')
-  assert.equal(answer.statusCode, 400)
-  assert.match(answer.body, /invalid value for since: \\"last\\" is not a whole number/)
+  const response = await app.inject('/skep/v1/watch?since=last')
+  assert.equal(response.statusCode, 400)
+  assert.match(response.body, /invalid value for since: \\"last\\" is not a whole number/)
 })

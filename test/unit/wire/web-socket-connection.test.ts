@@ -25,9 +25,9 @@ test('text and binary messages arrive as they were sent, also those before anybo
   const { near, far } = await pair(context)
   far.send('early')
   far.send(Buffer.from([1, 2, 255]))
-  const answer = received(far, 1)
+  const response = received(far, 1)
   near.send('ping')
-  assert.deepEqual(await answer, ['ping'])
+  assert.deepEqual(await response, ['ping'])
   assert.deepEqual(await received(near, 2), ['early', Buffer.from([1, 2, 255])])
 })
 

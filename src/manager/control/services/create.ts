@@ -77,11 +77,11 @@ function checkNameIsFree(tx: Tx, spec: ServiceSpec): void {
   }
 }
 
-/** `wanted`, or another name that no service has. */
-function freeName({ env }: ControlContext, tx: Tx, wanted: string): string {
+/** `desired`, or another name that no service has. */
+function freeName({ env }: ControlContext, tx: Tx, desired: string): string {
   const isFree = (name: string) => tx.services.by('name', name.toLowerCase()).length === 0
-  let name = wanted
+  let name = desired
   for (let attempt = 0; attempt < nameAttempts && !isFree(name); attempt++) name = randomName(env)
-  for (let number = 1; !isFree(name); number++) name = `${wanted}${number}`
+  for (let number = 1; !isFree(name); number++) name = `${desired}${number}`
   return name
 }

@@ -19,14 +19,14 @@ export function validateSecretReferences(container: ContainerSpec): void {
 /** @throws {SwarmError} InvalidArgument. */
 export function validateConfigReferences(container: ContainerSpec): void {
   validateReferences('config', configReferences(container))
-  const wanted = container.Privileges?.CredentialSpec?.Config ?? ''
+  const desired = container.Privileges?.CredentialSpec?.Config ?? ''
   const found = (container.Configs ?? []).some(
-    (config) => config.ConfigID === wanted && config.Runtime !== undefined,
+    (config) => config.ConfigID === desired && config.Runtime !== undefined,
   )
-  if (wanted !== '' && !found) {
+  if (desired !== '' && !found) {
     throw clusterError(
       'InvalidArgument',
-      `CredentialSpec references config '${wanted}', but that config isn't in config references with RuntimeTarget`,
+      `CredentialSpec references config '${desired}', but that config isn't in config references with RuntimeTarget`,
     )
   }
 }

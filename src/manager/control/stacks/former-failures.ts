@@ -21,7 +21,7 @@ function hasGivenUp(tx: Tx, service: Service): boolean {
   return [...slots.values()].some((slotTasks) => {
     const last = slotTasks.reduce((a, b) => (madeAtMs(b) > madeAtMs(a) ? b : a))
     const hasFailed = last.status.state === TaskState.Failed || last.status.state === TaskState.Rejected
-    return hasFailed && last.desiredState === TaskState.Shutdown && !slotTasks.some(isWanted)
+    return hasFailed && last.desiredState === TaskState.Shutdown && !slotTasks.some(isDesired)
   })
 }
 
@@ -35,14 +35,14 @@ export function isFailureOver(tx: Tx, service: Service): boolean {
   const stableSinceMs = tx.clusterMs - monitorPeriodMs(service.spec.UpdateConfig)
   return tx.tasks
     .by('service', service.id)
-    .filter((task) => isWanted(task) && task.specVersion === service.specVersion)
+    .filter((task) => isDesired(task) && task.specVersion === service.specVersion)
     .every(
       ({ status: { state, appliedAtMs, timestampMs } }) =>
         state === TaskState.Running && (appliedAtMs ?? timestampMs) <= stableSinceMs,
     )
 }
 
-function isWanted({ desiredState }: Task): boolean {
+function isDesired({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 

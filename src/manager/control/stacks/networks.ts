@@ -44,9 +44,9 @@ export function applyNetwork(
   return { kind: 'network', name, action: 'update', note: 'labels' }
 }
 
-function checkSameSettings({ spec: existing }: Network, wanted: NetworkSpec): void {
+function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): void {
   const before = settingsOf(existing)
-  const changed = Object.entries(settingsOf(wanted)).flatMap(([key, value]) =>
+  const changed = Object.entries(settingsOf(desired)).flatMap(([key, value]) =>
     isDeepStrictEqual(value, before[key])
       ? []
       : `${key}: ${JSON.stringify(before[key])} -> ${JSON.stringify(value)}`,

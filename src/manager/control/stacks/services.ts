@@ -46,9 +46,9 @@ export function applyServices(
     const dependsOn = dependencies.filter(({ serviceName }) => serviceName === service.name)
     const mustRestart = dependsOn.some(({ dependsOn: other, restart }) => restart && renewed.has(other))
     const isForced = mustRestart && service.existing !== undefined && !getsNewTasks(service)
-    const wanted = isForced ? { ...service, spec: forced(service.spec) } : service
+    const desired = isForced ? { ...service, spec: forced(service.spec) } : service
     const registryAuth = registryAuths[registryOf(service.spec)]
-    return naming(service.name, () => applyService(context, tx, wanted, { dependsOn, registryAuth }))
+    return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
   // Ports may move between the services, so only the final state counts.
   return changes.map((change) => {

@@ -42,7 +42,7 @@ const mostWindows = 64
 /** As much as the reader is given at a time. */
 const batchBytes = 64 * 1024
 /** How long a node may be away before something is said: after a change of leader all of them come again. */
-const patienceMs = 5000
+const waitTimeoutMs = 5000
 
 /** The reader of some tasks' logs, and the nodes that send them. */
 export class LogSubscription {
@@ -267,7 +267,7 @@ export class LogSubscription {
   /** A follower is told that a node is away, and waits on; another reader has to do without it. */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
-    stream.cancelTimer = this.#env.after(this.#host.isAway(nodeId) ? 0 : patienceMs, () => {
+    stream.cancelTimer = this.#env.after(this.#host.isAway(nodeId) ? 0 : waitTimeoutMs, () => {
       if (!this.request.options.follow) {
         this.#end(stream, [`node ${nodeId} ${how}`])
         return

@@ -75,9 +75,9 @@ export function endpointRow(
 ): DataPathEndpoint | undefined {
   const { id, nodeId, serviceId, status, desiredState } = task
   if (nodeId === undefined || addresses.length === 0 || !usesAddresses(task)) return undefined
-  const isWanted = desiredState <= TaskState.Complete && status.isolated !== true && !isOutOfService(node)
+  const isDesired = desiredState <= TaskState.Complete && status.isolated !== true && !isOutOfService(node)
   const isRunning = status.state === TaskState.Running
-  const serving = isWanted && isRunning && status.serving !== false
+  const serving = isDesired && isRunning && status.serving !== false
   return {
     id,
     nodeId,
@@ -86,7 +86,7 @@ export function endpointRow(
     // A container that attached itself to a network brings its names along.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
-    ...(isWanted && !serving && { phase: isRunning ? 'started' : 'starting' }),
+    ...(isDesired && !serving && { phase: isRunning ? 'started' : 'starting' }),
   }
 }
 

@@ -28,7 +28,7 @@ const firstRetryMs = 20
 /** A node whose session alone was turned away comes back to the leader within this. */
 const reopenMs = 1000
 /** Without a leader for so long, nodes had better look for another manager. */
-const patienceMs = 5000
+const waitTimeoutMs = 5000
 /** With more than this unsent to a node the leader is told. */
 const slowBytes = 256 * 1024
 const slowPollMs = 200
@@ -126,7 +126,7 @@ export class SessionRelay {
 
   #isLeaderless(): boolean {
     if (this.#running === undefined || this.#link !== undefined) return false
-    return this.#env.monotonicMs() - this.#leaderlessMs > patienceMs
+    return this.#env.monotonicMs() - this.#leaderlessMs > waitTimeoutMs
   }
 
   #start(): void {

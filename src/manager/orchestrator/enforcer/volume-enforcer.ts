@@ -60,7 +60,7 @@ function enforce(tx: Tx, volumeId: string): void {
   for (const id of tasksToStop(volume, tasks)) {
     stopTask(tx, id, 'volume enforcer', 'attached to volume which is being drained')
   }
-  const publishStatus = stillWanted(volume, tasks)
+  const publishStatus = stillDesired(volume, tasks)
   if (publishStatus !== undefined) tx.update('volumes', volumeId, { publishStatus })
 }
 
@@ -75,19 +75,19 @@ export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly 
 }
 
 /** Where the volume is wanted; undefined where that is as it is. */
-export function stillWanted(
+export function stillDesired(
   { publishStatus = [] }: Volume,
   tasks: readonly Task[],
 ): readonly VolumePublishStatus[] | undefined {
   const users = new Set(tasks.filter((task) => !isDead(task)).map(({ nodeId }) => nodeId))
-  const wanted = publishStatus.flatMap((status): readonly VolumePublishStatus[] => {
+  const desired = publishStatus.flatMap((status): readonly VolumePublishStatus[] => {
     if (users.has(status.nodeId)) return [status]
     if (status.state === 'pending-publish') return []
     return [status.state === 'published' ? { ...status, state: 'pending-node-unpublish' } : status]
   })
   const isSame =
-    wanted.length === publishStatus.length && wanted.every((one, at) => one === publishStatus[at])
-  return isSame ? undefined : wanted
+    desired.length === publishStatus.length && desired.every((one, at) => one === publishStatus[at])
+  return isSame ? undefined : desired
 }
 
 export const volumeEnforcer: LoopFactory = (_env, store) => new VolumeEnforcer(store)

@@ -78,8 +78,8 @@ class JobLoop implements Loop {
     const serviceId = (after ?? before)?.serviceId
     if (serviceId === undefined || !this.#jobs.has(serviceId)) return
     const ended = after !== undefined && isDead(after) && before !== undefined && !isDead(before)
-    const gone = after === undefined && before !== undefined && isWanted(before)
-    const stopped = after !== undefined && before !== undefined && isWanted(before) && !isWanted(after)
+    const gone = after === undefined && before !== undefined && isDesired(before)
+    const stopped = after !== undefined && before !== undefined && isDesired(before) && !isDesired(after)
     const waits = before === undefined && after?.desiredState === TaskState.Ready
     const lost = after?.nodeId !== undefined && after.nodeId !== before?.nodeId && this.#isInvalid(after)
     if (ended || gone || stopped || waits || lost) this.#dirty.add(serviceId)
@@ -152,7 +152,7 @@ class JobLoop implements Loop {
   }
 }
 
-function isWanted({ desiredState }: Task): boolean {
+function isDesired({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 

@@ -96,9 +96,9 @@ function planReplicatedJob(view: JobView, tasks: readonly Task[], jobIteration: 
   const running = count('running')
   const open = total - count('complete') - count('given up') - running
   const replacements = [...slots].flatMap(([slot, outcome]) => replacementOf(outcome, { slot }))
-  const wanted = Math.min(maxConcurrent - running, open)
+  const desired = Math.min(maxConcurrent - running, open)
   const create: JobPlan['create'][number][] = []
-  for (let slot = 0; create.length < wanted; slot++) {
+  for (let slot = 0; create.length < desired; slot++) {
     const state = slots.get(slot)?.state ?? 'empty'
     if (state === 'empty') {
       create.push({ place: { slot }, options: { desiredState: TaskState.Complete, jobIteration } })
@@ -139,8 +139,8 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   if (tasks.some((task) => task.status.state === TaskState.Complete)) {
     return { state: 'complete', shutdown: [] }
   }
-  const wanted = tasks.filter((task) => task.desiredState <= TaskState.Complete)
-  const task = newestTask(wanted)
+  const desired = tasks.filter((task) => task.desiredState <= TaskState.Complete)
+  const task = newestTask(desired)
   if (task === undefined) {
     const last = newestTask(tasks)
     const isOver = last !== undefined && endedByItself(last) && !shouldRestart(last)
@@ -154,12 +154,12 @@ function planSlot(tasks: readonly Task[], view: JobView, jobIteration: number): 
   const desiredState = TaskState.Ready
   if (!endedByItself(task)) {
     const options = { desiredState, jobIteration, ...movedRestart(service, task) }
-    return { state: 'running', shutdown: wanted, replacement: options }
+    return { state: 'running', shutdown: desired, replacement: options }
   }
-  if (!shouldRestart(task)) return { state: 'given up', shutdown: wanted }
+  if (!shouldRestart(task)) return { state: 'given up', shutdown: desired }
   const { restart, delayMs } = nextRestart(service, task, undefined, nowMs, false)
   const options = { desiredState, jobIteration, restart, notBeforeMs: nowMs + delayMs }
-  return { state: 'running', shutdown: wanted, replacement: options }
+  return { state: 'running', shutdown: desired, replacement: options }
 }
 
 function waitOrRun(task: Task, view: JobView): SlotOutcome {

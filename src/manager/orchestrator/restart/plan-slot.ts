@@ -115,9 +115,9 @@ function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const { service, nodeOf, fitsInsteadOf } = view
   const isReplacing = isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf))
   if (left.length < 2 || !isReplacing) return []
-  const wanted = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
-  if (wanted === undefined) return []
-  return left.filter((task) => task !== wanted && isInTheWay(task, wanted, fitsInsteadOf))
+  const desired = left.find((task) => task.status.state === TaskState.Pending && !isDirtyTask(task, view))
+  if (desired === undefined) return []
+  return left.filter((task) => task !== desired && isInTheWay(task, desired, fitsInsteadOf))
 }
 
 function isDirtyTask(task: Task, { service, nodeOf }: SlotView): boolean {

@@ -28,8 +28,8 @@ export interface SlotFacts {
 
 /** Undefined where the slot is to get a new task, or to go. */
 export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
-  const wanted = tasks.filter(isWanted)
-  const filling = wanted.length > 0 ? wanted : fillingTasks(facts.service, tasks)
+  const desired = tasks.filter(isDesired)
+  const filling = desired.length > 0 ? desired : fillingTasks(facts.service, tasks)
   const running = filling.find((task) => isSeenRunning(task, facts.nodeOf))
   const task = running ?? newestTask(filling)
   if (task === undefined) return undefined
@@ -53,13 +53,13 @@ export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean 
 }
 
 /** Is meant to run, or to run to its end. */
-export function isWanted({ desiredState }: Task): boolean {
+export function isDesired({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 
 /** The task itself, or the one whose place it took. Failures of another spec tell nothing about this one. */
 function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
-  const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isWanted(other)))
+  const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || last.specVersion !== task.specVersion) return undefined
   return endedByItself(last) && last.status.state !== TaskState.Complete ? last : undefined
 }
@@ -91,7 +91,7 @@ function failureReason(failed: Task, current: Task, { nodeOf }: SlotFacts): stri
   const place = node === undefined ? '' : ` on ${hostnameOf(node)}`
   const { state, err = '', message } = failed.status
   const text = `${nameOf(failed)} ${taskStateName(state)}${place}: ${err === '' ? message : err}`
-  if (!isWanted(current)) return `${text}; its restart policy does not start it again`
+  if (!isDesired(current)) return `${text}; its restart policy does not start it again`
   const { quickFailures = 0 } = current.restart ?? {}
   return quickFailures > 1 ? `${text} (${quickFailures} failures in a row)` : text
 }

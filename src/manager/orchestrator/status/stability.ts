@@ -6,7 +6,7 @@ import { isUnstable } from '../restart/policy.js'
 import { endedByItself, newestTask } from '../slot.js'
 import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
-import { hasPlacementError, isSeenRunning, isWanted, slotState, type SlotFacts } from './slot-state.js'
+import { hasPlacementError, isSeenRunning, isDesired, slotState, type SlotFacts } from './slot-state.js'
 
 /** From the best to the worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
@@ -35,7 +35,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
   const slot = slotState(tasks, facts)
   if (slot === undefined) return undefined
   // During a start-first update, the newest task is the one that has to prove itself.
-  const task = newestTask(tasks.filter(isWanted))
+  const task = newestTask(tasks.filter(isDesired))
   if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
   if (slot.state === 'done') return 'stable'
   if (task === undefined) return 'given-up'
@@ -51,7 +51,7 @@ function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | un
 
 /** How long the predecessor of a task lasted, if it failed soon after its start. Otherwise 0. */
 function failedRunMs(tasks: readonly Task[], task: Task, nowMs: number): number {
-  const last = newestTask(tasks.filter((other) => !isWanted(other)))
+  const last = newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || !endedByItself(last) || !isUnstable(task, nowMs)) return 0
   return Math.max(0, statusTimeMs(last) - (last.notBeforeMs ?? madeAtMs(last)))
 }

@@ -31,11 +31,11 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
   // Of all labels only those that say what containers are made of.
   if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
-  const wanted: TaskSpec = service.spec.TaskTemplate ?? {}
-  if (task.spec === wanted) return authDiffers(service, task)
-  if (sameButPlacement(wanted, task.spec)) {
+  const desired: TaskSpec = service.spec.TaskTemplate ?? {}
+  if (task.spec === desired) return authDiffers(service, task)
+  if (sameButPlacement(desired, task.spec)) {
     if (authDiffers(service, task)) return true
-    return !sameValue(wanted.Placement, task.spec.Placement) && !satisfiesConstraints(wanted, node)
+    return !sameValue(desired.Placement, task.spec.Placement) && !satisfiesConstraints(desired, node)
   }
   return true
 }
@@ -52,12 +52,12 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
 const compared = new WeakMap<TaskSpec, WeakMap<TaskSpec, boolean>>()
 
 function sameButPlacement(a: TaskSpec, b: TaskSpec): boolean {
-  let answers = compared.get(a)
-  if (answers === undefined) compared.set(a, (answers = new WeakMap()))
-  let same = answers.get(b)
+  let responses = compared.get(a)
+  if (responses === undefined) compared.set(a, (responses = new WeakMap()))
+  let same = responses.get(b)
   if (same === undefined) {
     same = sameValue({ ...a, Placement: undefined }, { ...b, Placement: undefined })
-    answers.set(b, same)
+    responses.set(b, same)
   }
   return same
 }
@@ -68,8 +68,8 @@ function satisfiesConstraints(spec: TaskSpec, node: Node | undefined): boolean {
 }
 
 /** Mode and ports with their defaults filled in. */
-function sameEndpoint(wanted: EndpointSpec | undefined, actual: EndpointSpec): boolean {
-  return sameValue(withDefaults(wanted ?? {}), withDefaults(actual))
+function sameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): boolean {
+  return sameValue(withDefaults(desired ?? {}), withDefaults(actual))
 }
 
 function withDefaults({ Mode, Ports }: EndpointSpec): EndpointSpec {

@@ -9,8 +9,8 @@ export type FitsInsteadOf = (task: Task, old: Task) => boolean
  * Whether only the old task keeps a new one from its node, for example because both need the same port. With
  * start-first, such a slot would wait forever, as it does in Docker.
  */
-export function isInTheWay(old: Task, wanted: Task, fitsInsteadOf: FitsInsteadOf): boolean {
-  return isRefused(wanted) && !isDead(old) && fitsInsteadOf(wanted, old)
+export function isInTheWay(old: Task, desired: Task, fitsInsteadOf: FitsInsteadOf): boolean {
+  return isRefused(desired) && !isDead(old) && fitsInsteadOf(desired, old)
 }
 
 /** The scheduler has looked for a node, and found none. */

@@ -70,7 +70,7 @@ const imageRecheckMs = 250
  * How long the drain of a node may get nowhere with a service. After that it stops what is left there, as
  * Docker does from the start.
  */
-export const drainPatienceMs = 300_000
+export const drainTimeoutMs = 300_000
 
 /**
  * New tasks for a service, a few slots at a time: because its spec has changed, or because nodes are being
@@ -276,7 +276,7 @@ export class Rollout {
   }
 
   #overdueAtMs(): number {
-    return this.#leaving.size === 0 ? Infinity : this.#progressAtMs + drainPatienceMs
+    return this.#leaving.size === 0 ? Infinity : this.#progressAtMs + drainTimeoutMs
   }
 
   /** Slots whose tasks are to leave at once, since the drain has come no further for too long. */
@@ -373,7 +373,7 @@ function completed(service: Service, wallMs: number): UpdateStatus {
 
 /** Whether one of the refused tasks would find its place if the tasks of a slot were gone. */
 function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
-  return old.some((task) => refused.some((wanted) => isInTheWay(task, wanted, fitsInsteadOf)))
+  return old.some((task) => refused.some((desired) => isInTheWay(task, desired, fitsInsteadOf)))
 }
 
 /** A global service leaves the tasks on a paused node as they are. */

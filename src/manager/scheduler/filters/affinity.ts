@@ -5,25 +5,29 @@ import type { Filter } from './filter.js'
 export const affinity: Filter = {
   name: 'affinity',
   dependsOn: 'load',
-  concerns: ({ affinity: wanted }) => wanted.length > 0,
-  passes: (state, wanted) => wanted.affinity.every((target) => meetsAffinity(state, target, wanted)),
-  key: ({ affinity: wanted, serviceId }) => [serviceId, wanted.map(({ text }) => text)],
+  concerns: ({ affinity: requirements }) => requirements.length > 0,
+  passes: (state, requirements) =>
+    requirements.affinity.every((target) => meetsAffinity(state, target, requirements)),
+  key: ({ affinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
   summary: (nodes) => `affinity not satisfied on ${nodes}`,
-  explain: (state, wanted) =>
-    wanted.affinity
-      .filter((target) => !meetsAffinity(state, target, wanted))
+  explain: (state, requirements) =>
+    requirements.affinity
+      .filter((target) => !meetsAffinity(state, target, requirements))
       .map(({ text }) => `runs no task of ${text}`),
 }
 
 export const antiAffinity: Filter = {
   name: 'anti-affinity',
   dependsOn: 'load',
-  concerns: ({ antiAffinity: wanted }) => wanted.length > 0,
-  passes: (state, { antiAffinity: wanted }) => wanted.every(({ services }) => !state.hasAnyOf(services)),
-  key: ({ antiAffinity: wanted, serviceId }) => [serviceId, wanted.map(({ text }) => text)],
+  concerns: ({ antiAffinity: requirements }) => requirements.length > 0,
+  passes: (state, { antiAffinity: requirements }) =>
+    requirements.every(({ services }) => !state.hasAnyOf(services)),
+  key: ({ antiAffinity: requirements, serviceId }) => [serviceId, requirements.map(({ text }) => text)],
   summary: (nodes) => `anti-affinity not satisfied on ${nodes}`,
-  explain: (state, { antiAffinity: wanted }) =>
-    wanted.filter(({ services }) => state.hasAnyOf(services)).map(({ text }) => `runs a task of ${text}`),
+  explain: (state, { antiAffinity: requirements }) =>
+    requirements
+      .filter(({ services }) => state.hasAnyOf(services))
+      .map(({ text }) => `runs a task of ${text}`),
 }
 
 /** With self-affinity, the first task can run on any node. */

@@ -5,12 +5,12 @@ import type { Filter } from './filter.js'
 export const constraints: Filter = {
   name: 'constraints',
   dependsOn: 'node',
-  concerns: ({ constraints: wanted }) => wanted.length > 0,
-  passes: ({ node }, { constraints: wanted }) => nodeMatches(wanted, node),
-  key: ({ constraints: wanted }) => wanted,
+  concerns: ({ constraints: requirements }) => requirements.length > 0,
+  passes: ({ node }, { constraints: requirements }) => nodeMatches(requirements, node),
+  key: ({ constraints: requirements }) => requirements,
   summary: (nodes) => `scheduling constraints not satisfied on ${nodes}`,
-  explain: ({ node }, { constraints: wanted }) =>
-    wanted
+  explain: ({ node }, { constraints: requirements }) =>
+    requirements
       .filter((constraint) => !constraintHolds(constraint, node))
       .map((constraint) => mismatch(constraint, node)),
 }

@@ -11,16 +11,16 @@ export interface Filter {
    */
   readonly dependsOn: 'node' | 'load'
   /** Whether a node can fail the filter at all. Most tasks have no ports, volumes or affinities. */
-  concerns(wanted: Requirements): boolean
-  passes(state: NodeInfo, wanted: Requirements): boolean
+  concerns(requirements: Requirements): boolean
+  passes(state: NodeInfo, requirements: Requirements): boolean
   /** The part of the requirements that decides the outcome, as JSON: tasks with the same part pass on the same nodes. */
-  key(wanted: Requirements): unknown
+  key(requirements: Requirements): unknown
   /** For `Status.Err` of a task: `insufficient resources on 2 nodes`. */
   summary(nodes: string): string
   /** Why this node fails, with numbers: `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
   explain(
     state: NodeInfo,
-    wanted: Requirements,
+    requirements: Requirements,
     /** Name of another task, by its ID. */
     taskName: (taskId: string) => string,
   ): readonly string[]

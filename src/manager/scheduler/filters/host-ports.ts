@@ -3,13 +3,13 @@ import type { Filter } from './filter.js'
 export const hostPorts: Filter = {
   name: 'host ports',
   dependsOn: 'load',
-  concerns: ({ hostPorts: wanted }) => wanted.length > 0,
-  passes: (state, { hostPorts: wanted }) =>
-    wanted.every(({ protocol, port }) => !state.usesHostPort(protocol, port)),
-  key: ({ hostPorts: wanted }) => wanted,
+  concerns: ({ hostPorts: requirements }) => requirements.length > 0,
+  passes: (state, { hostPorts: requirements }) =>
+    requirements.every(({ protocol, port }) => !state.usesHostPort(protocol, port)),
+  key: ({ hostPorts: requirements }) => requirements,
   summary: (nodes) => `host-mode port already in use on ${nodes}`,
-  explain: (state, { hostPorts: wanted }, taskName) =>
-    wanted
+  explain: (state, { hostPorts: requirements }, taskName) =>
+    requirements
       .filter(({ protocol, port }) => state.usesHostPort(protocol, port))
       .map(({ protocol, port }) => {
         const user = state.loads.find((load) =>

@@ -35,39 +35,41 @@ const nodeFilters = filters.filter(({ dependsOn }) => dependsOn === 'node')
 const loadFilters = filters.filter(({ dependsOn }) => dependsOn === 'load')
 
 /** Whether the node itself suits the task, whatever else runs there. */
-export function suits(state: NodeInfo, wanted: Requirements): boolean {
-  return nodeFilters.every((filter) => passes(filter, state, wanted))
+export function suits(state: NodeInfo, requirements: Requirements): boolean {
+  return nodeFilters.every((filter) => passes(filter, state, requirements))
 }
 
 /** Whether a node that suits the task has room for it now. */
-export function hasRoom(state: NodeInfo, wanted: Requirements): boolean {
-  return loadFilters.every((filter) => passes(filter, state, wanted))
+export function hasRoom(state: NodeInfo, requirements: Requirements): boolean {
+  return loadFilters.every((filter) => passes(filter, state, requirements))
 }
 
 /** The first filter that keeps the task off the node, or undefined if it fits. */
-export function failingFilter(state: NodeInfo, wanted: Requirements): Filter | undefined {
-  return filters.find((filter) => !passes(filter, state, wanted))
+export function failingFilter(state: NodeInfo, requirements: Requirements): Filter | undefined {
+  return filters.find((filter) => !passes(filter, state, requirements))
 }
 
 /** All filters that keep the task off the node. */
-export function failingFilters(state: NodeInfo, wanted: Requirements): readonly Filter[] {
-  return filters.filter((filter) => !passes(filter, state, wanted))
+export function failingFilters(state: NodeInfo, requirements: Requirements): readonly Filter[] {
+  return filters.filter((filter) => !passes(filter, state, requirements))
 }
 
 /** Equal for requirements that the same nodes suit. */
-export function nodeKey(wanted: Requirements): string {
-  return keyOf(nodeFilters, wanted)
+export function nodeKey(requirements: Requirements): string {
+  return keyOf(nodeFilters, requirements)
 }
 
 /** Equal for requirements that the same nodes take now. */
-export function filterKey(wanted: Requirements): string {
-  return keyOf(filters, wanted)
+export function filterKey(requirements: Requirements): string {
+  return keyOf(filters, requirements)
 }
 
-function passes(filter: Filter, state: NodeInfo, wanted: Requirements): boolean {
-  return !filter.concerns(wanted) || filter.passes(state, wanted)
+function passes(filter: Filter, state: NodeInfo, requirements: Requirements): boolean {
+  return !filter.concerns(requirements) || filter.passes(state, requirements)
 }
 
-function keyOf(some: readonly Filter[], wanted: Requirements): string {
-  return JSON.stringify(some.map((filter) => (filter.concerns(wanted) ? filter.key(wanted) : null)))
+function keyOf(some: readonly Filter[], requirements: Requirements): string {
+  return JSON.stringify(
+    some.map((filter) => (filter.concerns(requirements) ? filter.key(requirements) : null)),
+  )
 }

@@ -10,7 +10,9 @@ export const platform: Filter = {
   summary: (nodes) => `unsupported platform on ${nodes}`,
   explain: ({ node: { description } }, { platforms }) => {
     const { OS = '', Architecture = '' } = description?.Platform ?? {}
-    const any = platforms.map((wanted) => `${wanted.OS || 'any'}/${wanted.Architecture || 'any'}`)
+    const any = platforms.map(
+      (requirements) => `${requirements.OS || 'any'}/${requirements.Architecture || 'any'}`,
+    )
     return [`platform is ${OS}/${Architecture}, wanted ${any.join(' or ')}`]
   },
 }

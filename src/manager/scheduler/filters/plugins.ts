@@ -5,12 +5,12 @@ import type { Filter } from './filter.js'
 export const plugins: Filter = {
   name: 'plugins',
   dependsOn: 'node',
-  concerns: ({ plugins: wanted }) => wanted.length > 0,
-  passes: ({ node }, { plugins: wanted }) => wanted.every((plugin) => hasPlugin(node, plugin)),
-  key: ({ plugins: wanted }) => wanted,
+  concerns: ({ plugins: requirements }) => requirements.length > 0,
+  passes: ({ node }, { plugins: requirements }) => requirements.every((plugin) => hasPlugin(node, plugin)),
+  key: ({ plugins: requirements }) => requirements,
   summary: (nodes) => `missing plugin on ${nodes}`,
-  explain: ({ node }, { plugins: wanted }) =>
-    wanted
+  explain: ({ node }, { plugins: requirements }) =>
+    requirements
       .filter((plugin) => !hasPlugin(node, plugin))
       .map(({ type, name }) => `has no ${type.toLowerCase()} driver ${name}`),
 }

@@ -5,12 +5,12 @@ import type { Filter } from './filter.js'
 export const version: Filter = {
   name: 'version',
   dependsOn: 'node',
-  concerns: (wanted) => wanted.features.length > 0,
-  passes: ({ node }, wanted) => wanted.features.every((feature) => nodeHasFeature(node, feature)),
-  key: (wanted) => wanted.features,
+  concerns: (requirements) => requirements.features.length > 0,
+  passes: ({ node }, requirements) => requirements.features.every((feature) => nodeHasFeature(node, feature)),
+  key: (requirements) => requirements.features,
   summary: (nodes) => `skepd needs an upgrade on ${nodes}`,
-  explain: ({ node }, wanted) =>
-    wanted.features
+  explain: ({ node }, requirements) =>
+    requirements.features
       .filter((feature) => !nodeHasFeature(node, feature))
       .map((feature) => features[feature])
       .map(

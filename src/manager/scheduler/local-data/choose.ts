@@ -23,7 +23,7 @@ export interface ChoiceContext {
   /** Tasks that have a node, by `volumeKey` or by `userOf`. Includes placements that are not committed yet. */
   readonly placed: (key: string) => readonly Task[]
   readonly nodes: NodeSet
-  readonly wanted: Requirements
+  readonly requirements: Requirements
 }
 
 const wait = (reason: string): Choice => ({ kind: 'wait', reason })
@@ -134,10 +134,10 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
 }
 
 /** Why the filters keep the task off a node. Empty if it fits. */
-function objections(nodeId: string, { view, nodes, wanted }: ChoiceContext): readonly string[] {
+function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext): readonly string[] {
   const state = nodes.get(nodeId)
   if (state === undefined) return [`node ${nodeId} not found`]
-  return verdictOf(state, wanted, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
+  return verdictOf(state, requirements, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
 }
 
 /** Whether an old task of the slot could still write to the data when the new one starts. Start-first asks for that. */

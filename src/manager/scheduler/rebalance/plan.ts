@@ -62,8 +62,8 @@ export class MovePlanner {
     const movable = tasks.filter((task) => this.#isMovable(task))
     const [first] = movable
     if (first === undefined) return undefined
-    const wanted = requirementsOf(first, this.#facts)
-    const view = new ServiceView(this.#nodes, service, wanted)
+    const requirements = requirementsOf(first, this.#facts)
+    const view = new ServiceView(this.#nodes, service, requirements)
     const taskOn = new Map(movable.map((task) => [task.nodeId ?? '', task]))
     const sources = new BestOf(view, (a, b) => view.isFuller(a, b))
     const targets = new BestOf(view, (a, b) => view.isFuller(b, a))
@@ -71,7 +71,7 @@ export class MovePlanner {
       if (state.activeOf(service.id) === 0 && !this.#isSettled(state)) continue
       // An unreachable node cannot be told to stop its task.
       if (taskOn.has(state.node.id) && state.node.status.state === 'ready') sources.offer(state)
-      if (suits(state, wanted) && hasRoom(state, wanted)) targets.offer(state)
+      if (suits(state, requirements) && hasRoom(state, requirements)) targets.offer(state)
     }
     let best: { readonly gain: Gain; readonly from: NodeInfo; readonly to: NodeInfo } | undefined
     for (const from of sources.nodes()) {
@@ -124,13 +124,13 @@ function isBetter(a: Gain, b: Gain): boolean {
 /** The nodes as one service sees them. */
 class ServiceView {
   readonly #service: Service
-  readonly #wanted: Requirements
+  readonly #requirements: Requirements
   /** Tasks of the service below each branch. */
   readonly #branches = new Map<string, number>()
 
-  constructor(nodes: NodeSet, service: Service, wanted: Requirements) {
+  constructor(nodes: NodeSet, service: Service, requirements: Requirements) {
     this.#service = service
-    this.#wanted = wanted
+    this.#requirements = requirements
     for (const [state, count] of nodes.activeByNode(service.id)) {
       const path = this.pathOf(state)
       for (let length = 1; length <= path.length; length++) {
@@ -141,7 +141,7 @@ class ServiceView {
   }
 
   pathOf(state: NodeInfo): readonly string[] {
-    return branchPath(this.#wanted, state.node)
+    return branchPath(this.#requirements, state.node)
   }
 
   isFuller(a: NodeInfo, b: NodeInfo): boolean {
@@ -154,9 +154,9 @@ class ServiceView {
 
   /** The improvement by a move, or undefined if the move is not worth it. */
   gain(from: NodeInfo, to: NodeInfo): Gain | undefined {
-    if (wishesMet(to, this.#wanted) < wishesMet(from, this.#wanted)) return undefined
+    if (wishesMet(to, this.#requirements) < wishesMet(from, this.#requirements)) return undefined
     const paths = [this.pathOf(from), this.pathOf(to)] as const
-    const descriptors = this.#wanted.spreadOver
+    const descriptors = this.#requirements.spreadOver
     for (const [at, descriptor] of descriptors.entries()) {
       const [a, b] = paths.map((path) => this.#branches.get(branchKey(path, at + 1)) ?? 0) as [number, number]
       if (branchKey(paths[0], at + 1) === branchKey(paths[1], at + 1)) continue
@@ -183,7 +183,7 @@ class ServiceView {
   }
 
   #loadGain(from: NodeInfo, to: NodeInfo, level: number): Gain | undefined {
-    if (this.#wanted.strategy !== 'spread') {
+    if (this.#requirements.strategy !== 'spread') {
       const [a, b] = [from.active, to.active]
       if (a - b < Math.max(leastTasks, Math.ceil(a * leastPart))) return undefined
       return { level, amount: a - b, reason: `${nameOf(from)} runs ${count(a)}, ${nameOf(to)} runs ${b}` }
@@ -200,15 +200,15 @@ class ServiceView {
   }
 
   #loadOf(state: NodeInfo): number {
-    return this.#wanted.strategy === 'spread' ? state.reservedShare : state.active
+    return this.#requirements.strategy === 'spread' ? state.reservedShare : state.active
   }
 
   /** Which part of a node one task takes. */
   #shareOn({ nanoCpus, memoryBytes }: NodeInfo): number {
-    const part = (wanted: number, total: number) => (wanted === 0 ? 0 : wanted / total)
+    const part = (requirements: number, total: number) => (requirements === 0 ? 0 : requirements / total)
     return Math.max(
-      part(this.#wanted.nanoCpus, nanoCpus.total),
-      part(this.#wanted.memoryBytes, memoryBytes.total),
+      part(this.#requirements.nanoCpus, nanoCpus.total),
+      part(this.#requirements.memoryBytes, memoryBytes.total),
     )
   }
 }

@@ -86,7 +86,7 @@ class Rebalancer implements Loop {
     } catch (error) {
       // Look at everything again, because this pass has consumed its input.
       for (const service of this.#store.view.services.list()) {
-        if (this.#isWanted(service)) this.#mark(service.id, retryMs)
+        if (this.#isDesired(service)) this.#mark(service.id, retryMs)
       }
       throw error
     }
@@ -145,7 +145,7 @@ class Rebalancer implements Loop {
     else this.#automatic.delete(id)
   }
 
-  #isWanted({ id, rebalanceRequestedMs }: Service): boolean {
+  #isDesired({ id, rebalanceRequestedMs }: Service): boolean {
     return rebalanceRequestedMs !== undefined || this.#automatic.has(id)
   }
 
@@ -206,7 +206,7 @@ class Rebalancer implements Loop {
     for (const id of this.#takeDue(nowMs)) {
       const service = view.services.get(id)
       // A service that is busy is marked again when its move is over.
-      if (service === undefined || !this.#isWanted(service) || busy.has(id)) continue
+      if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
       const lookAgainMs = this.#obstructedUntilMs(service, facts)
       if (lookAgainMs === undefined) ready.push(service)
       else if (lookAgainMs === Infinity) done.push(id)

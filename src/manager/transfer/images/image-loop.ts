@@ -6,7 +6,7 @@ import { setHolder, takesImageCalls } from '../../../store/local-images.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { Commit, Tx } from '../../../store/store.js'
 import { ImageCopy, type ImageContext } from './copy.js'
-import { awaitedDigest, imageUse, wantedCopies, type ImageUse } from './plan.js'
+import { awaitedDigest, imageUse, desiredCopies, type ImageUse } from './plan.js'
 import { SharedExports } from './shared-exports.js'
 import { Sweeper } from './sweeper.js'
 
@@ -94,7 +94,7 @@ class ImageLoop implements Loop {
       if (nowMs > nextAtMs + 10 * maxRetryMs) this.#outcomes.delete(key)
     const failuresOf = (digest: string, nodeId: string) =>
       this.#outcomes.get(keyOf(digest, nodeId))?.failures ?? 0
-    for (const { digest, nodeId, reason } of wantedCopies(store.view, use, failuresOf)) {
+    for (const { digest, nodeId, reason } of desiredCopies(store.view, use, failuresOf)) {
       const key = keyOf(digest, nodeId)
       const node = store.view.nodes.get(nodeId)
       const isDue = nowMs >= (this.#outcomes.get(key)?.nextAtMs ?? 0)

@@ -14,7 +14,7 @@ export interface ImageUse {
   readonly serviceIds: ReadonlySet<string>
 }
 
-export interface WantedCopy {
+export interface DesiredCopy {
   readonly digest: string
   readonly nodeId: string
   /** `spare`: nothing waits for this copy. */
@@ -49,24 +49,24 @@ export function awaitedDigest(task: Task): string | undefined {
  * a user may have removed the image.
  * @param failuresOf how often in a row a copy has failed. Spare copies then try other nodes.
  */
-export function wantedCopies(
+export function desiredCopies(
   view: View,
   use: ImageUse,
   failuresOf: (digest: string, nodeId: string) => number,
-): readonly WantedCopy[] {
+): readonly DesiredCopy[] {
   const nodes = view.nodes.unsorted().filter(takesImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
   const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
   const forTasks = services
     .flatMap(({ id }) => view.tasks.by('service', id))
-    .flatMap((task): WantedCopy[] => {
+    .flatMap((task): DesiredCopy[] => {
       const [digest, nodeId = ''] = [awaitedDigest(task), task.nodeId]
       return digest === undefined ? [] : [{ digest, nodeId, reason: 'task' }]
     })
   const forUpdates = services
     .flatMap((service) => awaitedImage(view, service) ?? [])
     .flatMap(({ image, nodes: lacking }) =>
-      lacking.map(({ id }): WantedCopy => ({ digest: image.id, nodeId: id, reason: 'update' })),
+      lacking.map(({ id }): DesiredCopy => ({ digest: image.id, nodeId: id, reason: 'update' })),
     )
   const urgent = [...forTasks, ...forUpdates].filter(({ nodeId }) => reachable.has(nodeId))
   const spare = [...use.digests].flatMap((digest) => {

@@ -1,6 +1,6 @@
 import { HealthConfigSchema } from '../../../model/spec/index.js'
 import { flag, int, stringMap, struct, text, texts } from '../../../model/spec/schema.js'
-import { mapOf, nullable } from '../answer.js'
+import { mapOf, nullable } from '../response.js'
 import { NetworkingConfigSchema } from './endpoint.js'
 import { HostConfigSchema } from './host-config.js'
 

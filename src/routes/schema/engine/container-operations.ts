@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { int, int64, list, struct, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional } from '../answer.js'
+import { answer, nullable, optional } from '../response.js'
 import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ContainerCreateOptionsSchema } from './container-config.js'
 import { ContainerInspectSchema, ContainerSummarySchema } from './container.js'
@@ -71,7 +71,9 @@ export const containerOperations: EngineOperations = {
         '`ancestor`, `before`, `expose`, `exited`, `health`, `id`, `is-task`, `label`, `name`, `network`, `publish`, `since`, `status`, `volume`',
       ),
     },
-    answers: { 200: { description: 'The containers, newest first.', schema: list(ContainerSummarySchema) } },
+    responses: {
+      200: { description: 'The containers, newest first.', schema: list(ContainerSummarySchema) },
+    },
     errors: [400, 500],
   }),
   'POST /containers/create': operation({
@@ -85,7 +87,7 @@ export const containerOperations: EngineOperations = {
       platform: text('Platform of the image: `os[/arch[/variant]]`.'),
     },
     body: ContainerCreateOptionsSchema,
-    answers: { 201: { description: 'The container exists.', schema: ContainerCreateResultSchema } },
+    responses: { 201: { description: 'The container exists.', schema: ContainerCreateResultSchema } },
     errors: [400, 404, 409, 500],
   }),
   'GET /containers/{id}/json': operation({
@@ -95,7 +97,7 @@ export const containerOperations: EngineOperations = {
     description: 'Returns the state, configuration, mounts and networks of a container.',
     params,
     query: { size: flagArgument('Include sizes. This is slow.') },
-    answers: { 200: { description: 'The container.', schema: ContainerInspectSchema } },
+    responses: { 200: { description: 'The container.', schema: ContainerInspectSchema } },
     errors: [404, 500],
   }),
   'POST /containers/{id}/start': operation({
@@ -104,7 +106,7 @@ export const containerOperations: EngineOperations = {
     summary: 'Start a container',
     description: 'Starts a container that was created or has exited.',
     params,
-    answers: { 204: 'The container is started.', 304: 'The container was already running.' },
+    responses: { 204: 'The container is started.', 304: 'The container was already running.' },
     errors: [400, 404, 500],
   }),
   'POST /containers/{id}/stop': operation({
@@ -115,7 +117,7 @@ export const containerOperations: EngineOperations = {
       'Sends the stop signal, and kills the container if it is still running after the grace period.',
     params,
     query: { signal: signal('Signal to send instead of the container’s stop signal.'), t: grace },
-    answers: { 204: 'The container is stopped.', 304: 'The container was not running.' },
+    responses: { 204: 'The container is stopped.', 304: 'The container was not running.' },
     errors: [404, 500],
   }),
   'POST /containers/{id}/restart': operation({
@@ -125,7 +127,7 @@ export const containerOperations: EngineOperations = {
     description: 'Stops the container in the same way as `ContainerStop`, and starts it again.',
     params,
     query: { signal: signal('Signal to send instead of the container’s stop signal.'), t: grace },
-    answers: { 204: 'The container is running again.' },
+    responses: { 204: 'The container is running again.' },
     errors: [404, 500],
   }),
   'POST /containers/{id}/kill': operation({
@@ -135,7 +137,7 @@ export const containerOperations: EngineOperations = {
     description: 'Sends a signal to the main process. The default signal ends the container at once.',
     params,
     query: { signal: signal('The signal. The default is `SIGKILL`.') },
-    answers: { 204: 'The engine has sent the signal.' },
+    responses: { 204: 'The engine has sent the signal.' },
     errors: [404, 409, 500],
   }),
   'POST /containers/{id}/pause': operation({
@@ -144,7 +146,7 @@ export const containerOperations: EngineOperations = {
     summary: 'Pause a container',
     description: 'Suspends all processes of the container until `ContainerUnpause`.',
     params,
-    answers: { 204: 'The container is paused.' },
+    responses: { 204: 'The container is paused.' },
     errors: [404, 409, 500],
   }),
   'POST /containers/{id}/unpause': operation({
@@ -153,7 +155,7 @@ export const containerOperations: EngineOperations = {
     summary: 'Resume a paused container',
     description: 'Continues the processes that `ContainerPause` suspended.',
     params,
-    answers: { 204: 'The container is running again.' },
+    responses: { 204: 'The container is running again.' },
     errors: [404, 500],
   }),
   'POST /containers/{id}/wait': operation({
@@ -169,7 +171,7 @@ export const containerOperations: EngineOperations = {
         description: 'What to wait for. The default is `not-running`.',
       }),
     },
-    answers: {
+    responses: {
       200: { description: 'The container reached the condition.', schema: ContainerWaitResultSchema },
     },
     errors: [400, 404, 500],
@@ -182,7 +184,7 @@ export const containerOperations: EngineOperations = {
     params,
     query: { name: text('The new name.') },
     required: ['name'],
-    answers: { 204: 'The container has its new name.' },
+    responses: { 204: 'The container has its new name.' },
     errors: [404, 409, 500],
   }),
   'POST /containers/{id}/update': operation({
@@ -193,7 +195,7 @@ export const containerOperations: EngineOperations = {
       'Changes the resource limits and the restart policy, also while the container runs. Podman 4.3 cannot do this.',
     params,
     body: ContainerUpdateOptionsSchema,
-    answers: { 200: { description: 'The limits are in force.', schema: ContainerUpdateResultSchema } },
+    responses: { 200: { description: 'The limits are in force.', schema: ContainerUpdateResultSchema } },
     errors: [400, 404, 500],
   }),
   'DELETE /containers/{id}': operation({
@@ -206,7 +208,7 @@ export const containerOperations: EngineOperations = {
       v: flagArgument('Also remove its anonymous volumes.'),
       force: flagArgument('Kill the container first if it is running.'),
     },
-    answers: { 204: 'The container is removed.' },
+    responses: { 204: 'The container is removed.' },
     errors: [400, 404, 409, 500],
   }),
   'POST /containers/prune': operation({
@@ -215,7 +217,7 @@ export const containerOperations: EngineOperations = {
     summary: 'Remove all stopped containers',
     description: 'Removes the containers of this host that are not running.',
     query: { filters: filtersArgument('`until`, `label`, `label!`') },
-    answers: { 200: { description: 'The removed containers.', schema: ContainerPruneResultSchema } },
+    responses: { 200: { description: 'The removed containers.', schema: ContainerPruneResultSchema } },
     errors: [400, 500],
   }),
 }

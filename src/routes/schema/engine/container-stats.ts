@@ -1,5 +1,5 @@
 import { list, text, uint32, uint64 } from '../../../model/spec/schema.js'
-import { answer, mapOf, nullable, optional, time } from '../answer.js'
+import { answer, mapOf, nullable, optional, time } from '../response.js'
 
 /** What a container uses. Which counters there are depends on the engine, the kernel and the cgroup version. */
 

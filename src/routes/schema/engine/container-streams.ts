@@ -1,11 +1,11 @@
 import { list, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../answer.js'
+import { answer, nullable } from '../response.js'
 import { flagArgument, operation } from '../operation.js'
 import { ContainerStatsSchema } from './container-stats.js'
 import {
   containerParams as params,
-  outputAnswer,
-  tarAnswer,
+  outputResponse,
+  tarResponse,
   tarBody,
   type EngineOperations,
 } from './operation.js'
@@ -43,7 +43,7 @@ export const containerStreamOperations: EngineOperations = {
       timestamps: flagArgument('Begin each line with its time.'),
       tail: text('Number of lines from the end, or `all`.'),
     },
-    answers: { 200: outputAnswer('The output.') },
+    responses: { 200: outputResponse('The output.') },
     errors: [400, 404, 500],
   }),
   'POST /containers/{id}/attach': operation({
@@ -60,7 +60,7 @@ export const containerStreamOperations: EngineOperations = {
       stdin: flagArgument('Pass what the client sends to stdin.'),
       detachKeys: text('Keys that detach the client, such as `ctrl-p,ctrl-q`.'),
     },
-    answers: { 200: outputAnswer('The output.') },
+    responses: { 200: outputResponse('The output.') },
     errors: [400, 404, 409, 500],
   }),
   'GET /containers/{id}/top': operation({
@@ -70,7 +70,7 @@ export const containerStreamOperations: EngineOperations = {
     description: 'Runs `ps` on the host, and returns what it prints of the container.',
     params,
     query: { ps_args: text('Arguments for `ps`. The default is `-ef`.') },
-    answers: { 200: { description: 'The processes.', schema: ContainerProcessesSchema } },
+    responses: { 200: { description: 'The processes.', schema: ContainerProcessesSchema } },
     errors: [404, 409, 500],
   }),
   'GET /containers/{id}/stats': operation({
@@ -84,7 +84,7 @@ export const containerStreamOperations: EngineOperations = {
       stream: flagArgument('Send a sample every second. This is the default.'),
       'one-shot': flagArgument('With `stream=false`: answer at once, without `precpu_stats`.'),
     },
-    answers: { 200: { description: 'The usage.', schema: ContainerStatsSchema } },
+    responses: { 200: { description: 'The usage.', schema: ContainerStatsSchema } },
     errors: [404, 500],
   }),
   'GET /containers/{id}/archive': operation({
@@ -95,7 +95,7 @@ export const containerStreamOperations: EngineOperations = {
     params,
     query: { path },
     required: ['path'],
-    answers: { 200: tarAnswer('A tar archive of the file or directory.') },
+    responses: { 200: tarResponse('A tar archive of the file or directory.') },
     errors: [400, 404, 500],
   }),
   'HEAD /containers/{id}/archive': operation({
@@ -107,7 +107,7 @@ export const containerStreamOperations: EngineOperations = {
     params,
     query: { path },
     required: ['path'],
-    answers: { 200: 'The file exists.' },
+    responses: { 200: 'The file exists.' },
     errors: [400, 404, 500],
   }),
   'PUT /containers/{id}/archive': operation({
@@ -125,7 +125,7 @@ export const containerStreamOperations: EngineOperations = {
     },
     required: ['path'],
     body: tarBody,
-    answers: { 200: 'The files are in the container.' },
+    responses: { 200: 'The files are in the container.' },
     errors: [400, 403, 404, 500],
   }),
 }

@@ -1,5 +1,5 @@
 import { flag, int, int64, list, stringMap, text, texts } from '../../../model/spec/schema.js'
-import { answer, mapOf, nullable, optional, time } from '../answer.js'
+import { answer, mapOf, nullable, optional, time } from '../response.js'
 import { ContainerConfigSchema } from './container-config.js'
 import { EndpointSettingsSchema, portMap } from './endpoint.js'
 import { HostConfigSchema } from './host-config.js'

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { int64, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional } from '../answer.js'
+import { answer, nullable, optional } from '../response.js'
 import { filtersArgument, operation } from '../operation.js'
 import type { EngineOperations } from './operation.js'
 
@@ -50,7 +50,7 @@ export const diskUsageOperations: EngineOperations = {
         description: 'Return only these kinds. The default is all of them.',
       }),
     },
-    answers: { 200: { description: 'The disk usage.', schema: DiskUsageSchema } },
+    responses: { 200: { description: 'The disk usage.', schema: DiskUsageSchema } },
   }),
   'POST /volumes/prune': operation({
     tag: 'Volume',
@@ -58,7 +58,7 @@ export const diskUsageOperations: EngineOperations = {
     summary: 'Remove unused volumes of this host',
     description: 'Removes anonymous volumes that no container uses. Volumes of the swarm stay.',
     query: { filters: filtersArgument('`all` (`true` also removes named volumes), `label`, `label!`') },
-    answers: { 200: { description: 'The removed volumes.', schema: VolumePruneResultSchema } },
+    responses: { 200: { description: 'The removed volumes.', schema: VolumePruneResultSchema } },
     errors: [400, 500],
   }),
 }

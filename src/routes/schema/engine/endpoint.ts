@@ -1,5 +1,5 @@
 import { int, list, stringMap, struct, text, texts } from '../../../model/spec/schema.js'
-import { mapOf, nullable } from '../answer.js'
+import { mapOf, nullable } from '../response.js'
 
 /** A container's part in a network. Clients send the upper half, engines add the rest. */
 

@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import { flag, int, struct, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../answer.js'
+import { answer, nullable } from '../response.js'
 import { operation } from '../operation.js'
-import { containerParams, outputAnswer, type EngineOperations } from './operation.js'
+import { containerParams, outputResponse, type EngineOperations } from './operation.js'
 
 const ExecCreateOptionsSchema = struct(
   'ExecCreateOptions',
@@ -60,7 +60,7 @@ export const execOperations: EngineOperations = {
       'Prepares a command without running it. `ExecStart` runs it, and `ExecInspect` returns its exit code.',
     params: containerParams,
     body: ExecCreateOptionsSchema,
-    answers: { 201: { description: 'The command exists.', schema: ExecCreateResultSchema } },
+    responses: { 201: { description: 'The command exists.', schema: ExecCreateResultSchema } },
     errors: [400, 404, 409, 500],
   }),
   'POST /exec/{id}/start': operation({
@@ -71,7 +71,7 @@ export const execOperations: EngineOperations = {
       'Runs a command that `ContainerExec` created, and streams its output until it ends, in the same format as `ContainerLogs`. To write to stdin, send the headers `Connection: Upgrade` and `Upgrade: tcp`, as with `ContainerAttach`.',
     params,
     body: ExecStartOptionsSchema,
-    answers: { 200: outputAnswer('The output. Empty if `Detach` is set.') },
+    responses: { 200: outputResponse('The output. Empty if `Detach` is set.') },
     errors: [400, 404, 409, 500],
   }),
   'GET /exec/{id}/json': operation({
@@ -80,7 +80,7 @@ export const execOperations: EngineOperations = {
     summary: 'Inspect a command',
     description: 'Tells whether the command is still running, and its exit code.',
     params,
-    answers: { 200: { description: 'The command.', schema: ExecInspectSchema } },
+    responses: { 200: { description: 'The command.', schema: ExecInspectSchema } },
     errors: [404, 500],
   }),
 }

@@ -1,6 +1,6 @@
 import { MountSchema, UlimitSchema } from '../../../model/spec/index.js'
 import { flag, int, int64, list, stringMap, struct, text, texts, word } from '../../../model/spec/schema.js'
-import { nullable } from '../answer.js'
+import { nullable } from '../response.js'
 import { portMap } from './endpoint.js'
 
 /**

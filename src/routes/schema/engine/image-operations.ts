@@ -1,9 +1,9 @@
 import { Type } from 'typebox'
 import { int, int64, list, text } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../answer.js'
+import { answer, nullable } from '../response.js'
 import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ImageDeleteItemSchema, ImageInspectSchema, ImageSummarySchema } from './image.js'
-import { progressAnswer, tarAnswer, tarBody, type EngineOperations } from './operation.js'
+import { progressResponse, tarResponse, tarBody, type EngineOperations } from './operation.js'
 import { registryAuth } from './registry.js'
 
 const ImagePruneResultSchema = answer(
@@ -32,7 +32,7 @@ export const imageOperations: EngineOperations = {
       filters: filtersArgument('`before`, `dangling`, `label`, `reference`, `since`, `until`'),
       'shared-size': flagArgument('Compute `SharedSize`.'),
     },
-    answers: { 200: { description: 'The images.', schema: list(ImageSummarySchema) } },
+    responses: { 200: { description: 'The images.', schema: list(ImageSummarySchema) } },
     errors: [400, 500],
   }),
   'POST /images/create': operation({
@@ -48,7 +48,7 @@ export const imageOperations: EngineOperations = {
     },
     required: ['fromImage'],
     headers: registryAuth,
-    answers: { 200: progressAnswer('The engine pulls the image.') },
+    responses: { 200: progressResponse('The engine pulls the image.') },
     errors: [400, 404, 500],
   }),
   'GET /images/{id}/json': operation({
@@ -57,7 +57,7 @@ export const imageOperations: EngineOperations = {
     summary: 'Inspect an image',
     description: 'Returns the details of an image of this host, such as its command and its layers.',
     params,
-    answers: { 200: { description: 'The image.', schema: ImageInspectSchema } },
+    responses: { 200: { description: 'The image.', schema: ImageInspectSchema } },
     errors: [404, 500],
   }),
   'POST /images/{id}/tag': operation({
@@ -71,7 +71,7 @@ export const imageOperations: EngineOperations = {
       tag: text('Tag of the new reference. The default is `latest`.'),
     },
     required: ['repo'],
-    answers: { 201: 'The image has the new reference.' },
+    responses: { 201: 'The image has the new reference.' },
     errors: [400, 404, 409, 500],
   }),
   'POST /images/{id}/push': operation({
@@ -87,7 +87,7 @@ export const imageOperations: EngineOperations = {
     query: { tag: text('Tag to push. Without one, the engine pushes all tags.'), platform },
     headers: registryAuth,
     required: ['X-Registry-Auth'],
-    answers: { 200: progressAnswer('The engine pushes the image.') },
+    responses: { 200: progressResponse('The engine pushes the image.') },
     errors: [400, 404, 500],
   }),
   'DELETE /images/{id}': operation({
@@ -100,7 +100,7 @@ export const imageOperations: EngineOperations = {
       force: flagArgument('Remove the image even if it has several references or stopped containers use it.'),
       noprune: flagArgument('Keep parent images that have no reference.'),
     },
-    answers: {
+    responses: {
       200: { description: 'The removed references and images.', schema: list(ImageDeleteItemSchema) },
     },
     errors: [404, 409, 500],
@@ -115,7 +115,7 @@ export const imageOperations: EngineOperations = {
         '`dangling` (`false` also removes images that have a reference), `until`, `label`, `label!`',
       ),
     },
-    answers: { 200: { description: 'The removed images.', schema: ImagePruneResultSchema } },
+    responses: { 200: { description: 'The removed images.', schema: ImagePruneResultSchema } },
     errors: [400, 500],
   }),
   'POST /build': operation({
@@ -143,7 +143,7 @@ export const imageOperations: EngineOperations = {
       ),
     },
     body: tarBody,
-    answers: { 200: progressAnswer('The engine builds the image.') },
+    responses: { 200: progressResponse('The engine builds the image.') },
     errors: [400, 500],
   }),
   'GET /images/{id}/get': operation({
@@ -152,7 +152,7 @@ export const imageOperations: EngineOperations = {
     summary: 'Export an image',
     description: 'Returns the image as a file, with its layers and references. `ImageLoad` reads it.',
     params,
-    answers: { 200: tarAnswer('A tar archive for `ImageLoad`.') },
+    responses: { 200: tarResponse('A tar archive for `ImageLoad`.') },
     errors: [404, 500],
   }),
   'POST /images/load': operation({
@@ -162,7 +162,7 @@ export const imageOperations: EngineOperations = {
     description: 'Adds the images of an archive from `ImageGet` or `docker save` to this host.',
     query: { quiet: flagArgument('Leave out the progress.') },
     body: tarBody,
-    answers: { 200: progressAnswer('The engine loads the images.') },
+    responses: { 200: progressResponse('The engine loads the images.') },
     errors: [400, 500],
   }),
 }

@@ -1,5 +1,5 @@
 import { int, int64, stringMap, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional, time } from '../answer.js'
+import { answer, nullable, optional, time } from '../response.js'
 import { ImageConfigSchema } from './container-config.js'
 
 /** What engines say about images. Only members that every supported engine sends are required. */

@@ -11,14 +11,14 @@ const bytes = Type.String({ format: 'binary' })
 /** A request body that is a tar archive. */
 export const tarBody: TSchema = Type.Unsafe<unknown>({ content: { [tarType]: { schema: bytes } } })
 
-export const tarAnswer = (description: string): Answer => ({
+export const tarResponse = (description: string): Answer => ({
   description,
   schema: bytes,
   mediaTypes: [tarType],
 })
 
 /** Output of a process: frames that tell stdout from stderr, or one raw stream with a terminal. */
-export const outputAnswer = (description: string): Answer => ({
+export const outputResponse = (description: string): Answer => ({
   description,
   schema: bytes,
   mediaTypes: ['application/vnd.docker.multiplexed-stream', 'application/vnd.docker.raw-stream'],
@@ -28,7 +28,7 @@ export const outputAnswer = (description: string): Answer => ({
  * One JSON object per line while the engine works. Engines call that `application/json`. The document does not, because
  * generated clients would then parse the whole answer as one object, and fail.
  */
-export const progressAnswer = (description: string): Answer => ({
+export const progressResponse = (description: string): Answer => ({
   description: `${description} One JSON object per line, with members such as \`status\`, \`id\`, \`progressDetail\` and \`stream\`. The status is 200 even if the engine fails later: the last line then has \`error\`.`,
   schema: bytes,
   mediaTypes: ['application/x-ndjson'],

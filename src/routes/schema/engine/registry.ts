@@ -1,5 +1,5 @@
 import { struct, text } from '../../../model/spec/schema.js'
-import { answer, optional } from '../answer.js'
+import { answer, optional } from '../response.js'
 import { operation } from '../operation.js'
 import type { EngineOperations } from './operation.js'
 
@@ -38,7 +38,7 @@ export const registryOperations: EngineOperations = {
     description:
       'Logs in to the registry. The engine does not store the credentials: send them with each request that needs them, in the header `X-Registry-Auth`.',
     body: AuthConfigSchema,
-    answers: { 200: { description: 'The registry accepts the credentials.', schema: AuthResultSchema } },
+    responses: { 200: { description: 'The registry accepts the credentials.', schema: AuthResultSchema } },
     errors: [400, 401, 500],
   }),
 }

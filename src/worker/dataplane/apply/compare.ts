@@ -23,18 +23,18 @@ export interface Batches {
   readonly rules6: readonly string[]
 }
 
-export function changesBetween(before: Entries, wanted: Entries): Changes {
-  const links = compare(before.links, wanted.links)
+export function changesBetween(before: Entries, desired: Entries): Changes {
+  const links = compare(before.links, desired.links)
   const deletedLinks = [...links.removed, ...links.changed].map(([name]) => name)
   const actual = withoutDevices(before, new Set(deletedLinks))
-  const mtus = compare(actual.mtus, wanted.mtus)
-  const sysctls = compare(actual.sysctls, wanted.sysctls)
-  const addresses = compare(actual.addresses, wanted.addresses)
-  const routes = compare(actual.routes, wanted.routes)
-  const neighbours = compare(actual.neighbours, wanted.neighbours)
-  const forwarding = compare(actual.forwarding, wanted.forwarding)
-  const rules4 = compare(actual.rules4, wanted.rules4)
-  const rules6 = compare(actual.rules6, wanted.rules6)
+  const mtus = compare(actual.mtus, desired.mtus)
+  const sysctls = compare(actual.sysctls, desired.sysctls)
+  const addresses = compare(actual.addresses, desired.addresses)
+  const routes = compare(actual.routes, desired.routes)
+  const neighbours = compare(actual.neighbours, desired.neighbours)
+  const forwarding = compare(actual.forwarding, desired.forwarding)
+  const rules4 = compare(actual.rules4, desired.rules4)
+  const rules6 = compare(actual.rules6, desired.rules6)
 
   const settings = [...sysctls.added, ...sysctls.changed].map(([key, value]) => `${key}=${value}`)
   const devices = new Set(
@@ -86,9 +86,9 @@ export const additionsOf = (changes: Changes): Changes => ({
 })
 
 /** What differs, as sentences: `missing route 10.0.2.12/32 table main via 240.0.0.2 dev vx0 onlink`. */
-export function differences(actual: Entries, wanted: Entries): readonly string[] {
+export function differences(actual: Entries, desired: Entries): readonly string[] {
   return kinds.flatMap(([kind, name]) => {
-    const { added, changed, removed } = compare(actual[kind], wanted[kind])
+    const { added, changed, removed } = compare(actual[kind], desired[kind])
     const text = ([key, value]: readonly [string, string]) => `${name} ${key} ${value}`.trimEnd()
     return [
       ...added.map((entry) => `missing ${text(entry)}`),
@@ -149,13 +149,13 @@ export function addressOfHostRoute(key: string): readonly string[] {
 
 type Pair = readonly [key: string, value: string]
 
-function compare(before: KernelEntry, wanted: KernelEntry) {
+function compare(before: KernelEntry, desired: KernelEntry) {
   const added: Pair[] = []
   const changed: Pair[] = []
-  for (const pair of wanted) {
+  for (const pair of desired) {
     const old = before.get(pair[0])
     if (old === undefined) added.push(pair)
     else if (old !== pair[1]) changed.push(pair)
   }
-  return { added, changed, removed: [...before].filter(([key]) => !wanted.has(key)) }
+  return { added, changed, removed: [...before].filter(([key]) => !desired.has(key)) }
 }

@@ -2,11 +2,11 @@ import { SocketAddress } from 'node:net'
 import { hostPrefix, isIpv6 } from '../addresses.js'
 import {
   allEntries,
-  type WantedLink,
-  type WantedNamespace,
-  type WantedRoute,
-  type WantedRule,
-} from '../plan/wanted.js'
+  type DesiredLink,
+  type DesiredNamespace,
+  type DesiredRoute,
+  type DesiredRule,
+} from '../plan/desired.js'
 
 /**
  * State of a network namespace as words of `ip` and `bridge`: what identifies an entry → what may differ. Both the
@@ -36,26 +36,26 @@ export type KernelEntry = ReadonlyMap<string, string>
 /** Marks our routes and rules, so that others can be told from them: `ip route show proto 83`. */
 export const protocol = '83'
 
-export function wantedEntries(plan: WantedNamespace): Entries {
-  const wanted = { links: plan.links, ...allEntries(plan) }
+export function desiredEntries(plan: DesiredNamespace): Entries {
+  const desired = { links: plan.links, ...allEntries(plan) }
   const rules = (family: 4 | 6): KernelEntry =>
-    new Map(wanted.rules.filter((rule) => rule.family === family).map((rule) => [wantedRule(rule), '']))
+    new Map(desired.rules.filter((rule) => rule.family === family).map((rule) => [desiredRule(rule), '']))
   return {
-    links: new Map(wanted.links.map((link) => [link.name, linkWords(link)])),
-    mtus: new Map(wanted.links.map(({ name, mtu = defaultMtu }) => [name, String(mtu)])),
-    sysctls: new Map(Object.entries(wanted.sysctls)),
+    links: new Map(desired.links.map((link) => [link.name, linkWords(link)])),
+    mtus: new Map(desired.links.map(({ name, mtu = defaultMtu }) => [name, String(mtu)])),
+    sysctls: new Map(Object.entries(desired.sysctls)),
     addresses: new Map(
-      wanted.addresses.map(({ address, device }) => [`${canonical(address)} dev ${device}`, '']),
+      desired.addresses.map(({ address, device }) => [`${canonical(address)} dev ${device}`, '']),
     ),
-    routes: new Map(wanted.routes.map(wantedRoute)),
+    routes: new Map(desired.routes.map(desiredRoute)),
     neighbours: new Map(
-      wanted.neighbours.map(({ address, device, mac }) => [
+      desired.neighbours.map(({ address, device, mac }) => [
         `${canonical(address)} dev ${device}`,
         `lladdr ${mac.toLowerCase()}`,
       ]),
     ),
     forwarding: new Map(
-      wanted.forwarding.map(({ mac, device, destination }) => [
+      desired.forwarding.map(({ mac, device, destination }) => [
         `${mac.toLowerCase()} dev ${device}`,
         `dst ${canonical(destination)}`,
       ]),
@@ -68,7 +68,7 @@ export function wantedEntries(plan: WantedNamespace): Entries {
 const defaultMtu = 1500
 
 /** The words that create a link, without its name and its MTU, which can change later. */
-export function linkWords(link: WantedLink): string {
+export function linkWords(link: DesiredLink): string {
   if (link.kind === 'bridge') return 'type bridge'
   const { mac, vxlanId, port, local } = link
   return `address ${mac} type vxlan id ${vxlanId} dstport ${port} local ${canonical(local)} nolearning`
@@ -96,12 +96,12 @@ export function ruleWords(
   return `${not ? 'not ' : ''}fwmark ${hex(mark)}/${hex(mask)} pref ${priority} ${action}`
 }
 
-function wantedRoute({ destination, family, device, via, table }: WantedRoute): [string, string] {
+function desiredRoute({ destination, family, device, via, table }: DesiredRoute): [string, string] {
   const key = routeKey(canonical(destination), family, String(table ?? 'main'))
   return [key, routeWords(device, via === undefined ? undefined : canonical(via))]
 }
 
-function wantedRule({ priority, mark, mask, not, action }: WantedRule): string {
+function desiredRule({ priority, mark, mask, not, action }: DesiredRule): string {
   const words = action === 'nop' ? 'nop' : 'table' in action ? `table ${action.table}` : `goto ${action.goto}`
   return ruleWords(priority, mark, mask, not === true, words)
 }

@@ -1,5 +1,5 @@
-import { legGateway, legGateway6 } from '../addresses.js'
-import type { WantedIptablesRule } from '../plan/wanted.js'
+import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
+import type { DesiredIptablesRule } from '../plan/desired.js'
 import { ProgramError, type Programs } from './programs.js'
 
 /**
@@ -13,8 +13,8 @@ export class Iptables {
   }
 
   /** Adds what is missing and deletes what is ours but not wanted. @returns what differed. */
-  async repair(wanted: readonly WantedIptablesRule[]): Promise<readonly string[]> {
-    const found = await this.#compare(wanted)
+  async repair(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
+    const found = await this.#compare(desired)
     for (const { program, missing, foreign } of found) {
       const lines = [
         ...missing.map(
@@ -30,8 +30,8 @@ export class Iptables {
   }
 
   /** What `repair` would find. */
-  async differences(wanted: readonly WantedIptablesRule[]): Promise<readonly string[]> {
-    return (await this.#compare(wanted)).flatMap(describe)
+  async differences(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
+    return (await this.#compare(desired)).flatMap(describe)
   }
 
   /** The output of `-S`, by program. */
@@ -49,13 +49,13 @@ export class Iptables {
     await this.#programs.run(program, ['-w', lockSeconds, '-P', 'FORWARD', 'DROP'])
   }
 
-  async #compare(wanted: readonly WantedIptablesRule[]): Promise<readonly Comparison[]> {
+  async #compare(desired: readonly DesiredIptablesRule[]): Promise<readonly Comparison[]> {
     const compared = await Promise.all(
       ([4, 6] as const).map(async (family) => {
         const program = programs[family]
         const present = await this.#read(program)
         if (present === undefined) return []
-        const ours = wanted.filter((one) => one.family === family && hasChains(present, one))
+        const ours = desired.filter((one) => one.family === family && hasChains(present, one))
         return [{ program, ...compare(present, ours) }]
       }),
     )
@@ -80,31 +80,31 @@ const lockSeconds = '10'
 
 /** The forms of the rules that skepd writes. Users may have other rules for our interfaces. */
 const ownRule = new RegExp(
-  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${legGateway}/32|${legGateway6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
+  `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${gatewayAddress}/32|${gatewayAddress6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
 )
 
 const builtIn = new Set(['INPUT', 'FORWARD', 'ACCEPT'])
 
-function hasChains(present: readonly string[], { chain, rule }: WantedIptablesRule): boolean {
+function hasChains(present: readonly string[], { chain, rule }: DesiredIptablesRule): boolean {
   const target = rule.split(' ').at(-1) ?? ''
   return [chain, target].every((name) => builtIn.has(name) || present.includes(`-N ${name}`))
 }
 
 interface Comparison {
   readonly program: string
-  readonly missing: readonly WantedIptablesRule[]
+  readonly missing: readonly DesiredIptablesRule[]
   /** Lines of `iptables -S`. */
   readonly foreign: readonly string[]
 }
 
 function compare(
   present: readonly string[],
-  wanted: readonly WantedIptablesRule[],
+  desired: readonly DesiredIptablesRule[],
 ): Omit<Comparison, 'program'> {
   const there = new Set(present.map(canonical))
-  const should = new Set(wanted.map(({ chain, rule }) => canonical(`-A ${chain} ${rule}`)))
+  const should = new Set(desired.map(({ chain, rule }) => canonical(`-A ${chain} ${rule}`)))
   return {
-    missing: wanted.filter(({ chain, rule }) => !there.has(canonical(`-A ${chain} ${rule}`))),
+    missing: desired.filter(({ chain, rule }) => !there.has(canonical(`-A ${chain} ${rule}`))),
     foreign: present.filter((line) => ownRule.test(line) && !should.has(canonical(line))),
   }
 }

@@ -36,13 +36,13 @@ export async function readKernel(
 ): Promise<KernelState> {
   const own = name === undefined ? ` proto ${protocol}` : ''
   const batch = ['addr show', `route show table all${own}`, 'neigh show nud permanent', 'rule show']
-  const [answers, rules6, forwarding, settings] = await Promise.all([
+  const [responses, rules6, forwarding, settings] = await Promise.all([
     programs.run('ip', [...inNamespace(name), '-j', '-d', '-batch', '-'], `${batch.join('\n')}\n`),
     programs.run('ip', [...inNamespace(name), '-j', '-d', '-6', 'rule', 'show']),
     programs.run('bridge', [...inNamespace(name), '-j', 'fdb', 'show']),
     readSysctls(programs, name, sysctls),
   ])
-  const [links = [], routes = [], neighbours = [], rules4 = []] = answers
+  const [links = [], routes = [], neighbours = [], rules4 = []] = responses
     .split('\n')
     .filter((line) => line.startsWith('['))
     .map(records)

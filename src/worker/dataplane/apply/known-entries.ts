@@ -1,6 +1,6 @@
-import type { WantedEntries, WantedNamespace } from '../plan/wanted.js'
+import type { DesiredEntries, DesiredNamespace } from '../plan/desired.js'
 import { changesBetween, withoutDevices, type Changes } from './compare.js'
-import { wantedEntries, type Entries } from './entries.js'
+import { desiredEntries, type Entries } from './entries.js'
 
 type Kind = keyof Entries
 
@@ -8,7 +8,7 @@ type Kind = keyof Entries
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
   /** The plan that the entries follow. Undefined: the next one must be compared in full. */
-  #plan: WantedNamespace | undefined
+  #plan: DesiredNamespace | undefined
 
   constructor(entries: Entries) {
     this.#entries = byKind((kind) => new Map(entries[kind]))
@@ -39,20 +39,20 @@ export class KnownEntries {
    * @param absent devices whose entries are left out.
    * @returns the changes that the kernel needs for that.
    */
-  advance(wanted: WantedNamespace, absent: ReadonlySet<string>): Changes {
+  advance(desired: DesiredNamespace, absent: ReadonlySet<string>): Changes {
     const last = this.#plan
     // A new link loses the entries of all groups.
-    const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(wanted.links)
-    const next = withoutDevices(wantedEntries(isPartial ? withoutGroupsOf(last, wanted) : wanted), absent)
+    const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(desired.links)
+    const next = withoutDevices(desiredEntries(isPartial ? withoutGroupsOf(last, desired) : desired), absent)
     const before = isPartial
-      ? this.#replacedBy(next, wantedEntries(withoutGroupsOf(wanted, last)))
+      ? this.#replacedBy(next, desiredEntries(withoutGroupsOf(desired, last)))
       : this.#entries
     const changes = changesBetween(before, next)
     byKind((kind) => {
       for (const key of before[kind].keys()) if (!next[kind].has(key)) this.#entries[kind].delete(key)
       for (const [key, value] of next[kind]) this.#entries[kind].set(key, value)
     })
-    this.#plan = wanted
+    this.#plan = desired
     return changes
   }
 
@@ -70,8 +70,8 @@ export class KnownEntries {
   }
 }
 
-function withoutGroupsOf(other: WantedNamespace, plan: WantedNamespace): WantedNamespace {
-  const shared = new Set<Partial<WantedEntries>>(other.groups)
+function withoutGroupsOf(other: DesiredNamespace, plan: DesiredNamespace): DesiredNamespace {
+  const shared = new Set<Partial<DesiredEntries>>(other.groups)
   return { ...plan, groups: (plan.groups ?? []).filter((group) => !shared.has(group)) }
 }
 

@@ -1,7 +1,7 @@
 import type { Logger } from '../../../env/log.js'
 import { asError } from '../../../env/as-error.js'
 import { errorText } from '../../../model/errors.js'
-import { emptyNamespace, type WantedNamespace } from '../plan/wanted.js'
+import { emptyNamespace, type DesiredNamespace } from '../plan/desired.js'
 import {
   additionsOf,
   addressOfHostRoute,
@@ -12,7 +12,7 @@ import {
   type Batches,
   type Changes,
 } from './compare.js'
-import { wantedEntries, type Entries } from './entries.js'
+import { desiredEntries, type Entries } from './entries.js'
 import { prepareForwarding } from './forwarding.js'
 import { Iptables } from './iptables.js'
 import { enter, inNamespace, isOurHostDevice, readKernel, type KernelState } from './kernel.js'
@@ -124,11 +124,11 @@ export class Namespace {
     await this.#programs.run(...enter(this.#name, 'sysctl', ['-q', '-w', ...settings]))
   }
 
-  async apply(wanted: WantedNamespace): Promise<void> {
+  async apply(desired: DesiredNamespace): Promise<void> {
     // Somebody may have deleted the name since, and a container's interface is made by it.
     if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
       try {
-        await this.#change(this.#known, wanted, (lines) => this.#batch('bridge', [], lines))
+        await this.#change(this.#known, desired, (lines) => this.#batch('bridge', [], lines))
         return
       } catch (error) {
         if (!(error instanceof ProgramError)) throw error
@@ -138,14 +138,14 @@ export class Namespace {
         )
       }
     }
-    await this.repair(wanted)
+    await this.repair(desired)
   }
 
   /** Reads the kernel and repairs it. @returns what differed from what was applied last. */
-  async repair(wanted: WantedNamespace): Promise<readonly string[]> {
+  async repair(desired: DesiredNamespace): Promise<readonly string[]> {
     const before = this.#known?.entries
     const file = (await this.#file?.ensure()) ?? 'found'
-    const planned = wantedEntries(wanted)
+    const planned = desiredEntries(desired)
     const sysctls = new Set([...planned.sysctls.keys(), ...(before?.sysctls.keys() ?? [])])
     const [{ entries: actual, devices }, ruleset] =
       file === 'created'
@@ -157,11 +157,11 @@ export class Namespace {
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
     )
     if (ruleset.length > 0) this.doubtRules()
-    if (wanted.iptables !== undefined && before === undefined) {
+    if (desired.iptables !== undefined && before === undefined) {
       await prepareForwarding(this.#programs, this.#iptables, actual.sysctls)
     }
-    const iptables = wanted.iptables === undefined ? [] : await this.#iptables.repair(wanted.iptables)
-    await this.#change(new KnownEntries(actual), wanted, (lines) => this.#addPeersAlone(lines))
+    const iptables = desired.iptables === undefined ? [] : await this.#iptables.repair(desired.iptables)
+    await this.#change(new KnownEntries(actual), desired, (lines) => this.#addPeersAlone(lines))
     if (before === undefined) return ruleset
     return [
       ...(file === 'found' ? [] : [`missing namespace ${this.#name}`]),
@@ -175,14 +175,14 @@ export class Namespace {
   }
 
   /** What `repair` would find. */
-  async differences(wanted: WantedNamespace): Promise<readonly string[]> {
-    if (wanted.isIncomplete === true) return []
+  async differences(desired: DesiredNamespace): Promise<readonly string[]> {
+    if (desired.isIncomplete === true) return []
     if ((await this.#file?.exists()) === false) return [`missing namespace ${this.#name}`]
-    const entries = wantedEntries(wanted)
+    const entries = desiredEntries(desired)
     const [{ entries: actual }, ruleset, iptables] = await Promise.all([
       readKernel(this.#programs, this.#name, [...entries.sysctls.keys()]),
       this.#ruleDifferences(),
-      wanted.iptables === undefined ? [] : this.#iptables.differences(wanted.iptables),
+      desired.iptables === undefined ? [] : this.#iptables.differences(desired.iptables),
     ])
     return [...differences(actual, entries), ...ruleset, ...iptables]
   }
@@ -204,7 +204,7 @@ export class Namespace {
       await this.#file.remove()
       return
     }
-    const { rules4, rules6 } = changesBetween(entries, wantedEntries(emptyNamespace)).remove
+    const { rules4, rules6 } = changesBetween(entries, desiredEntries(emptyNamespace)).remove
     await this.#batches({ ip: [], bridge: [], rules4, rules6 })
     await this.#ruleset.remove()
     await this.#iptables.repair([])
@@ -219,7 +219,7 @@ export class Namespace {
   #startEmpty(): KernelState {
     this.#ruleset.assumeEmpty()
     this.#broadcast.assumeEmpty()
-    return { entries: wantedEntries(emptyNamespace), devices: new Set() }
+    return { entries: desiredEntries(emptyNamespace), devices: new Set() }
   }
 
   async #ruleDifferences(): Promise<readonly string[]> {
@@ -240,21 +240,21 @@ export class Namespace {
     return { ...entries, forwarding: new Map(others) }
   }
 
-  async #change(known: KnownEntries, wanted: WantedNamespace, addPeers: AddPeers): Promise<void> {
+  async #change(known: KnownEntries, desired: DesiredNamespace, addPeers: AddPeers): Promise<void> {
     if (this.#isDeviceBack) known.doubtGroups()
     this.#isDeviceBack = false
-    const changes = known.advance(wanted, this.#absent)
+    const changes = known.advance(desired, this.#absent)
     this.#known = undefined
-    if (wanted.isIncomplete === true) {
+    if (desired.isIncomplete === true) {
       const isLoaded = await this.#ruleset.exists()
-      await this.#execute(additionsOf(changes), isLoaded ? undefined : wanted.nftables, addPeers)
+      await this.#execute(additionsOf(changes), isLoaded ? undefined : desired.nftables, addPeers)
       return
     }
     this.#stale.addGone(changes.gone)
-    this.#stale.addTargets(wanted.targets ?? [])
-    await this.#execute(changes, wanted.nftables, addPeers)
-    await this.#udpFlows.update(wanted)
-    if (wanted.broadcast !== undefined) await this.#broadcast.load(wanted.broadcast)
+    this.#stale.addTargets(desired.targets ?? [])
+    await this.#execute(changes, desired.nftables, addPeers)
+    await this.#udpFlows.update(desired)
+    if (desired.broadcast !== undefined) await this.#broadcast.load(desired.broadcast)
     this.#known = known
   }
 

@@ -50,8 +50,8 @@ export class PlanParser {
 }
 
 /** Replaces the whole table in one transaction. Connections go on. */
-export function replacingScript(wanted: Objects, table = mainTable): string {
-  return `${removingScript(table)}${tableScript(wanted, table)}`
+export function replacingScript(desired: Objects, table = mainTable): string {
+  return `${removingScript(table)}${tableScript(desired, table)}`
 }
 
 export const tableScript = (objects: Objects, table: NftTable): string =>
@@ -63,10 +63,10 @@ export const removingScript = (table: NftTable): string => `table ${table}\ndele
  * Changes only objects that differ, in one transaction: a table of a thousand services takes 0.2 s to load as a whole.
  * @returns undefined when that is impossible, because a set has another type, say; '' when nothing differs.
  */
-export function updatingScript(before: Objects, wanted: Objects, table = mainTable): string | undefined {
-  const gone = [...before.keys()].filter((header) => !wanted.has(header))
-  const changed = [...wanted].filter(([header, text]) => before.has(header) && before.get(header) !== text)
-  const added = [...wanted].filter(([header]) => !before.has(header))
+export function updatingScript(before: Objects, desired: Objects, table = mainTable): string | undefined {
+  const gone = [...before.keys()].filter((header) => !desired.has(header))
+  const changed = [...desired].filter(([header, text]) => before.has(header) && before.get(header) !== text)
+  const added = [...desired].filter(([header]) => !before.has(header))
   if (gone.length + changed.length + added.length === 0) return ''
   const isEmptied = (header: string) => /^(chain|set|map) /.test(header)
   if (
@@ -100,14 +100,14 @@ interface Edit {
  * use the old object: 10 ms or more.
  * @param address `set inet skep sk_self`
  */
-function editOf(address: string, before: string, wanted: string): Edit {
+function editOf(address: string, before: string, desired: string): Edit {
   if (address.startsWith('chain ')) {
     const kept = before.slice(0, -'}\n'.length)
-    if (!wanted.startsWith(kept)) return { first: `flush ${address}\n`, declared: wanted }
-    const rules = wanted.slice(kept.length, -'}\n'.length)
+    if (!desired.startsWith(kept)) return { first: `flush ${address}\n`, declared: desired }
+    const rules = desired.slice(kept.length, -'}\n'.length)
     return { last: rules.replace(/^(?=.)/gm, `add ${address.replace('chain', 'rule')} `) }
   }
-  const [old, next] = [elementsOf(before), elementsOf(wanted)]
+  const [old, next] = [elementsOf(before), elementsOf(desired)]
   const command = (verb: string, elements: readonly string[]) =>
     elements.length === 0 ? '' : `${verb} ${address.replace(/^\S+/, 'element')} { ${elements.join(', ')} }\n`
   const keys = [...old].filter((element) => !next.has(element)).map((element) => element.replace(/ : .*/, ''))
@@ -146,11 +146,11 @@ const declaration = (text: string) =>
     .join('\n')
 
 /** Lines that differ: `missing rule … in chain sk_svc-web`. */
-export function objectDifferences(actual: Objects, wanted: Objects, table = mainTable): readonly string[] {
-  if (actual.size === 0 && wanted.size > 0) return [`missing nftables table ${table}`]
-  return [...new Set([...wanted.keys(), ...actual.keys()])].flatMap((header) => {
+export function objectDifferences(actual: Objects, desired: Objects, table = mainTable): readonly string[] {
+  if (actual.size === 0 && desired.size > 0) return [`missing nftables table ${table}`]
+  return [...new Set([...desired.keys(), ...actual.keys()])].flatMap((header) => {
     const is = actual.get(header)
-    const should = wanted.get(header)
+    const should = desired.get(header)
     if (is === should) return []
     if (is === undefined) return [`missing nftables ${header}`]
     if (should === undefined) return [`foreign nftables ${header}`]

@@ -53,11 +53,11 @@ export class Ruleset {
   async load(body: string): Promise<void> {
     const loaded = this.#isDoubted ? undefined : this.#loaded
     if (loaded?.body === body) return
-    const wanted = this.#parser.parse(body)
-    const update = loaded && updatingScript(loaded.objects, wanted, this.#table)
+    const desired = this.#parser.parse(body)
+    const update = loaded && updatingScript(loaded.objects, desired, this.#table)
     this.#isDoubted = true
-    if (update !== '') await this.#nft(update ?? replacingScript(wanted, this.#table))
-    this.#setLoaded(body, wanted)
+    if (update !== '') await this.#nft(update ?? replacingScript(desired, this.#table))
+    this.#setLoaded(body, desired)
   }
 
   /** Whether the kernel has a table of this name, whoever loaded it. */

@@ -1,5 +1,5 @@
-import { legGateway6 } from '../addresses.js'
-import type { UdpDestination, WantedNamespace } from '../plan/wanted.js'
+import { gatewayAddress6 } from '../addresses.js'
+import type { UdpDestination, DesiredNamespace } from '../plan/desired.js'
 import { forget } from './connections.js'
 import { enter, inNamespace } from './kernel.js'
 import type { Programs } from './programs.js'
@@ -14,7 +14,7 @@ export class UdpFlows {
   readonly #name: string | undefined
   readonly #programs: Programs
   /** The rules that all flows have met. */
-  #known: Pick<WantedNamespace, 'udpDestinations' | 'proxied'> = {}
+  #known: Pick<DesiredNamespace, 'udpDestinations' | 'proxied'> = {}
 
   /** @param name of the namespace; undefined: the host's own. */
   constructor(name: string | undefined, programs: Programs) {
@@ -28,7 +28,7 @@ export class UdpFlows {
   }
 
   /** Forgets the flows that new rules would send elsewhere. Call it after the rules are loaded. */
-  async update({ udpDestinations = [], proxied = [] }: WantedNamespace): Promise<void> {
+  async update({ udpDestinations = [], proxied = [] }: DesiredNamespace): Promise<void> {
     const added = without(udpDestinations, this.#known.udpDestinations)
     for (const family of new Set(added.map(({ family }) => family))) {
       await this.#forgetUntranslated(
@@ -38,7 +38,7 @@ export class UdpFlows {
     }
     const udp = proxied.filter(({ protocol }) => protocol === 'udp')
     const closed = without(this.#known.proxied ?? [], udp).map(({ proxyPort }) => ({
-      address: legGateway6,
+      address: gatewayAddress6,
       port: proxyPort,
     }))
     for (const { address, port } of [...without(udp, this.#known.proxied), ...closed]) {

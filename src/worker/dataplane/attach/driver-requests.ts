@@ -47,8 +47,8 @@ export const PortBindings = optional(Type.Array(DriverPortBinding))
 export function checker<T extends Type.TSchema>(what: string, schema: T): (value: unknown) => Static<T> {
   const shape = new Shape(schema)
   return (value) => {
-    if (shape.fits(value)) return value
-    const text = `the engine sent a ${what} that Skep does not understand${shape.misfit(value)}`
+    if (shape.validate(value)) return value
+    const text = `the engine sent a ${what} that Skep does not understand${shape.errors(value)}`
     throw new SwarmError('InvalidArgument', text)
   }
 }

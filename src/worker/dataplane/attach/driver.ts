@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { SwarmError } from '../../../model/errors.js'
-import { legGateway, legGateway6 } from '../addresses.js'
+import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
 import type { Programs } from '../apply/programs.js'
@@ -16,7 +16,7 @@ import {
   ProgramExternalConnectivity,
   type DriverPortBinding,
 } from './driver-requests.js'
-import { chooseHostPorts, type WantedHostPort } from './host-ports.js'
+import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import { overlayRoutes } from './routes.js'
 import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
@@ -178,7 +178,7 @@ export class NetworkDriver {
     const InterfaceName = { SrcName: pair.inner, DstPrefix: 'eth' }
     if (purpose.kind === 'gateway') {
       const hasIpv6 = this.#endpoint(EndpointID)?.addresses.some((address) => address.includes(':')) === true
-      return { InterfaceName, Gateway: legGateway, ...(hasIpv6 && { GatewayIPv6: legGateway6 }) }
+      return { InterfaceName, Gateway: gatewayAddress, ...(hasIpv6 && { GatewayIPv6: gatewayAddress6 }) }
     }
     const StaticRoutes = overlayRoutes(purpose.network).map(({ destination, via }) =>
       via === undefined
@@ -228,12 +228,12 @@ export class NetworkDriver {
   /** Docker calls this for the interface that is the container's way out: the leg. */
   async #publish(request: unknown): Promise<object> {
     const { EndpointID, Options } = checkPublish(request)
-    const wanted = (checkBindings(Options?.[portMap]) ?? []).flatMap(wantedPort)
+    const desired = (checkBindings(Options?.[portMap]) ?? []).flatMap(desiredPort)
     await this.#portChoices.run(async () => {
       const endpoint = this.#endpoint(EndpointID)
       if (endpoint?.networkId !== gatewayNetworkId || endpoint.hostPorts !== undefined) return
       const taken = this.#dataPath.endpoints().flatMap(({ hostPorts = [] }) => hostPorts)
-      const hostPorts = await chooseHostPorts(this.#env, this.#programs, wanted, taken)
+      const hostPorts = await chooseHostPorts(this.#env, this.#programs, desired, taken)
       if (hostPorts.length > 0) await this.#dataPath.attach({ ...endpoint, hostPorts })
     })
     return {}
@@ -277,13 +277,13 @@ function textOption(options: Readonly<Record<string, unknown>> | null | undefine
   return typeof value === 'string' && value !== '' ? value : undefined
 }
 
-function wantedPort({
+function desiredPort({
   Proto,
   Port,
   HostIP = '',
   HostPort = 0,
   HostPortEnd = 0,
-}: DriverPortBinding): WantedHostPort[] {
+}: DriverPortBinding): DesiredHostPort[] {
   const protocol = protocols[Proto]
   if (protocol === undefined) return []
   const range = { from: HostPort, to: Math.max(HostPort, HostPortEnd) }

@@ -5,7 +5,7 @@ import type { PortMapping } from '../local-endpoint.js'
 import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
 /** A port of a container that the host publishes for it. Any host port of the range will do; 0 to 0: any at all. */
-export interface WantedHostPort extends Omit<PortMapping, 'hostPort'> {
+export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number
 }
@@ -22,13 +22,13 @@ const lastFreePort = 60999
 export async function chooseHostPorts(
   env: Env,
   programs: Programs,
-  wanted: readonly WantedHostPort[],
+  desired: readonly DesiredHostPort[],
   taken: readonly PortMapping[],
 ): Promise<readonly PortMapping[]> {
-  if (wanted.length === 0) return []
+  if (desired.length === 0) return []
   const listeners = await listListeners(programs)
   const chosen: PortMapping[] = []
-  for (const { from, to, ...port } of wanted) {
+  for (const { from, to, ...port } of desired) {
     const candidates = from === 0 ? anyPort(env) : range(from, to)
     const used = [...taken, ...chosen, ...listeners]
     const hostPort = candidates.find((hostPort) => {

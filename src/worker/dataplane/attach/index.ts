@@ -6,8 +6,8 @@ export {
   publishedOption,
   taskOption,
 } from './driver.js'
-export type { WantedHostPort } from './host-ports.js'
-export { hostHasIpv6 } from './leg-addresses.js'
+export type { DesiredHostPort } from './host-ports.js'
+export { hostHasIpv6 } from './gateway-addresses.js'
 export { NamedNamespaces, namespacePath, type NamespaceSpec } from './named-namespaces.js'
 export { driverOptions, purposeOf } from './network-records.js'
 export { driverName, NetworkPlugin, pluginSocketPath, type PluginOptions } from './plugin.js'

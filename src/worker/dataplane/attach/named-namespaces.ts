@@ -2,12 +2,12 @@ import { readdir } from 'node:fs/promises'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
-import { isIpv6, legGateway, legGateway6 } from '../addresses.js'
+import { isIpv6, gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import { ProgramError, type Programs } from '../apply/programs.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
-import { chooseHostPorts, type WantedHostPort } from './host-ports.js'
-import { chooseLegAddresses } from './leg-addresses.js'
+import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
+import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { overlayRoutes, type ContainerRoute } from './routes.js'
 import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 
@@ -18,7 +18,7 @@ export interface NamespaceSpec {
   readonly networks: readonly { readonly network: DataPathNetwork; readonly addresses: readonly string[] }[]
   /** The routing mesh leads to the task. */
   readonly isPublished: boolean
-  readonly hostPorts: readonly WantedHostPort[]
+  readonly hostPorts: readonly DesiredHostPort[]
   readonly dnsServers?: readonly string[]
 }
 
@@ -98,7 +98,7 @@ export class NamedNamespaces {
         mtu: this.#dataPath.mtu(network),
       })
     }
-    if (hasGateway(spec)) interfaces.push(await this.#leg(spec))
+    if (hasGateway(spec)) interfaces.push(await this.#gatewayEndpoint(spec))
     for (const { name, endpoint, mtu } of interfaces) {
       await makeVeth(this.#programs, {
         pair: { inner: name, outer: endpoint.device },
@@ -114,9 +114,12 @@ export class NamedNamespaces {
     }
   }
 
-  async #leg({ taskId, networks, hostPorts }: NamespaceSpec): Promise<Interface> {
+  async #gatewayEndpoint({ taskId, networks, hostPorts }: NamespaceSpec): Promise<Interface> {
     const endpoints = this.#dataPath.endpoints()
-    const addresses = chooseLegAddresses(this.#env, new Set(endpoints.flatMap(({ addresses }) => addresses)))
+    const addresses = chooseGatewayAddresses(
+      this.#env,
+      new Set(endpoints.flatMap(({ addresses }) => addresses)),
+    )
     const taken = endpoints.flatMap((endpoint) => endpoint.hostPorts ?? [])
     const ports = await chooseHostPorts(this.#env, this.#programs, hostPorts, taken)
     return {
@@ -128,8 +131,8 @@ export class NamedNamespaces {
       addresses: addresses.map((address) => `${address}/${isIpv6(address) ? 64 : 16}`),
       routes: addresses.map((address) =>
         isIpv6(address)
-          ? { destination: '::/0', via: legGateway6 }
-          : { destination: '0.0.0.0/0', via: legGateway },
+          ? { destination: '::/0', via: gatewayAddress6 }
+          : { destination: '0.0.0.0/0', via: gatewayAddress },
       ),
     }
   }

@@ -15,9 +15,9 @@ export interface VethPair {
  * Names that follow from the endpoint's ID, so that a repeated call finds what the first one made. The kernel allows
  * 15 characters. Firewall rules know the legs by `skg`.
  */
-export function vethNames(endpointId: string, isLeg: boolean): VethPair {
+export function vethNames(endpointId: string, isGatewayEndpoint: boolean): VethPair {
   const hash = createHash('sha256').update(endpointId).digest('hex').slice(0, 12)
-  return { inner: `skc${hash}`, outer: `${isLeg ? 'skg' : 'sko'}${hash}` }
+  return { inner: `skc${hash}`, outer: `${isGatewayEndpoint ? 'skg' : 'sko'}${hash}` }
 }
 
 /** The hardware address that Docker derives from an IPv4 address. */

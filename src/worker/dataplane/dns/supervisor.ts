@@ -1,7 +1,7 @@
 import { resolve } from 'node:path'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
-import { Merging } from '../merging.js'
+import { Coalescer } from '../coalescer.js'
 import { changesNothing, diffDns } from './change.js'
 import { DnsConfigFile } from './config-file.js'
 import { planDns, type DnsConfig, type DnsInput } from './config.js'
@@ -14,7 +14,7 @@ export class DnsSupervisor {
   readonly #env: Env
   readonly #path: string
   readonly #file: DnsConfigFile
-  readonly #work = new Merging(() => this.#sync())
+  readonly #work = new Coalescer(() => this.#sync())
   #input: DnsInput | undefined
   /** The configuration that the monitor serves. */
   #config: DnsConfig | undefined

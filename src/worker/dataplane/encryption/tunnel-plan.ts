@@ -1,7 +1,7 @@
 import type { DataPathNode } from '../../../model/data-path.js'
 import { hostPrefix, tunnelAddress, tunnelSubnet } from '../addresses.js'
 import { nftChain } from '../plan/nft.js'
-import type { WantedNamespace } from '../plan/wanted.js'
+import type { DesiredNamespace } from '../plan/desired.js'
 import { deviceOf, slots, type KeySlot } from './slots.js'
 
 export interface TunnelRouting {
@@ -16,10 +16,10 @@ export interface TunnelRouting {
  * @param index of this node. Undefined while there is no tunnel: then packets are only stopped.
  */
 export function withTunnel(
-  host: WantedNamespace,
+  host: DesiredNamespace,
   index: number | undefined,
   { preferred, strays }: TunnelRouting,
-): WantedNamespace {
+): DesiredNamespace {
   const devices = slots.map(deviceOf)
   // Without the devices, the default route would take the packets, and they would leave the host in plain.
   const guard = nftChain('sk_plain', [

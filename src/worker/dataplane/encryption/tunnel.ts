@@ -3,7 +3,7 @@ import type { DataPathNetwork, DataPathNode, NetworkTables } from '../../../mode
 import { errorText } from '../../../model/errors.js'
 import type { Programs } from '../apply/programs.js'
 import { refusedOf } from '../apply/refusals.js'
-import type { WantedNamespace } from '../plan/wanted.js'
+import type { DesiredNamespace } from '../plan/desired.js'
 import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
 import { isConnected, peerNodes, peersOf, strayNodes } from './peers.js'
 import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
@@ -119,7 +119,7 @@ export class Tunnel {
   }
 
   /** Adds what the host's namespace needs for the tunnel, or at least what stops plain packets. */
-  plan(host: WantedNamespace): WantedNamespace {
+  plan(host: DesiredNamespace): DesiredNamespace {
     const index = this.#kind === undefined ? undefined : this.#index
     return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
   }

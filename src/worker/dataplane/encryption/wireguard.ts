@@ -45,13 +45,13 @@ export interface PeerChanges {
  * connected from another address stays there: the way may lead through address translation.
  */
 export function peerChanges(
-  wanted: readonly TunnelPeer[],
+  desired: readonly TunnelPeer[],
   actual: ReadonlyMap<string, PeerState>,
   isConnected: (peer: PeerState) => boolean,
 ): PeerChanges {
-  const keys = new Set(wanted.map(({ publicKey }) => publicKey))
+  const keys = new Set(desired.map(({ publicKey }) => publicKey))
   return {
-    set: wanted.filter(({ publicKey, endpoint, allowedIps }) => {
+    set: desired.filter(({ publicKey, endpoint, allowedIps }) => {
       const peer = actual.get(publicKey)
       if (peer === undefined || peer.allowedIps !== allowedIps) return true
       return peer.endpoint !== endpoint && !isConnected(peer)

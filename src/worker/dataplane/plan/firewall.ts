@@ -1,11 +1,11 @@
 import { loopbackSubnet, probePort } from '../addresses.js'
 import { byFamily, families } from './families.js'
-import type { Leg } from './mesh-legs.js'
+import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { nftChain, nftSet } from './nft.js'
 import { proxyFilter } from './proxy-rules.js'
 import { remember } from './remember.js'
 import type { PortMapping } from '../local-endpoint.js'
-import type { ProxiedPort, WantedIptablesRule } from './wanted.js'
+import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
 /**
  * Decides what may enter and leave Skep's interfaces in the host's namespace. Each chain lists what is allowed, and
@@ -14,7 +14,7 @@ import type { ProxiedPort, WantedIptablesRule } from './wanted.js'
 
 /** A container of this node, and its own ports that published ports lead to. */
 export interface PublishedContainer {
-  readonly leg: Leg
+  readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly { readonly protocol: PortMapping['protocol']; readonly port: number }[]
 }
 
@@ -22,11 +22,13 @@ const toContainers = '{ "skg*", "skmesh" }'
 const neighbourDiscovery = 'icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert }'
 
 export function firewallRules(
-  legs: readonly Leg[],
+  gatewayEndpoints: readonly GatewayEndpoint[],
   published: readonly PublishedContainer[],
   proxied: readonly ProxiedPort[],
 ): readonly string[] {
-  const isolated = legs.filter((leg) => leg.isolated).map(({ device }) => `"${device}"`)
+  const isolated = gatewayEndpoints
+    .filter((gatewayEndpoint) => gatewayEndpoint.isolated)
+    .map(({ device }) => `"${device}"`)
   const targets = published.map((container) => targetsOf(container))
   const acceptTargets = families.map(
     ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,
@@ -90,9 +92,9 @@ export function firewallRules(
   ]
 }
 
-const targetsOf = remember(({ leg, ports }: PublishedContainer) =>
+const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
   byFamily(
-    leg.addresses.flatMap((address) =>
+    gatewayEndpoint.addresses.flatMap((address) =>
       ports.map(({ protocol, port }) => `${address} . ${protocol} . ${port}`),
     ),
   ),
@@ -105,7 +107,7 @@ export const dropForgedSource = 'fib saddr . iif oif missing drop'
  * Keeps containers out of Docker's bridge networks, with the chain by which Docker separates its own. The rule is in two
  * chains: Docker 20.10 puts each new network above our rule in FORWARD, and empties its own chain when it starts.
  */
-export const firewallIptables = (family: 4 | 6): readonly WantedIptablesRule[] =>
+export const firewallIptables = (family: 4 | 6): readonly DesiredIptablesRule[] =>
   (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({
     family,
     chain,

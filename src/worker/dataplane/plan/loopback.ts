@@ -1,4 +1,4 @@
-import { legGateway, legSubnet, loopbackSubnet, taskSubnet } from '../addresses.js'
+import { gatewayAddress, gatewaySubnet, loopbackSubnet, taskSubnet } from '../addresses.js'
 import { nftChain } from './nft.js'
 
 /**
@@ -9,7 +9,7 @@ import { nftChain } from './nft.js'
  * the kernel routes them. Connection tracking still knows the real one.
  */
 
-const borrowAddress = `ip saddr set ${legGateway}`
+const borrowAddress = `ip saddr set ${gatewayAddress}`
 
 /** For the first packet of a connection, right before its destination is translated. */
 export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
@@ -26,14 +26,14 @@ export const loopbackRules: readonly string[] = [
   ),
   nftChain('sk_loopback-out', [
     'type filter hook output priority -150; policy accept;',
-    `ip saddr ${loopbackSubnet} ${isTranslated} ct reply ip saddr { ${taskSubnet}, ${legSubnet} } ${borrowAddress}`,
+    `ip saddr ${loopbackSubnet} ${isTranslated} ct reply ip saddr { ${taskSubnet}, ${gatewaySubnet} } ${borrowAddress}`,
   ]),
   nftChain('sk_loopback-pre', [
     'type filter hook prerouting priority -90; policy accept;',
-    `ip daddr ${loopbackSubnet} iifname { "skg*", "skmesh" } ${isReply} ip daddr set ${legGateway}`,
+    `ip daddr ${loopbackSubnet} iifname { "skg*", "skmesh" } ${isReply} ip daddr set ${gatewayAddress}`,
   ]),
   nftChain('sk_loopback-in', [
     'type filter hook input priority 110; policy accept;',
-    `ip daddr ${legGateway} ${isReply} ip daddr set ct original ip saddr`,
+    `ip daddr ${gatewayAddress} ${isReply} ip daddr set ct original ip saddr`,
   ]),
 ]

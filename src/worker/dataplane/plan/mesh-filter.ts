@@ -1,10 +1,10 @@
 import {
   dockerGateway,
   isIpv6,
-  legGateway,
-  legGateway6,
-  legSubnet,
-  legSubnet6,
+  gatewayAddress,
+  gatewayAddress6,
+  gatewaySubnet,
+  gatewaySubnet6,
   nodeAddress,
   nodeAddress6,
   nodeMac,
@@ -13,14 +13,14 @@ import type { DataPathNode } from '../../../model/data-path.js'
 import { byFamily, families } from './families.js'
 import { idleRules } from './idle-timeout.js'
 import { loopbackRules } from './loopback.js'
-import { entryMark, isEntryMark } from './mesh-answers.js'
+import { entryMark, isEntryMark } from './mesh-replies.js'
 import type { Mesh, MeshPeer, MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
 import { proxyRules } from './proxy-rules.js'
 import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
 import type { HeldPorts, PublishedPort } from './published.js'
 import { remember } from './remember.js'
-import type { ProxiedPort } from './wanted.js'
+import type { ProxiedPort } from './desired.js'
 
 export interface MeshRulesInput {
   readonly mesh: Mesh | undefined
@@ -36,9 +36,13 @@ const largestHeaders = 60
 export function meshRules(input: MeshRulesInput): string {
   const { mesh, ports, held, proxied } = input
   const tasks = mesh?.tasks ?? []
-  const here = tasks.filter(({ leg }) => leg !== undefined).map((task) => toOwnLeg(task))
+  const here = tasks
+    .filter(({ gatewayEndpoint }) => gatewayEndpoint !== undefined)
+    .map((task) => toOwnGatewayEndpoint(task))
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
-  const returning = tasks.filter(({ leg }) => leg === undefined).map((task) => meetsItself(task))
+  const returning = tasks
+    .filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined)
+    .map((task) => meetsItself(task))
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
     publishedRules(ports, held, proxied),
@@ -122,7 +126,7 @@ export function meshRules(input: MeshRulesInput): string {
 }
 
 /** Containers reach the host, and its published ports, at the address that it usually has in Docker's swarm. */
-const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${legGateway}`].map(
+const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${gatewayAddress}`].map(
   (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
 )
 
@@ -137,10 +141,10 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 const hex = (value: number) => `0x${value.toString(16)}`
 
 /** Translates the addresses that a container has between the nodes to its own. */
-const toOwnLeg = remember(({ addresses, leg }: MeshTask) =>
+const toOwnGatewayEndpoint = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {
-      const own = leg?.addresses.find((other) => isIpv6(other) === isIpv6(address))
+      const own = gatewayEndpoint?.addresses.find((other) => isIpv6(other) === isIpv6(address))
       return own === undefined ? [] : [`${address} : ${own}`]
     }),
   ),
@@ -159,15 +163,15 @@ const meetsItself = remember(({ addresses, node }: MeshTask) =>
 
 /** Which connections to published ports get this node as source: those whose answer would not find back. */
 function sourceRules(self: DataPathNode | undefined): readonly string[] {
-  const own = self === undefined ? legGateway : nodeAddress(self.index)
-  const own6 = self === undefined ? legGateway6 : nodeAddress6(self.index)
+  const own = self === undefined ? gatewayAddress : nodeAddress(self.index)
+  const own6 = self === undefined ? gatewayAddress6 : nodeAddress6(self.index)
   return [
     `meta nfproto ipv4 fib saddr type local snat ip to ${own}`,
-    `ip saddr ${legSubnet} snat ip to ${own}`,
+    `ip saddr ${gatewaySubnet} snat ip to ${own}`,
     `oifname "skmesh" ip saddr . ip daddr @sk_returning snat ip to ${own}`,
     `meta nfproto ipv4 ct mark ${hiddenClientMark} snat ip to ${own}`,
     `meta nfproto ipv6 fib saddr type local snat ip6 to ${own6}`,
-    `ip6 saddr ${legSubnet6} snat ip6 to ${own6}`,
+    `ip6 saddr ${gatewaySubnet6} snat ip6 to ${own6}`,
     `oifname "skmesh" ip6 saddr . ip6 daddr @sk_returning6 snat ip6 to ${own6}`,
     `meta nfproto ipv6 ct mark ${hiddenClientMark} snat ip6 to ${own6}`,
   ]
@@ -176,6 +180,6 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
 /** On the node of the container; the entry node has its own in the chains of the ports. */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
-    .filter(({ leg, idleMs }) => leg !== undefined && idleMs !== undefined)
+    .filter(({ gatewayEndpoint, idleMs }) => gatewayEndpoint !== undefined && idleMs !== undefined)
     .flatMap(({ addresses, idleMs }) => idleRules(idleMs, addresses, 'iifname "skmesh"'))
 }

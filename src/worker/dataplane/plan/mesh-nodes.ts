@@ -15,11 +15,11 @@ import type {
   NetworkTables,
 } from '../../../model/data-path.js'
 import { nodesOf } from './host-tables.js'
-import type { Leg } from './mesh-legs.js'
+import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { meshAddresses } from './published.js'
 import { remember } from './remember.js'
 import { mtuOf, underlayOf, type Underlay } from './underlay.js'
-import type { WantedEntries, WantedLink, WantedRoute } from './wanted.js'
+import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 
 /** The VXLAN device between the hosts, which carries connections to published ports. */
 export const meshDevice = 'skmesh'
@@ -29,7 +29,7 @@ export interface Mesh {
   readonly self: DataPathNode
   /** The ingress network. */
   readonly network: DataPathNetwork
-  readonly link: Extract<WantedLink, { kind: 'vxlan' }>
+  readonly link: Extract<DesiredLink, { kind: 'vxlan' }>
   /** Real other nodes that this one exchanges packets with. */
   readonly peers: readonly MeshPeer[]
   readonly tasks: readonly MeshTask[]
@@ -46,7 +46,7 @@ export interface MeshTask {
   readonly addresses: readonly string[]
   readonly node: DataPathNode
   /** Absent for a container of another node. */
-  readonly leg?: Leg
+  readonly gatewayEndpoint?: GatewayEndpoint
   readonly idleMs?: number
 }
 
@@ -54,7 +54,7 @@ export interface MeshTask {
 export function meshOf(
   tables: NetworkTables,
   ingress: NetworkTable | undefined,
-  legs: readonly Leg[],
+  gatewayEndpoints: readonly GatewayEndpoint[],
   underlay: Underlay,
   ipv6: boolean,
 ): Mesh | undefined {
@@ -62,9 +62,9 @@ export function meshOf(
   if (self === undefined || ingress === undefined) return undefined
   const { network } = ingress
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
-  const tasks = tasksOf(tables, ingress, legs, ipv6)
+  const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
   // A client may enter at any node, but only nodes with published containers have to answer it.
-  const serves = tasks.some(({ leg }) => leg !== undefined)
+  const serves = tasks.some(({ gatewayEndpoint }) => gatewayEndpoint !== undefined)
   return {
     self,
     network,
@@ -112,17 +112,19 @@ const peersOf = remember(
 function tasksOf(
   { nodes, nodeId }: NetworkTables,
   { network, endpoints, services }: NetworkTable,
-  legs: readonly Leg[],
+  gatewayEndpoints: readonly GatewayEndpoint[],
   ipv6: boolean,
 ): readonly MeshTask[] {
-  const legByTask = new Map(legs.map((leg) => [leg.taskId, leg]))
+  const gatewayEndpointByTask = new Map(
+    gatewayEndpoints.map((gatewayEndpoint) => [gatewayEndpoint.taskId, gatewayEndpoint]),
+  )
   return [...endpoints.values()].flatMap((endpoint) => {
     const node = nodes.get(endpoint.nodeId)
-    const leg = endpoint.nodeId === nodeId ? legByTask.get(endpoint.id) : undefined
+    const gatewayEndpoint = endpoint.nodeId === nodeId ? gatewayEndpointByTask.get(endpoint.id) : undefined
     if (node === undefined || node.simulated === true) return []
-    if (endpoint.nodeId === nodeId && leg === undefined) return []
+    if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
     const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
-    return taskOf(endpoint, meshAddresses(network, endpoint, ipv6), node, leg, idleMs)
+    return taskOf(endpoint, meshAddresses(network, endpoint, ipv6), node, gatewayEndpoint, idleMs)
   })
 }
 
@@ -131,18 +133,18 @@ const taskOf = remember(
     _: DataPathEndpoint,
     addresses: readonly string[],
     node: DataPathNode,
-    leg: Leg | undefined,
+    gatewayEndpoint: GatewayEndpoint | undefined,
     idleMs: number | undefined,
   ): MeshTask => ({
     addresses,
     node,
-    ...(leg !== undefined && { leg }),
+    ...(gatewayEndpoint !== undefined && { gatewayEndpoint }),
     ...(idleMs !== undefined && { idleMs }),
   }),
 )
 
-/** Routes to other nodes and their published containers, as `WantedNamespace.groups`. */
-export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<WantedEntries>[] {
+/** Routes to other nodes and their published containers, as `DesiredNamespace.groups`. */
+export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<DesiredEntries>[] {
   return [
     {
       addresses: addressesOf(self.index, ipv6).map((address) => ({
@@ -152,7 +154,7 @@ export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readon
       routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => routeTo(subnet, meshDevice)),
     },
     peerEntries(peers, ipv6),
-    ...tasks.filter(({ leg }) => leg === undefined).map((task) => taskEntries(task)),
+    ...tasks.filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined).map((task) => taskEntries(task)),
   ]
 }
 
@@ -179,7 +181,7 @@ const taskEntries = remember(({ addresses, node: { index } }: MeshTask) => ({
 }))
 
 /** @param destination an address or a subnet. */
-export function routeTo(destination: string, device: string, via?: string): WantedRoute {
+export function routeTo(destination: string, device: string, via?: string): DesiredRoute {
   return {
     destination: destination.includes('/') ? destination : hostPrefix(destination),
     family: isIpv6(destination) ? 6 : 4,

@@ -1,4 +1,4 @@
-import { hostPrefix, isIpv6, legGateway, legGateway6 } from '../addresses.js'
+import { hostPrefix, isIpv6, gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import type { LocalEndpoint } from '../local-endpoint.js'
 import type {
   DataPathNetwork,
@@ -8,9 +8,9 @@ import type {
   NetworkTables,
 } from '../../../model/data-path.js'
 import { firewallIptables, firewallRules, type PublishedContainer } from './firewall.js'
-import { answerRoutes } from './mesh-answers.js'
+import { replyRoutes } from './mesh-replies.js'
 import { meshRules } from './mesh-filter.js'
-import { legsOf, type Leg } from './mesh-legs.js'
+import { gatewayEndpointsOf, type GatewayEndpoint } from './gateway-endpoints.js'
 import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
 import { proxyIptables } from './proxy-rules.js'
 import { publishedUdp } from './published-rules.js'
@@ -18,7 +18,7 @@ import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort 
 import { remember } from './remember.js'
 import type { Underlay } from './underlay.js'
 import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
-import type { ProxiedPort, WantedEntries, WantedIptablesRule, WantedNamespace } from './wanted.js'
+import type { ProxiedPort, DesiredEntries, DesiredIptablesRule, DesiredNamespace } from './desired.js'
 
 /** Holds the gateway address, also while no container has a leg. */
 const gatewayDevice = 'skhost'
@@ -43,11 +43,18 @@ export interface MeshInput {
 /** The steps of one plan share these. */
 const basisOf = remember((input: MeshInput) => {
   const { tables, silent, ipv6 } = input
-  const legs = legsOf(input.endpoints, input.networks, ipv6)
+  const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, ipv6)
   const ingress = ingressOf(input)
   const nodes = tables?.nodes ?? new Map<string, DataPathNode>()
-  const ports = publishedPorts({ nodeId: tables?.nodeId ?? '', nodes, silent, ingress, legs, ipv6 })
-  return { legs, ingress, ports, published: publishedContainers(ingress, legs) }
+  const ports = publishedPorts({
+    nodeId: tables?.nodeId ?? '',
+    nodes,
+    silent,
+    ingress,
+    gatewayEndpoints,
+    ipv6,
+  })
+  return { gatewayEndpoints, ingress, ports, published: publishedContainers(ingress, gatewayEndpoints) }
 })
 
 /** Ports that this node should hold, before it plans with those that it got. */
@@ -58,27 +65,32 @@ export function portsOf(input: MeshInput): readonly PublishedPort[] {
 /** Containers of this node that published ports lead to, also those that take no connections yet. */
 function publishedContainers(
   ingress: NetworkTable | undefined,
-  legs: readonly Leg[],
+  gatewayEndpoints: readonly GatewayEndpoint[],
 ): readonly PublishedContainer[] {
-  return legs.flatMap((leg) =>
-    publishedOf(leg, ingress?.services.get(ingress.endpoints.get(leg.taskId ?? '')?.serviceId ?? '')),
+  return gatewayEndpoints.flatMap((gatewayEndpoint) =>
+    publishedOf(
+      gatewayEndpoint,
+      ingress?.services.get(ingress.endpoints.get(gatewayEndpoint.taskId ?? '')?.serviceId ?? ''),
+    ),
   )
 }
 
-const publishedOf = remember((leg: Leg, service: DataPathService | undefined): PublishedContainer | [] => {
-  const ports = [
-    ...leg.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
-    ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
-      protocol: protocolOf(Protocol),
-      port,
-    })),
-  ].filter(({ port }) => isPort(port))
-  return ports.length > 0 ? { leg, ports } : []
-})
+const publishedOf = remember(
+  (gatewayEndpoint: GatewayEndpoint, service: DataPathService | undefined): PublishedContainer | [] => {
+    const ports = [
+      ...gatewayEndpoint.hostPorts.map(({ protocol, containerPort: port }) => ({ protocol, port })),
+      ...(service?.ports ?? []).map(({ Protocol, TargetPort: port = 0 }) => ({
+        protocol: protocolOf(Protocol),
+        port,
+      })),
+    ].filter(({ port }) => isPort(port))
+    return ports.length > 0 ? { gatewayEndpoint, ports } : []
+  },
+)
 
 /** A published container, with the ports for which the IPv6 proxy can stand in. */
 export interface ProxyCandidate {
-  readonly leg: Leg
+  readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
 }
 
@@ -86,9 +98,9 @@ export function proxyCandidates(input: MeshInput): readonly ProxyCandidate[] {
   return basisOf(input).published.flatMap((container) => candidateOf(container))
 }
 
-const candidateOf = remember(({ leg, ports: all }: PublishedContainer): ProxyCandidate | [] => {
+const candidateOf = remember(({ gatewayEndpoint, ports: all }: PublishedContainer): ProxyCandidate | [] => {
   const ports = all.flatMap(({ protocol, port }) => (protocol === 'sctp' ? [] : { protocol, port }))
-  return ports.length > 0 && leg.addresses.some(isIpv6) ? { leg, ports } : []
+  return ports.length > 0 && gatewayEndpoint.addresses.some(isIpv6) ? { gatewayEndpoint, ports } : []
 })
 
 /** What the host's own namespace holds: legs of containers, published ports, and the way between the nodes. */
@@ -96,11 +108,12 @@ export function planMesh(
   input: MeshInput,
   held: HeldPorts,
   proxied: readonly ProxiedPort[] = [],
-): WantedNamespace {
+): DesiredNamespace {
   const { tables, ipv6, isDockerGatewayFree = false } = input
-  const { legs, ingress, ports, published } = basisOf(input)
-  const mesh = tables === undefined ? undefined : meshOf(tables, ingress, legs, input.underlay, ipv6)
-  const serves = mesh?.tasks.some(({ leg }) => leg !== undefined) === true
+  const { gatewayEndpoints, ingress, ports, published } = basisOf(input)
+  const mesh =
+    tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
+  const serves = mesh?.tasks.some(({ gatewayEndpoint }) => gatewayEndpoint !== undefined) === true
   const hasTables = tables !== undefined
   return {
     name: undefined,
@@ -116,17 +129,17 @@ export function planMesh(
     forwarding: [],
     rules: [],
     groups: [
-      ...legs.map((leg) => legEntries(leg, ipv6, hasTables)),
+      ...gatewayEndpoints.map((gatewayEndpoint) => gatewayEndpointEntries(gatewayEndpoint, ipv6, hasTables)),
       ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
-      ...(serves ? [answerRoutes(mesh.peers, ipv6)] : []),
+      ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
     targets: [
-      ...published.map(({ leg }) => leg),
-      ...(mesh?.tasks ?? []).filter(({ leg }) => leg === undefined),
+      ...published.map(({ gatewayEndpoint }) => gatewayEndpoint),
+      ...(mesh?.tasks ?? []).filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined),
     ].flatMap(({ addresses }) => addresses),
     nftables: [
       meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
-      ...firewallRules(legs, published, proxied),
+      ...firewallRules(gatewayEndpoints, published, proxied),
       ...(tables === undefined ? [] : vxlanSenderRules(tables, input.underlay)),
       ...(mesh === undefined ? [] : vxlanReceiverRules(meshDevice, mesh.network, mesh.peers)),
     ].join(''),
@@ -137,10 +150,17 @@ export function planMesh(
 }
 
 const gatewayAddresses = (device: string, ipv6: boolean) =>
-  [legGateway, ...(ipv6 ? [legGateway6] : [])].map((address) => ({ device, address: hostPrefix(address) }))
+  [gatewayAddress, ...(ipv6 ? [gatewayAddress6] : [])].map((address) => ({
+    device,
+    address: hostPrefix(address),
+  }))
 
-const legEntries = remember(
-  ({ device, mac, addresses }: Leg, ipv6: boolean, hasTables: boolean): Partial<WantedEntries> => ({
+const gatewayEndpointEntries = remember(
+  (
+    { device, mac, addresses }: GatewayEndpoint,
+    ipv6: boolean,
+    hasTables: boolean,
+  ): Partial<DesiredEntries> => ({
     sysctls: deviceSysctls(device, ipv6, hasTables),
     // On each leg too: a host with arp_ignore=1 answers only for addresses of the device that was asked.
     addresses: gatewayAddresses(device, ipv6),
@@ -166,7 +186,7 @@ const withoutIdleTimeout = remember((service: DataPathService): DataPathService 
   return { ...service, options }
 })
 
-function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): WantedEntries['sysctls'] {
+function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): DesiredEntries['sysctls'] {
   return {
     // Clients' packets arrive where no route leads back.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
@@ -178,7 +198,7 @@ function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): Wante
 }
 
 /** Engines and firewalls drop what their own chains do not accept. What they refuse expressly stays refused. */
-function iptablesRules(ipv6: boolean): readonly WantedIptablesRule[] {
+function iptablesRules(ipv6: boolean): readonly DesiredIptablesRule[] {
   const forward = [`skg+`, meshDevice].flatMap((device) => [
     `-i ${device} -j ACCEPT`,
     `-o ${device} -j ACCEPT`,

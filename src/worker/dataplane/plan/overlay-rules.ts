@@ -5,7 +5,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { idleRules } from './idle-timeout.js'
 import { nftChain, nftMap, nftSet, type NftName } from './nft.js'
 import type { OverlayInput } from './overlay-input.js'
-import type { WantedNamespace } from './wanted.js'
+import type { DesiredNamespace } from './desired.js'
 
 /**
  * Sends new connections to a service's virtual IPs to its containers. A service without any has an empty chain: its
@@ -16,7 +16,7 @@ export function overlayRules(
   input: OverlayInput,
   gateways: readonly string[],
   usable: (address: string) => boolean,
-): Required<Pick<WantedNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
+): Required<Pick<DesiredNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
   // A container that the managers list for this node may not have started, or have ended.
   const reachable = [...input.endpoints.values()].filter(

@@ -9,13 +9,13 @@ import type { OverlayInput } from './overlay-input.js'
 import { overlayRules } from './overlay-rules.js'
 import { mtuOf, underlayOf } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
-import type { WantedNamespace } from './wanted.js'
+import type { DesiredNamespace } from './desired.js'
 
 /** Holds the gateway's and the services' addresses. */
 const gatewayDevice = 'gw0'
 
 /** What the namespace of an overlay network holds on this node. */
-export function planOverlay(input: OverlayInput): WantedNamespace {
+export function planOverlay(input: OverlayInput): DesiredNamespace {
   const { network, services, ipv6 } = input
   const usable = (address: string) => ipv6 || !isIpv6(address)
   const gateways = network.subnets.map(({ gateway }) => gateway).filter(usable)
@@ -75,7 +75,7 @@ const routing6 = {
 function betweenNodes(
   input: OverlayInput,
   usable: (address: string) => boolean,
-): Pick<WantedNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> & {
+): Pick<DesiredNamespace, 'links' | 'routes' | 'neighbours' | 'forwarding'> & {
   readonly peers: readonly MeshPeer[]
 } {
   const { network, nodes, nodeId, port, underlay } = input

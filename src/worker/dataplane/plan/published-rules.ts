@@ -1,4 +1,4 @@
-import { isWildcard, legGateway6 } from '../addresses.js'
+import { isWildcard, gatewayAddress6 } from '../addresses.js'
 import { isInterfaceName } from '../../../model/network-labels.js'
 import { balance } from './balancing.js'
 import { families, type Family } from './families.js'
@@ -8,7 +8,7 @@ import { leaveLoopback } from './loopback.js'
 import { nftChain, nftMap } from './nft.js'
 import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from './published.js'
 import { remember } from './remember.js'
-import type { ProxiedPort, UdpDestination } from './wanted.js'
+import type { ProxiedPort, UdpDestination } from './desired.js'
 
 /** Mark of connections whose client the containers must not see. */
 export const hiddenClientMark = '0x5c000000'
@@ -80,7 +80,7 @@ function translations(
     )
     return proxy === undefined
       ? { address, port: targetPort }
-      : { address: legGateway6, port: proxy.proxyPort }
+      : { address: gatewayAddress6, port: proxy.proxyPort }
   }
   return families.flatMap((family) => {
     const condition = reaches(family, held)

@@ -11,7 +11,7 @@ import { parseIp, parseIpSubnet } from '../../../model/ip.js'
 import { placesOfPorts } from '../../../model/network-labels.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
-import type { Leg } from './mesh-legs.js'
+import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { remember } from './remember.js'
 
 /** A port of the host that Skep wants for containers. */
@@ -48,13 +48,16 @@ export interface PublishedInput extends Peers {
   readonly nodeId: string
   /** Of the ingress network. Absent: the swarm has none, or no manager has sent it yet. */
   readonly ingress: NetworkTable | undefined
-  readonly legs: readonly Leg[]
+  readonly gatewayEndpoints: readonly GatewayEndpoint[]
   readonly ipv6: boolean
 }
 
 /** Ports that containers of this node have for themselves, then those that all nodes publish. */
 export function publishedPorts(input: PublishedInput): readonly PublishedPort[] {
-  return [...input.legs.flatMap((leg) => hostModePorts(leg)), ...ingressPorts(input)]
+  return [
+    ...input.gatewayEndpoints.flatMap((gatewayEndpoint) => hostModePorts(gatewayEndpoint)),
+    ...ingressPorts(input),
+  ]
 }
 
 export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPortClaim => ({
@@ -76,7 +79,7 @@ function overlap(a: string | undefined, b: string | undefined): boolean {
   return isIpv6(a) === isIpv6(b) && (isWildcard(a) || isWildcard(b))
 }
 
-const hostModePorts = remember(({ addresses, hostPorts }: Leg): readonly PublishedPort[] =>
+const hostModePorts = remember(({ addresses, hostPorts }: GatewayEndpoint): readonly PublishedPort[] =>
   hostPorts.map((hostPort) => ({
     ...claimOf(hostPort),
     ...(hostPort.hostAddr !== undefined && {
@@ -93,9 +96,17 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input
   if (ingress === undefined) return []
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
-  const legs = new Map(input.legs.map((leg) => [leg.taskId, leg]))
+  const gatewayEndpoints = new Map(
+    input.gatewayEndpoints.map((gatewayEndpoint) => [gatewayEndpoint.taskId, gatewayEndpoint]),
+  )
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
-    const targets = serviceTargets(input, legs, ingress.network, service, byService.get(service.id) ?? [])
+    const targets = serviceTargets(
+      input,
+      gatewayEndpoints,
+      ingress.network,
+      service,
+      byService.get(service.id) ?? [],
+    )
     return servicePorts(service, targets.join(' '))
   })
 }
@@ -126,18 +137,18 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
 /** Containers of this node at their legs, those of other nodes at their addresses between the nodes. */
 function serviceTargets(
   input: PublishedInput,
-  legsByTask: ReadonlyMap<string | undefined, Leg>,
+  gatewayEndpointsByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,
   network: DataPathNetwork,
   { options }: DataPathService,
   endpoints: readonly DataPathEndpoint[],
 ): readonly string[] {
   const { nodeId, ipv6 } = input
   const reachable = endpoints.filter((endpoint) =>
-    endpoint.nodeId === nodeId ? legsByTask.has(endpoint.id) : options.ingress !== 'local',
+    endpoint.nodeId === nodeId ? gatewayEndpointsByTask.has(endpoint.id) : options.ingress !== 'local',
   )
   return targetsOf(reachable, input).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
-      ? (legsByTask.get(endpoint.id)?.addresses ?? [])
+      ? (gatewayEndpointsByTask.get(endpoint.id)?.addresses ?? [])
       : meshAddresses(network, endpoint, ipv6),
   )
 }

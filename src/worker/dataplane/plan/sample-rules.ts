@@ -1,6 +1,6 @@
 import type { DataPathNetwork, DataPathService, NetworkTable } from '../../../model/data-path.js'
 import { firstVxlanId } from '../../../model/reserved-ranges.js'
-import { legGateway, legGateway6, nodeMac } from '../addresses.js'
+import { gatewayAddress, gatewayAddress6, nodeMac } from '../addresses.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { planMesh, portsOf, type MeshInput } from './mesh.js'
 import { planOverlay } from './overlay.js'
@@ -26,9 +26,9 @@ export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>):
     tables: { ...swarm, networks: new Map([[network.id, table]]) },
     isDockerGatewayFree: true,
     networks: byId([network]),
-    endpoints: [localEndpoint(gatewayNetworkId, [legGateway, legGateway6])],
+    endpoints: [localEndpoint(gatewayNetworkId, [gatewayAddress, gatewayAddress6])],
   }
-  const proxied = { protocol: 'tcp', address: legGateway6, port: 80, proxyPort: 8080 } as const
+  const proxied = { protocol: 'tcp', address: gatewayAddress6, port: 80, proxyPort: 8080 } as const
   return [
     planMesh(
       mesh,

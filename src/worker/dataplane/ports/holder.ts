@@ -64,10 +64,10 @@ export class PortHolder {
   }
 
   async #holdAll(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
-    const wanted = new Map(claims.map((claim) => [claimKey(claim), claim]))
+    const desired = new Map(claims.map((claim) => [claimKey(claim), claim]))
     this.#releasedUntilMs.clear()
     for (const [key, { claim, sockets }] of this.#holdings) {
-      if (wanted.has(key) && isDeepStrictEqual(wanted.get(key)?.container, claim.container)) continue
+      if (desired.has(key) && isDeepStrictEqual(desired.get(key)?.container, claim.container)) continue
       for (const socket of sockets.values()) socket.close()
       if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
@@ -76,7 +76,7 @@ export class PortHolder {
     let listed: Interfaces | undefined
     const interfaces = () => (listed ??= this.#interfaces())
     const held = new Map<string, HeldAddresses>()
-    for (const [key, claim] of wanted) {
+    for (const [key, claim] of desired) {
       const holding = this.#holdings.get(key) ?? { claim, sockets: new Map(), problems: new Map() }
       this.#holdings.set(key, holding)
       const addresses =

@@ -9,7 +9,7 @@ import { silentLog } from '../../../env/log.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { systemEnv } from '../../../env/system.js'
 import { ownTurn } from '../../../env/turns.js'
-import { legGateway6 } from '../addresses.js'
+import { gatewayAddress6 } from '../addresses.js'
 import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 const nobody = 65534
@@ -22,9 +22,9 @@ const sockets = new Map<string, ForwardingSocket>()
 const requests = new SerialQueue()
 
 async function setTargets(targets: readonly string[]): Promise<string> {
-  const wanted = new Set(targets)
+  const desired = new Set(targets)
   for (const [target, socket] of sockets) {
-    if (wanted.has(target)) continue
+    if (desired.has(target)) continue
     socket.close()
     sockets.delete(target)
   }
@@ -41,7 +41,7 @@ async function open(target: string): Promise<ForwardingSocket> {
   await ownTurn()
   return openForwarding(env, {
     protocol: protocol === 'udp' ? 'udp' : 'tcp',
-    address: legGateway6,
+    address: gatewayAddress6,
     port: 0,
     to,
   })

@@ -8,7 +8,7 @@ import type { Env } from '../../../env/env.js'
 import { isIpv6 } from '../addresses.js'
 import { firstError } from '../apply/programs.js'
 import type { ProxyCandidate } from '../plan/mesh.js'
-import type { ProxiedPort } from '../plan/wanted.js'
+import type { ProxiedPort } from '../plan/desired.js'
 
 /** Beside this file, and beside the bundled program. */
 const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
@@ -43,7 +43,7 @@ export class Ipv6Proxy {
    */
   async update(containers: readonly ProxyCandidate[]): Promise<readonly ProxiedPort[]> {
     const targets = new Map(
-      containers.flatMap(({ leg: { addresses }, ports }) =>
+      containers.flatMap(({ gatewayEndpoint: { addresses }, ports }) =>
         ports.map(
           ({ protocol, port }) =>
             [

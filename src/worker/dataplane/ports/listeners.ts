@@ -17,7 +17,7 @@ const batchSize = 8
 type ListSockets = (sandbox: string, withUdp: boolean) => Promise<readonly ListeningSocket[]>
 
 interface Watched {
-  readonly leg: ProxyCandidate['leg']
+  readonly gatewayEndpoint: ProxyCandidate['gatewayEndpoint']
   /** Whether the container has a published UDP port. */
   readonly hasUdp: boolean
   readonly sinceMs: number
@@ -44,27 +44,37 @@ export class ContainerListeners {
 
   /** Makes the next call of `ipv4Only` check this task's container. @returns whether it has published ports. */
   doubt(taskId: string): boolean {
-    const found = [...this.#watched.values()].find((one) => one.leg.taskId === taskId)
+    const found = [...this.#watched.values()].find((one) => one.gatewayEndpoint.taskId === taskId)
     if (found !== undefined) found.dueMs = -Infinity
     return found !== undefined
   }
 
   /** The containers, each with only those of its ports. Checks the containers that are due. */
   async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
-    const devices = new Set(containers.map(({ leg }) => leg.device))
+    const devices = new Set(containers.map(({ gatewayEndpoint }) => gatewayEndpoint.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
     const nowMs = this.#env.monotonicMs()
-    for (const { leg, ports } of containers) {
+    for (const { gatewayEndpoint, ports } of containers) {
       const hasUdp = ports.some(({ protocol }) => protocol === 'udp')
-      const known = this.#watched.get(leg.device)
+      const known = this.#watched.get(gatewayEndpoint.device)
       if (known === undefined)
-        this.#watched.set(leg.device, { leg, hasUdp, sinceMs: nowMs, dueMs: nowMs, ipv4Only: new Set() })
-      else if (hasUdp && !known.hasUdp) this.#watched.set(leg.device, { ...known, hasUdp, dueMs: nowMs })
+        this.#watched.set(gatewayEndpoint.device, {
+          gatewayEndpoint,
+          hasUdp,
+          sinceMs: nowMs,
+          dueMs: nowMs,
+          ipv4Only: new Set(),
+        })
+      else if (hasUdp && !known.hasUdp)
+        this.#watched.set(gatewayEndpoint.device, { ...known, hasUdp, dueMs: nowMs })
     }
     await this.#checkDue()
-    return containers.map(({ leg, ports }) => {
-      const found = this.#watched.get(leg.device)?.ipv4Only
-      return { leg, ports: ports.filter(({ protocol, port }) => found?.has(`${protocol}/${port}`)) }
+    return containers.map(({ gatewayEndpoint, ports }) => {
+      const found = this.#watched.get(gatewayEndpoint.device)?.ipv4Only
+      return {
+        gatewayEndpoint,
+        ports: ports.filter(({ protocol, port }) => found?.has(`${protocol}/${port}`)),
+      }
     })
   }
 
@@ -101,9 +111,9 @@ export class ContainerListeners {
 
   async #check(watched: Watched): Promise<boolean> {
     try {
-      const sockets = await this.#list(watched.leg.sandbox, watched.hasUdp)
+      const sockets = await this.#list(watched.gatewayEndpoint.sandbox, watched.hasUdp)
       const before = watched.ipv4Only
-      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.leg.addresses, before)
+      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.gatewayEndpoint.addresses, before)
       return !isDeepStrictEqual(before, watched.ipv4Only)
     } catch (error) {
       // The engine has not made the namespace yet, or has just removed it.

@@ -10,16 +10,16 @@ export type Interfaces = ReturnType<typeof networkInterfaces>
  * @param places addresses, subnets and names of interfaces that they must belong to. Empty: all.
  */
 export function localAddresses(interfaces: Interfaces, places: readonly string[]): readonly string[] {
-  const wanted = places.flatMap((place) => subnetIn(place) ?? [])
-  const isWanted = (device: string, text: string) => {
+  const desired = places.flatMap((place) => subnetIn(place) ?? [])
+  const isDesired = (device: string, text: string) => {
     const address = parseIpSubnet(hostPrefix(text))
     if (address === undefined || text.startsWith('fe80:') || reservedSubnetIn(address) !== undefined)
       return false
     if (places.length === 0 || places.includes(device)) return true
-    return wanted.some((subnet) => isSubnetWithin(subnet, address))
+    return desired.some((subnet) => isSubnetWithin(subnet, address))
   }
   const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
-    infos.map(({ address }) => address).filter((address) => isWanted(device, address)),
+    infos.map(({ address }) => address).filter((address) => isDesired(device, address)),
   )
   // The host has all of 127.0.0.0/8, but lists only one address of it.
   return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]

@@ -83,7 +83,7 @@ async function forwardUdp(
       forwarded = new Forwarded(
         env,
         to,
-        (answer) => server.send(answer, client.port, client.address),
+        (response) => server.send(response, client.port, client.address),
         () => clients.delete(key),
       )
       clients.set(key, forwarded)
@@ -108,13 +108,13 @@ class Forwarded {
   #hasEnded = false
   #cancelTimer: () => void = () => undefined
 
-  constructor(env: Env, to: Forwarding['to'], onAnswer: (answer: Buffer) => void, onEnd: () => void) {
+  constructor(env: Env, to: Forwarding['to'], onResponse: (response: Buffer) => void, onEnd: () => void) {
     this.#env = env
     this.#onEnd = onEnd
     this.#socket = createSocket(isIpv6(to.host) ? 'udp6' : 'udp4')
-    this.#socket.on('message', (answer) => {
+    this.#socket.on('message', (response) => {
       this.#stay()
-      onAnswer(answer)
+      onResponse(response)
     })
     // No container takes datagrams now.
     this.#socket.on('error', () => this.end())

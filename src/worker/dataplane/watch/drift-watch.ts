@@ -7,7 +7,7 @@ import type { Applied, Namespace } from '../apply/namespace.js'
 import type { Programs } from '../apply/programs.js'
 import type { Libc } from '../netlink/libc.js'
 import { hostPart, type PartObserver, type Parts } from '../parts.js'
-import type { WantedNamespace } from '../plan/wanted.js'
+import type { DesiredNamespace } from '../plan/desired.js'
 import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Paced, type Pace } from './paced.js'
@@ -51,7 +51,7 @@ interface WatchedPart {
   readonly judge: Paced
   readonly repairs: Readonly<Record<Damage, Paced>>
   /** These fields come from the latest plan. */
-  wanted: Pick<WantedNamespace, 'iptables' | 'isIncomplete'>
+  desired: Pick<DesiredNamespace, 'iptables' | 'isIncomplete'>
 }
 
 /** Decides when a part is compared with the kernel. See `DESIGN.md` in this folder. */
@@ -92,7 +92,7 @@ export class DriftWatch implements PartObserver {
     this.#hostLook.request()
   }
 
-  observe(id: string, { name, iptables, isIncomplete }: WantedNamespace, { transactions }: Applied): void {
+  observe(id: string, { name, iptables, isIncomplete }: DesiredNamespace, { transactions }: Applied): void {
     if (this.#libc === undefined || this.#isClosed) return
     try {
       if (this.#watched.get(id)?.watch.isCurrent === false) this.forget(id)
@@ -108,7 +108,7 @@ export class DriftWatch implements PartObserver {
     }
     const part = this.#watched.get(id)
     if (part === undefined) return
-    part.wanted = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
+    part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
     // Also without notifications: a transaction of ours that changed nothing must not hide a later foreign one.
     part.judge.request()
   }
@@ -142,7 +142,7 @@ export class DriftWatch implements PartObserver {
         ),
         anything: this.#paced(repairing, () => this.#target.parts().repair([id])),
       },
-      wanted: {},
+      desired: {},
     })
     if (id !== hostPart) return
     this.doubtHost()
@@ -200,9 +200,9 @@ export class DriftWatch implements PartObserver {
 
   async #restoreIptables(id: string): Promise<readonly string[]> {
     // The part may have been removed while this waited for its turn.
-    const wanted = this.#watched.get(id)?.wanted.iptables
-    if (wanted === undefined) return []
-    const found = await this.#iptables.repair(wanted)
+    const desired = this.#watched.get(id)?.desired.iptables
+    if (desired === undefined) return []
+    const found = await this.#iptables.repair(desired)
     // The same damage again would look like no change.
     this.#legacy?.doubt()
     return found
@@ -216,10 +216,10 @@ export class DriftWatch implements PartObserver {
 
   async #checkIptables(): Promise<void> {
     const host = this.#watched.get(hostPart)
-    if (host?.wanted.iptables === undefined) return
+    if (host?.desired.iptables === undefined) return
     // If iptables fails, the repair reports that and is retried.
     const differences = await this.#iptables
-      .differences(host.wanted.iptables)
+      .differences(host.desired.iptables)
       .catch((error: unknown) => [error])
     if (differences.length > 0) this.#doubt(hostPart, 'iptables')
   }
@@ -240,7 +240,7 @@ export class DriftWatch implements PartObserver {
     // A part whose removal has failed is no longer among the IDs.
     const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
       (id) =>
-        this.#watched.get(id)?.wanted.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
+        this.#watched.get(id)?.desired.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
     )
     if (this.#watched.has(hostPart)) this.#findLegacyTables()
     else if (ids.length > 0) this.doubtHost()

@@ -1,4 +1,9 @@
-import { dockerGateway, dockerGatewaySubnet, legGateway, legSubnet } from '../../dataplane/addresses.js'
+import {
+  dockerGateway,
+  dockerGatewaySubnet,
+  gatewayAddress,
+  gatewaySubnet,
+} from '../../dataplane/addresses.js'
 import type { IptablesState } from '../facts.js'
 import { warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
@@ -93,13 +98,13 @@ function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistak
   const hasBridge = text.includes(' docker_gwbridge')
   if (!isFree && !hasBridge) return []
   const renumbered = text
-    .replaceAll(dockerGatewaySubnet, legSubnet)
-    .replaceAll(`${dockerGateway}/32`, `${legGateway}/32`)
+    .replaceAll(dockerGatewaySubnet, gatewaySubnet)
+    .replaceAll(`${dockerGateway}/32`, `${gatewayAddress}/32`)
   const corrected = renumbered.replace(/(-[io]) docker_gwbridge/g, '$1 skg+')
   if (corrected === text) return []
   return [
     {
-      effect: `expects Docker's docker_gwbridge, but containers use interfaces skg+ and ${legSubnet}`,
+      effect: `expects Docker's docker_gwbridge, but containers use interfaces skg+ and ${gatewaySubnet}`,
       corrected,
       replaces: true,
     },

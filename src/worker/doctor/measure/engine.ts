@@ -1,4 +1,4 @@
-import { containersShape, infoShape, readAnswer } from '../../engine/answers.js'
+import { containersShape, infoShape, readResponse } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/interface.js'
 import { errorText } from '../../../model/errors.js'
 import type { EngineState } from '../facts.js'
@@ -12,7 +12,7 @@ async function infoOf(engine: HostEngine): Promise<EngineState['answer']> {
   try {
     const { status, body, isOld } = await engine.ask('/info')
     if (status !== 200) return { problem: `status ${status} for GET /info` }
-    return isOld ? { problem: 'it is too slow' } : readAnswer(infoShape, 'GET /info', body)
+    return isOld ? { problem: 'it is too slow' } : readResponse(infoShape, 'GET /info', body)
   } catch (error) {
     return { problem: errorText(error) }
   }
@@ -28,7 +28,7 @@ export async function leftovers(engine: HostEngine, nodeId: string): Promise<Rea
     path: `/containers/json?all=1&filters=${filters}`,
   })
   if (status !== 200) throw new Error(`the engine does not list its containers: status ${status}`)
-  const containers = readAnswer(containersShape, 'GET /containers/json', body)
+  const containers = readResponse(containersShape, 'GET /containers/json', body)
   const counts = new Map<string, number>()
   for (const { Labels } of containers) {
     const owner = Labels?.[nodeIdLabel] ?? nodeId

@@ -57,10 +57,10 @@ export async function findClashes(
   networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],
 ): Promise<readonly Clash[]> {
   if (networks.length === 0) return []
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     ['-4', '-6'].map((family) => programs.run('ip', [family, '-j', 'route', 'show'])),
   )
-  const routes = answers
+  const routes = responses
     .flatMap((text) => (text.trim() === '' ? [] : (JSON.parse(text) as readonly Route[])))
     .filter(({ dst, dev = '' }) => dst !== 'default' && !ownDevice.test(dev))
   return networks.flatMap(({ name, subnets }) =>

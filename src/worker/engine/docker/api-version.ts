@@ -9,8 +9,8 @@ export function compareApiVersions(a: string, b: string): number {
   return 0
 }
 
-/** The version nearest to `wanted` that an engine speaks; its newest one for "". */
-export function clampApiVersion(wanted: string, min: string, max: string): string {
-  if (wanted === '' || compareApiVersions(wanted, max) > 0) return max
-  return compareApiVersions(wanted, min) < 0 ? min : wanted
+/** The version nearest to `desired` that an engine speaks; its newest one for "". */
+export function clampApiVersion(desired: string, min: string, max: string): string {
+  if (desired === '' || compareApiVersions(desired, max) > 0) return max
+  return compareApiVersions(desired, min) < 0 ? min : desired
 }

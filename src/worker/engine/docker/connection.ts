@@ -1,6 +1,6 @@
 import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http'
 import type { EngineRequest } from '../interface.js'
-import { DoorAgent, unixDoor, type EngineDoor } from './door.js'
+import { DialerAgent, unixDialer, type EngineDialer } from './dialer.js'
 
 /** An answer whose body has yet to be read. */
 export interface EngineStream {
@@ -18,16 +18,16 @@ export const keepOpen = { Connection: 'keep-alive' } as const
 /** The engine's unix socket. */
 export class EngineConnection {
   readonly socketPath: string
-  readonly door: EngineDoor
+  readonly dialer: EngineDialer
 
   constructor(socketPath: string) {
     this.socketPath = socketPath
-    this.door = unixDoor(socketPath)
+    this.dialer = unixDialer(socketPath)
   }
 
   /** As `sendThrough`. */
   send(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
-    return sendThrough(this.door, request, signal)
+    return sendThrough(this.dialer, request, signal)
   }
 }
 
@@ -37,7 +37,7 @@ export class EngineConnection {
  * @throws {SwarmError} Unavailable when the engine cannot be reached; the signal's reason.
  */
 export function sendThrough(
-  door: EngineDoor,
+  dialer: EngineDialer,
   request: EngineRequest,
   signal?: AbortSignal,
 ): Promise<EngineStream> {
@@ -49,7 +49,7 @@ export function sendThrough(
     const { archive } = request
     const body = request.body === undefined ? undefined : Buffer.from(JSON.stringify(request.body))
     const outgoing: ClientRequest = httpRequest({
-      agent: new DoorAgent(door),
+      agent: new DialerAgent(dialer),
       method: request.method,
       path: request.path,
       headers: {
@@ -65,7 +65,7 @@ export function sendThrough(
     signal?.addEventListener('abort', onAbort, { once: true })
     outgoing.once('close', () => signal?.removeEventListener('abort', onAbort))
     outgoing.once('error', (error) => {
-      reject(signal?.aborted === true ? (signal.reason as Error) : door.unreachable(error))
+      reject(signal?.aborted === true ? (signal.reason as Error) : dialer.unreachable(error))
     })
     outgoing.once('response', (incoming) => {
       // A body may break off after the head; whoever reads it sees that, whoever does not must not crash.

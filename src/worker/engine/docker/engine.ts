@@ -4,8 +4,8 @@ import { anySignal } from '../../../env/any-signal.js'
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
-import { infoShape, readAnswer } from '../answers.js'
-import type { EngineRequest, EngineResponse, HostEngine, LatestAnswer } from '../interface.js'
+import { infoShape, readResponse } from '../responses.js'
+import type { EngineRequest, EngineResponse, HostEngine, LatestResponse } from '../interface.js'
 import { clampApiVersion } from './api-version.js'
 import { EngineConnection, readAll, type EngineStream } from './connection.js'
 import {
@@ -17,7 +17,7 @@ import {
   type HostIds,
   type KnownEngine,
 } from './facts.js'
-import { LatestAnswers } from './latest-answers.js'
+import { LatestResponses } from './latest-responses.js'
 import { passThrough, upgrade } from './proxy.js'
 
 /** Limits how long skepd waits for its engine when it starts. */
@@ -28,7 +28,7 @@ export class DockerEngine implements HostEngine {
   readonly #env: Env
   readonly #connection: EngineConnection
   readonly #closed = new AbortController()
-  readonly #latest: LatestAnswers
+  readonly #latest: LatestResponses
   #facts: EngineFacts
   /** Another engine may answer by now: an upgraded one, say. Asked before the next request. */
   #isStale = true
@@ -43,7 +43,7 @@ export class DockerEngine implements HostEngine {
     this.#env = env
     this.#connection = new EngineConnection(socketPath)
     this.#facts = facts
-    this.#latest = new LatestAnswers(env, (path) => this.call({ method: 'GET', path }))
+    this.#latest = new LatestResponses(env, (path) => this.call({ method: 'GET', path }))
     if (info !== undefined)
       this.#latest.remember('/info', { status: 200, headers: {}, body: Buffer.from(JSON.stringify(info)) })
   }
@@ -138,7 +138,7 @@ export class DockerEngine implements HostEngine {
     return this.#resumedInfo ?? this.ask('/info')
   }
 
-  ask(path: string): Promise<LatestAnswer> {
+  ask(path: string): Promise<LatestResponse> {
     return this.#latest.ask(path)
   }
 
@@ -168,7 +168,7 @@ export class DockerEngine implements HostEngine {
       )
     try {
       const answer = await send()
-      this.#onAnswer(answer.headers)
+      this.#onResponse(answer.headers)
       // Of a version that this engine does not speak: nothing was done.
       if (!this.#isStale || answer.status !== 400 || request.archive !== undefined) return answer
       answer.body.resume()
@@ -184,11 +184,11 @@ export class DockerEngine implements HostEngine {
     const pass = () =>
       passThrough(
         this.#env,
-        this.#connection.door,
+        this.#connection.dialer,
         request,
         response,
         this.#pathFor(path, apiVersion),
-        (headers) => this.#onAnswer(headers),
+        (headers) => this.#onResponse(headers),
       )
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()
@@ -196,7 +196,7 @@ export class DockerEngine implements HostEngine {
 
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void {
     const pass = () =>
-      upgrade(this.#env, this.#connection.door, request, socket, head, this.#pathFor(path, apiVersion))
+      upgrade(this.#env, this.#connection.dialer, request, socket, head, this.#pathFor(path, apiVersion))
     if (this.#isStale) void this.#refresh().then(pass, pass)
     else pass()
   }
@@ -206,7 +206,7 @@ export class DockerEngine implements HostEngine {
   }
 
   /** Engines tell their newest API version with every answer. Undefined: it could not be reached. */
-  #onAnswer(headers: IncomingHttpHeaders | undefined): void {
+  #onResponse(headers: IncomingHttpHeaders | undefined): void {
     const { headerVersion } = this.#facts
     if (headers === undefined || (headers['api-version'] ?? headerVersion) !== headerVersion) {
       this.#isStale = true
@@ -267,7 +267,7 @@ export class DockerEngine implements HostEngine {
     this.#isStale = false
     try {
       const { body } = await this.ask('/info')
-      const info = readAnswer(infoShape, 'GET /info', body)
+      const info = readResponse(infoShape, 'GET /info', body)
       refuseSwarm(info, this.description)
       this.#facts = { ...this.#facts, containerRoot: containerRootOf(info) }
       this.#isExpected = false

@@ -1,6 +1,6 @@
 import Type, { type Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
-import { readAnswer, versionShape, type EngineInfo, type EngineVersion } from '../answers.js'
+import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../responses.js'
 import { compareApiVersions } from './api-version.js'
 import { readAll, type EngineConnection, type EngineStream } from './connection.js'
 
@@ -131,7 +131,7 @@ async function readVersion(connection: EngineConnection, signal: AbortSignal): P
   const answer = await connection.send({ method: 'GET', path: '/version' }, signal)
   const body = await readAll(answer.body)
   try {
-    return readAnswer(versionShape, 'GET /version', body)
+    return readResponse(versionShape, 'GET /version', body)
   } catch (error) {
     throw new SwarmError(
       'FailedPrecondition',

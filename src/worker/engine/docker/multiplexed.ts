@@ -16,21 +16,21 @@ export async function* readFrames(
 ): AsyncGenerator<StreamFrame[], void, undefined> {
   let chunks: Buffer[] = []
   let size = 0
-  let wanted = headBytes
+  let desired = headBytes
   for await (const chunk of body) {
     chunks.push(chunk)
     size += chunk.length
     // Joined only once a frame is complete: a large one comes in many chunks.
-    if (size < wanted) continue
+    if (size < desired) continue
     const frames: StreamFrame[] = []
     let buffer = Buffer.concat(chunks)
     while (buffer.length >= headBytes) {
       const end = headBytes + buffer.readUInt32BE(4)
-      wanted = end
+      desired = end
       if (buffer.length < end) break
       frames.push({ stream: buffer[0] ?? 0, data: buffer.subarray(headBytes, end) })
       buffer = buffer.subarray(end)
-      wanted = headBytes
+      desired = headBytes
     }
     if (frames.length > 0) yield frames
     chunks = [buffer]

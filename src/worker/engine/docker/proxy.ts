@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { keepOpen } from './connection.js'
-import { DoorAgent, type EngineDoor } from './door.js'
+import { DialerAgent, type EngineDialer } from './dialer.js'
 import { refusedUpgrade, requestForEngine } from './upgrade-request.js'
 
 /**
@@ -59,18 +59,18 @@ const single = (values: readonly string[]): string | string[] =>
 
 /**
  * Answers `request` with the engine's answer to the same request at `path`.
- * @param onAnswer gets the answer's headers; undefined when the engine cannot be reached.
+ * @param onResponse gets the answer's headers; undefined when the engine cannot be reached.
  */
 export function passThrough(
   env: Env,
-  door: EngineDoor,
+  dialer: EngineDialer,
   request: IncomingMessage,
   response: ServerResponse,
   path: string,
-  onAnswer: (headers: IncomingHttpHeaders | undefined) => void,
+  onResponse: (headers: IncomingHttpHeaders | undefined) => void,
 ): void {
   const outgoing = httpRequest({
-    agent: new DoorAgent(door),
+    agent: new DialerAgent(dialer),
     method: request.method ?? 'GET',
     path,
     headers: {
@@ -80,16 +80,16 @@ export function passThrough(
     setHost: false,
   })
   outgoing.once('response', (incoming) => {
-    onAnswer(incoming.headers)
-    relayAnswer(env, incoming, response, path)
+    onResponse(incoming.headers)
+    relayResponse(env, incoming, response, path)
   })
   outgoing.once('error', (error) => {
-    if (!response.destroyed) onAnswer(undefined)
+    if (!response.destroyed) onResponse(undefined)
     if (response.headersSent || response.destroyed) {
       response.destroy()
       return
     }
-    const body = `${JSON.stringify({ message: door.unreachable(error).message })}\n`
+    const body = `${JSON.stringify({ message: dialer.unreachable(error).message })}\n`
     // Discards the rest of the client's request.
     request.unpipe(outgoing)
     request.resume()
@@ -102,7 +102,7 @@ export function passThrough(
   request.pipe(outgoing)
 }
 
-function relayAnswer(env: Env, incoming: IncomingMessage, response: ServerResponse, path: string): void {
+function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResponse, path: string): void {
   response.statusCode = incoming.statusCode ?? 502
   response.statusMessage = incoming.statusMessage ?? ''
   response.sendDate = false
@@ -134,16 +134,16 @@ function mayHaveBody({ statusCode = 0, req }: IncomingMessage & { req?: { method
 /** Pipes an upgraded connection. `socket` is the client's, `head` what it has already sent behind the head. */
 export function upgrade(
   env: Env,
-  door: EngineDoor,
+  dialer: EngineDialer,
   request: IncomingMessage,
   socket: Duplex,
   head: Buffer,
   path: string,
 ): void {
-  door.connect().then(
+  dialer.connect().then(
     (engine) => pipeUpgrade(env, engine, { request, socket, head, path }),
     (error: unknown) =>
-      socket.end(refusedUpgrade('503 Service Unavailable', door.unreachable(error).message)),
+      socket.end(refusedUpgrade('503 Service Unavailable', dialer.unreachable(error).message)),
   )
 }
 

@@ -8,9 +8,9 @@ import type {
   EngineResponse,
   EngineStreamResponse,
   HostEngine,
-  LatestAnswer,
+  LatestResponse,
 } from '../interface.js'
-import { failure, json, type SimAnswer } from './api/answer.js'
+import { failure, json, type SimResponse } from './api/response.js'
 import { answerArchiveCall } from './api/image-archives.js'
 import { answer } from './api/router.js'
 import { simApiVersion, simMinApiVersion } from './api/system.js'
@@ -47,7 +47,7 @@ export class SimulatedEngine implements HostEngine {
     return { status: answered.status, headers: headersOf(answered), body: Buffer.concat(chunks) }
   }
 
-  async ask(path: string): Promise<LatestAnswer> {
+  async ask(path: string): Promise<LatestResponse> {
     return { ...(await this.call({ method: 'GET', path })), isOld: false }
   }
 
@@ -66,7 +66,7 @@ export class SimulatedEngine implements HostEngine {
     }
   }
 
-  #ask(request: EngineRequest, signal: AbortSignal): Promise<SimAnswer> {
+  #ask(request: EngineRequest, signal: AbortSignal): Promise<SimResponse> {
     const url = new URL(request.path, 'http://engine')
     return answer(this.world, request.method, url.pathname, {
       query: url.searchParams,
@@ -102,7 +102,7 @@ export class SimulatedEngine implements HostEngine {
     response.end()
   }
 
-  async #answer(request: IncomingMessage, url: URL, signal: AbortSignal): Promise<SimAnswer> {
+  async #answer(request: IncomingMessage, url: URL, signal: AbortSignal): Promise<SimResponse> {
     try {
       const body = await readJson(request)
       return await answer(this.world, request.method ?? 'GET', url.pathname, {
@@ -152,7 +152,7 @@ export class SimulatedEngine implements HostEngine {
   }
 }
 
-function headersOf({ contentType, body }: SimAnswer): Record<string, string> {
+function headersOf({ contentType, body }: SimResponse): Record<string, string> {
   return {
     'Api-Version': simApiVersion,
     'Docker-Experimental': 'false',
@@ -163,7 +163,7 @@ function headersOf({ contentType, body }: SimAnswer): Record<string, string> {
   }
 }
 
-async function* wholeBody({ body }: SimAnswer): AsyncGenerator<Buffer> {
+async function* wholeBody({ body }: SimResponse): AsyncGenerator<Buffer> {
   if (body !== undefined) yield body
 }
 

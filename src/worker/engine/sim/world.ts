@@ -139,7 +139,7 @@ export class SimWorld {
       stopSignal: signalName(config.StopSignal ?? ''),
       stopTimeout: config.StopTimeout,
       autoRemove: config.HostConfig?.AutoRemove ?? false,
-      ports: wantedPorts(config),
+      ports: desiredPorts(config),
       networks: networksIn(config),
       ...given,
     }
@@ -243,14 +243,14 @@ const defaultNetwork = 'bridge'
 
 function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
   const endpoints = Object.keys(networking?.EndpointsConfig ?? {})
-  const wanted = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
-  const names = wanted
+  const desired = endpoints.length > 0 ? endpoints : [host?.NetworkMode ?? '']
+  const names = desired
     .filter((name) => name !== '')
     .map((name) => (name === 'default' ? defaultNetwork : name))
   return names.length === 0 ? [defaultNetwork] : [...new Set(names)]
 }
 
-function wantedPorts(config: ContainerCreateBody): ContainerMake['ports'] {
+function desiredPorts(config: ContainerCreateBody): ContainerMake['ports'] {
   return Object.entries(config.HostConfig?.PortBindings ?? {}).flatMap(([key, bindings]) => {
     const [target = '', protocol = 'tcp'] = key.split('/')
     return (bindings ?? []).map(({ HostPort }) => ({

@@ -3,7 +3,7 @@ import type { Logger } from '../../../env/log.js'
 
 /** The file starts again beyond this size, once all of it was passed on. */
 const longestBytes = 8 << 20
-/** Lines kept for `lastWords`. */
+/** Lines kept for `logTail`. */
 const keptLines = 20
 
 /**
@@ -57,7 +57,7 @@ export class EngineLog {
   }
 
   /** Why the engine ended: what it wrote outside of its log's form at the end, or else its last line. */
-  lastWords(): string {
+  logTail(): string {
     this.read()
     const after = this.#last.findLastIndex((line) => parseLine(line) !== undefined)
     const words = after === this.#last.length - 1 ? this.#last.slice(-1) : this.#last.slice(after + 1)

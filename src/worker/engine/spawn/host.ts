@@ -69,8 +69,8 @@ export class SystemEngineHost implements EngineHost {
     if (port === undefined) return undefined
     try {
       const signal = AbortSignal.timeout(metricsTimeoutMs)
-      const answer = await fetch(`http://127.0.0.1:${port}/metrics`, { signal })
-      return answer.ok ? await answer.text() : undefined
+      const response = await fetch(`http://127.0.0.1:${port}/metrics`, { signal })
+      return response.ok ? await response.text() : undefined
     } catch {
       // The engine is starting or stuck. The swarm's metrics are wanted then most of all.
       return undefined
@@ -136,8 +136,8 @@ export class SystemEngineHost implements EngineHost {
     }
   }
 
-  lastWords(): string {
-    return this.#log.lastWords()
+  logTail(): string {
+    return this.#log.logTail()
   }
 
   close(): void {

@@ -20,7 +20,7 @@ export interface EngineHost {
   /** Whether the engine's API answers. */
   answers(signal: AbortSignal): Promise<boolean>
   /** The engine's last line of output. */
-  lastWords(): string
+  logTail(): string
   close(): void
 }
 
@@ -106,7 +106,7 @@ export class EngineSupervisor {
       if (!this.#isUp()) {
         throw new SwarmError(
           'Unavailable',
-          `the engine ${this.#command.binary} did not start: ${this.#host.lastWords()}`,
+          `the engine ${this.#command.binary} did not start: ${this.#host.logTail()}`,
         )
       }
       await sleep(this.#env, pollMs, signal)
@@ -124,7 +124,7 @@ export class EngineSupervisor {
         const retryInMs = Math.min(firstDelayMs * 2 ** deaths, longestDelayMs)
         deaths += 1
         this.#env.log.error(
-          { retryInMs, lastWords: this.#host.lastWords() },
+          { retryInMs, logTail: this.#host.logTail() },
           'the engine ended; starting it again',
         )
         await sleep(this.#env, retryInMs, signal)

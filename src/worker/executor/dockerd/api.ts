@@ -11,14 +11,14 @@ import {
   infoShape,
   networksShape,
   pullProgressShape,
-  readAnswer,
+  readResponse,
   volumeShape,
   type ContainerInspect,
   type ContainerSummary,
   type EngineInfo,
   type NetworkSummary,
   type VolumeInspect,
-} from '../../engine/answers.js'
+} from '../../engine/responses.js'
 import type { ContainerCreateBody, EndpointSettings, NetworkCreateBody } from '../../engine/types.js'
 import type { Shape } from '../../../model/shape.js'
 import type { Spec } from '../../../model/spec/schema.js'
@@ -54,7 +54,7 @@ export class EngineApi {
   async info(): Promise<EngineInfo> {
     const { status, body } = await this.engine.lastingInfo()
     if (status >= 400) throw refusal(status, body)
-    return readAnswer(infoShape, 'GET /info', body)
+    return readResponse(infoShape, 'GET /info', body)
   }
 
   inspectContainer(id: string, signal?: AbortSignal): Promise<ContainerInspect> {
@@ -143,7 +143,7 @@ export class EngineApi {
     for await (const line of readLines(body)) {
       const text = line.toString('utf8').trim()
       if (text === '') continue
-      const { error } = readAnswer(pullProgressShape, 'POST /images/create', text)
+      const { error } = readResponse(pullProgressShape, 'POST /images/create', text)
       if (error !== undefined) throw new SwarmError('Unknown', error)
     }
   }
@@ -231,7 +231,7 @@ export class EngineApi {
     signal?: AbortSignal,
   ): Promise<Spec<S>> {
     const { body } = await this.#open(request, signal)
-    return readAnswer(shape, `${request.method} ${request.path}`, await readBody(body, signal))
+    return readResponse(shape, `${request.method} ${request.path}`, await readBody(body, signal))
   }
 
   async #done(request: EngineRequest, signal?: AbortSignal): Promise<void> {
@@ -241,9 +241,9 @@ export class EngineApi {
 
   /** @throws {SwarmError} for every status from 400 on. */
   async #open(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
-    const answer = await this.engine.stream(request, signal)
-    if (answer.status < 400) return answer
-    throw refusal(answer.status, await readBody(answer.body, signal))
+    const response = await this.engine.stream(request, signal)
+    if (response.status < 400) return response
+    throw refusal(response.status, await readBody(response.body, signal))
   }
 }
 

@@ -1,5 +1,5 @@
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
-import type { ContainerInspect } from '../../engine/answers.js'
+import type { ContainerInspect } from '../../engine/responses.js'
 import type { NetworkPlan } from '../container-config.js'
 import type { AssignedTask } from '../interface.js'
 

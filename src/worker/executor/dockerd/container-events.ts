@@ -1,4 +1,4 @@
-import { eventShape, readAnswer } from '../../engine/answers.js'
+import { eventShape, readResponse } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
@@ -97,7 +97,7 @@ export class ContainerEvents {
   #onEvent(text: string): void {
     if (text.trim() === '') return
     this.#received++
-    const { id, Action, Actor } = readAnswer(eventShape, 'GET /events', text)
+    const { id, Action, Actor } = readResponse(eventShape, 'GET /events', text)
     // Each health check causes three of these, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const exitCode = Number(Actor?.Attributes?.['exitCode'])

@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/answers.js'
+import type { ContainerInspect } from '../../engine/responses.js'
 
 /** Of containers that no task starts again. */
 export const finishedStates: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])

@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/answers.js'
+import type { ContainerInspect } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { TaskError } from '../interface.js'

@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/answers.js'
+import type { ContainerInspect } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import type { LogMessage, LogOptions } from '../../../model/logs.js'

@@ -1,4 +1,4 @@
-import type { EngineInfo } from '../../engine/answers.js'
+import type { EngineInfo } from '../../engine/responses.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'

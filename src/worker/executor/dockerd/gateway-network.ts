@@ -1,7 +1,7 @@
 import { readFile, realpath } from 'node:fs/promises'
-import { legGateway, legGateway6, legSubnet, legSubnet6 } from '../../dataplane/addresses.js'
+import { gatewayAddress, gatewayAddress6, gatewaySubnet, gatewaySubnet6 } from '../../dataplane/addresses.js'
 import { driverName, driverOptions, hostHasIpv6 } from '../../dataplane/attach/index.js'
-import type { NetworkSummary } from '../../engine/answers.js'
+import type { NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { gatewayNetworkName } from '../data-path-driver.js'
@@ -81,8 +81,8 @@ const gatewayNetwork = (ipv6: boolean) => ({
   IPAM: {
     Driver: 'default' as const,
     Config: [
-      { Subnet: legSubnet, Gateway: legGateway },
-      ...(ipv6 ? [{ Subnet: legSubnet6, Gateway: legGateway6 }] : []),
+      { Subnet: gatewaySubnet, Gateway: gatewayAddress },
+      ...(ipv6 ? [{ Subnet: gatewaySubnet6, Gateway: gatewayAddress6 }] : []),
     ],
   },
   Options: driverOptions({ kind: 'gateway' }),
@@ -96,14 +96,14 @@ const listening = 0x10000
  * namespace of whoever reads.
  */
 export async function listensHere(socketPath: string): Promise<boolean> {
-  const wanted = await realpath(socketPath)
+  const desired = await realpath(socketPath)
   // Num RefCount Protocol Flags Type St Inode Path
   const lines = (await readFile('/proc/thread-self/net/unix', 'utf8'))
     .split('\n')
     .map((line) => line.split(/\s+/))
   for (const [, , , flags = '', , , , path = ''] of lines) {
     if ((parseInt(flags, 16) & listening) === 0 || !path.startsWith('/')) continue
-    if (path === wanted || (await realpath(path).catch(() => path)) === wanted) return true
+    if (path === desired || (await realpath(path).catch(() => path)) === desired) return true
   }
   return false
 }

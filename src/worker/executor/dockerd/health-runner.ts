@@ -1,4 +1,4 @@
-import type { ContainerInspect } from '../../engine/answers.js'
+import type { ContainerInspect } from '../../engine/responses.js'
 import { withAnySignal } from '../../../env/any-signal.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText, hasCode } from '../../../model/errors.js'

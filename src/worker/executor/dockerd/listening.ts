@@ -26,14 +26,14 @@ export async function untilListening(
   ports: readonly PortConfig[],
   signal: AbortSignal,
 ): Promise<void> {
-  const wanted = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
+  const desired = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
     Protocol === 'sctp' ? [] : `${Protocol === 'udp' ? 'udp' : 'tcp'}/${TargetPort}`,
   )
   const isReady = (open: readonly string[], ageMs: number) =>
-    wanted.length > 0 && ageMs < listenTimeoutMs - 2 * maxPauseMs
-      ? wanted.every((port) => open.includes(port))
-      : open.some((port) => port.startsWith('tcp/') || wanted.includes(port))
-  const withUdp = wanted.some((port) => port.startsWith('udp/'))
+    desired.length > 0 && ageMs < listenTimeoutMs - 2 * maxPauseMs
+      ? desired.every((port) => open.includes(port))
+      : open.some((port) => port.startsWith('tcp/') || desired.includes(port))
+  const withUdp = desired.some((port) => port.startsWith('udp/'))
   // Without koffi, `ss` lists the sockets.
   const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()

@@ -1,5 +1,5 @@
 import { readFile, realpath, stat } from 'node:fs/promises'
-import type { VolumeInspect } from '../../engine/answers.js'
+import type { VolumeInspect } from '../../engine/responses.js'
 import { declaredDataMounts, keepsLocalData, type DataMount } from '../../../model/local-volumes.js'
 import type { ContainerSpec } from '../../../model/spec/index.js'
 

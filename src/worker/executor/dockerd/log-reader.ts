@@ -36,8 +36,8 @@ export async function* readLog(
   const heads = new HeadReader(details)
   const read = tty ? terminalMessages(body, heads, longLines[engine]) : framedMessages(body, heads)
   for await (const messages of read) {
-    const wanted = sinceMs === undefined ? messages : messages.filter((each) => each.timestampNs >= fromNs)
-    if (wanted.length > 0) yield wanted
+    const desired = sinceMs === undefined ? messages : messages.filter((each) => each.timestampNs >= fromNs)
+    if (desired.length > 0) yield desired
   }
 }
 

@@ -1,6 +1,6 @@
 import { compareApiVersions } from '../../engine/docker/api-version.js'
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
-import type { ContainerInspect, NetworkSummary } from '../../engine/answers.js'
+import type { ContainerInspect, NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { errorText, hasCode } from '../../../model/errors.js'

@@ -3,7 +3,7 @@ import type { Env } from '../../../env/env.js'
 import { abortable } from '../abort.js'
 
 /** A call may hang forever, as a pull from a stalled registry does. The next one waits only this long for it. */
-const patienceMs = 10_000
+const waitTimeoutMs = 10_000
 
 interface Round<T> {
   readonly result: Promise<T>
@@ -50,7 +50,7 @@ export class SharedCall<T> {
 
   #newRound(): Round<T> {
     const abort = new AbortController()
-    const result = inTime(this.#env, patienceMs, this.#running).then(() => {
+    const result = inTime(this.#env, waitTimeoutMs, this.#running).then(() => {
       abort.signal.throwIfAborted()
       this.#next = undefined
       const call = abortable(abort.signal, this.#call(abort.signal))

@@ -1,9 +1,9 @@
 import { resolverAddress } from '../../dataplane/addresses.js'
 import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
-import { NamedNamespaces, namespacePath, type WantedHostPort } from '../../dataplane/attach/index.js'
+import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../dataplane/attach/index.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
-import type { ContainerInspect, ContainerSummary } from '../../engine/answers.js'
+import type { ContainerInspect, ContainerSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
 import { errorText } from '../../../model/errors.js'
@@ -158,7 +158,7 @@ export class TaskNamespaces implements Attacher {
         addresses,
       })),
       isPublished: isPublished(task),
-      hostPorts: hostPorts(task).map(wantedPort),
+      hostPorts: hostPorts(task).map(desiredPort),
       ...(dnsServers.length > 0 && { dnsServers }),
     })
     try {
@@ -174,11 +174,11 @@ export class TaskNamespaces implements Attacher {
 
 const isAttached = (task: AssignedTask): boolean => overlayNetworks(task).length > 0 || isPublished(task)
 
-function wantedPort({
+function desiredPort({
   Protocol = 'tcp',
   TargetPort = 0,
   PublishedPort = 0,
-}: ReturnType<typeof hostPorts>[number]): WantedHostPort {
+}: ReturnType<typeof hostPorts>[number]): DesiredHostPort {
   const protocol = Protocol === 'udp' || Protocol === 'sctp' ? Protocol : 'tcp'
   return { protocol, containerPort: TargetPort, from: PublishedPort, to: PublishedPort }
 }

@@ -10,7 +10,7 @@ import type { RegistryLogin } from './credentials.js'
 const timeoutMs = 30_000
 const maxReasonLength = 200
 
-const AnswerSchema = Type.Object({ Username: Type.String(), Secret: Type.String() })
+const ResponseSchema = Type.Object({ Username: Type.String(), Secret: Type.String() })
 
 /**
  * Asks a credential helper of Docker's CLI.
@@ -28,9 +28,9 @@ export async function askCredentialHelper(
   const program = `docker-credential-${name}`
   const output = await withDeadline(env, timeoutMs, (signal) => run(program, server, signal))
   if (output === undefined) return undefined
-  const answer = parse(output)
-  if (answer === undefined) throw new Error(`${program} answers with something else than credentials`)
-  const { Username: username, Secret: secret } = answer
+  const response = parse(output)
+  if (response === undefined) throw new Error(`${program} answers with something else than credentials`)
+  const { Username: username, Secret: secret } = response
   return username === '<token>' ? { identitytoken: secret } : { username, password: secret }
 }
 
@@ -61,8 +61,8 @@ function reasonIn(output: string): string | undefined {
 
 function parse(output: string): { readonly Username: string; readonly Secret: string } | undefined {
   try {
-    const answer: unknown = JSON.parse(output)
-    return Value.Check(AnswerSchema, answer) ? answer : undefined
+    const response: unknown = JSON.parse(output)
+    return Value.Check(ResponseSchema, response) ? response : undefined
   } catch {
     // The parser's text would show what it read.
     return undefined

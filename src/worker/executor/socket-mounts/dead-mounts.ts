@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import { containerShape, containersShape, readAnswer } from '../../engine/answers.js'
+import { containerShape, containersShape, readResponse } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import type { Env } from '../../../env/env.js'
 import { taskIdLabel } from '../container-config.js'
@@ -13,10 +13,10 @@ import { mountsRelay, relaySocket } from './sources.js'
  */
 export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<void> {
   const get = async (path: string) => (await engine.call({ method: 'GET', path })).body
-  for (const listed of readAnswer(containersShape, 'GET /containers/json', await get('/containers/json'))) {
+  for (const listed of readResponse(containersShape, 'GET /containers/json', await get('/containers/json'))) {
     if (!mountsRelay(listed)) continue
     const path = `/containers/${listed.Id}`
-    const { State, HostConfig } = readAnswer(containerShape, `GET ${path}/json`, await get(`${path}/json`))
+    const { State, HostConfig } = readResponse(containerShape, `GET ${path}/json`, await get(`${path}/json`))
     if (!(await hasDeadMount(State.Pid))) continue
     const fields = { container: listed.Id }
     const isTask = listed.Labels?.[taskIdLabel] !== undefined

@@ -1,7 +1,7 @@
 import { closeSync, mkdirSync, openSync, readdirSync, type Stats } from 'node:fs'
 import { chmod, chown, mkdir, realpath, rmdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { mountsShape } from '../../engine/answers.js'
+import { mountsShape } from '../../engine/responses.js'
 import { dockerSocket } from '../../../model/docker-socket.js'
 import type { DockerEngine } from '../../engine/index.js'
 import type { ContainerCreateBody } from '../../engine/types.js'
@@ -85,7 +85,7 @@ export class SocketMounts {
     const engine = this.#engine
     const hostConfig = body.HostConfig ?? {}
     // The engine refuses malformed mounts, in its own words.
-    const sources = mountsShape.fits(hostConfig) ? bindSources(hostConfig) : []
+    const sources = mountsShape.validate(hostConfig) ? bindSources(hostConfig) : []
     if (engine === undefined || sources.length === 0) return body
     const sockets = [engine.socketPath, ...this.#apiSockets]
     // Stack files name Docker's path also on a host with Podman. If another engine listens there, they mean that one.

@@ -81,7 +81,7 @@ export class ArchiveReader {
     const length = this.bytes(4).readUInt32BE()
     if (length > blockBytes) throw malformed('a record is too long')
     const record: unknown = JSON.parse(this.bytes(length).toString())
-    if (!recordShape.fits(record)) throw malformed('a record is invalid')
+    if (!recordShape.validate(record)) throw malformed('a record is invalid')
     return record
   }
 

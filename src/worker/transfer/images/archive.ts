@@ -55,8 +55,8 @@ export async function* verifiedImage(
   }
   if (config === undefined) throw new Error(`the archive has no config with the digest ${digest}`)
   const parsed: unknown = JSON.parse(config.json)
-  if (!configShape.fits(parsed))
-    throw new Error(`the image's config is malformed${configShape.misfit(parsed)}`)
+  if (!configShape.validate(parsed))
+    throw new Error(`the image's config is malformed${configShape.errors(parsed)}`)
   const hint =
     hasZstd && createZstdDecompress === undefined
       ? '; layers that are compressed with zstd need Node.js 22.15 or newer on this node'
@@ -82,7 +82,7 @@ export async function configDigestIn(archive: AsyncIterable<Buffer>): Promise<st
         .on('error', () => undefined)
         .resume()
   }
-  const [hex] = (manifestShape.fits(manifest) && /[0-9a-f]{64}/.exec(manifest[0]?.Config ?? '')) || []
+  const [hex] = (manifestShape.validate(manifest) && /[0-9a-f]{64}/.exec(manifest[0]?.Config ?? '')) || []
   if (hex === undefined) throw new Error('the engine exported the image without a config')
   return `sha256:${hex}`
 }

@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { Type, type TSchema } from 'typebox'
-import { readAnswer } from '../../engine/answers.js'
+import { readResponse } from '../../engine/responses.js'
 import type { EngineRequest, HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
@@ -61,7 +61,7 @@ export class EngineImages {
     const { status, body } = await this.#engine.call({ method: 'GET', path })
     if (status === 404) return undefined
     if (status >= 300) throw refusal({ method: 'GET', path }, body.toString())
-    const { Id, Os, Architecture, Metadata } = readAnswer(imageShape, `GET ${path}`, body)
+    const { Id, Os, Architecture, Metadata } = readResponse(imageShape, `GET ${path}`, body)
     return {
       id: fullId(Id),
       // Nodes report the kernel's name for 32-bit ARM.
@@ -111,14 +111,14 @@ export class EngineImages {
     const request = { method: 'POST', path: '/images/load?quiet=1', archive } as const
     const lines = (await text(await this.#stream(request, signal))).split('\n')
     for (const line of lines.filter((one) => one.startsWith('{'))) {
-      const { error, stream = '' } = readAnswer(progressShape, 'POST /images/load', line)
+      const { error, stream = '' } = readResponse(progressShape, 'POST /images/load', line)
       // The containerd store reports a full disk as progress.
       if (error !== undefined || stream.startsWith('Error unpacking')) throw refusal(request, error ?? stream)
     }
   }
 
   async #get<S extends TSchema>(shape: Shape<S>, path: string) {
-    return readAnswer(shape, `GET ${path}`, await this.#call({ method: 'GET', path }))
+    return readResponse(shape, `GET ${path}`, await this.#call({ method: 'GET', path }))
   }
 
   async #call(request: EngineRequest): Promise<Buffer> {

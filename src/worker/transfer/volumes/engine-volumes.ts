@@ -2,11 +2,11 @@ import { basename } from 'node:path'
 import {
   containersShape,
   infoShape,
-  readAnswer,
+  readResponse,
   volumeShape,
   volumesShape,
   type EngineVolume,
-} from '../../engine/answers.js'
+} from '../../engine/responses.js'
 import type { EngineRequest, HostEngine } from '../../engine/index.js'
 import { SwarmError } from '../../../model/errors.js'
 
@@ -36,7 +36,7 @@ export class EngineVolumes {
 
   async list(): Promise<readonly EngineVolume[]> {
     const { body } = await this.#call({ method: 'GET', path: '/volumes' })
-    return readAnswer(volumesShape, 'GET /volumes', body).Volumes ?? []
+    return readResponse(volumesShape, 'GET /volumes', body).Volumes ?? []
   }
 
   /** Searches the list, because Podman's `GET /volumes/NAME` also accepts the start of a name. */
@@ -55,7 +55,7 @@ export class EngineVolumes {
       path: '/volumes/create',
       body: { Name, Labels, DriverOpts },
     })
-    return readAnswer(volumeShape, 'POST /volumes/create', body)
+    return readResponse(volumeShape, 'POST /volumes/create', body)
   }
 
   async remove(name: string): Promise<void> {
@@ -65,7 +65,7 @@ export class EngineVolumes {
 
   async users(): Promise<readonly VolumeUser[]> {
     const { body } = await this.#call({ method: 'GET', path: '/containers/json?all=1' })
-    return readAnswer(containersShape, 'GET /containers/json', body).map((container) => ({
+    return readResponse(containersShape, 'GET /containers/json', body).map((container) => ({
       name: container.Names?.[0]?.slice(1) ?? container.Id,
       isTask: container.Labels?.['com.docker.swarm.task.id'] !== undefined,
       isRunning: !stoppedStates.has(container.State ?? ''),
@@ -77,7 +77,7 @@ export class EngineVolumes {
   async userMapping(): Promise<string> {
     if (this.#engine.kind === 'simulated') return 'simulated engine'
     const { body } = await this.#call({ method: 'GET', path: '/info' })
-    const { SecurityOptions, DockerRootDir = '' } = readAnswer(infoShape, 'GET /info', body)
+    const { SecurityOptions, DockerRootDir = '' } = readResponse(infoShape, 'GET /info', body)
     if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
     // Docker's data root ends in `UID.GID` then.
     return SecurityOptions?.includes('name=userns') === true

@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { EngineVolume } from '../../engine/answers.js'
+import type { EngineVolume } from '../../engine/responses.js'
 import type { HostEngine } from '../../engine/index.js'
 import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'

@@ -108,12 +108,12 @@ const cases: readonly (readonly [mount: string, onManager: string | RegExp, onLa
 
 for (const [mount, ...expected] of cases) {
   test(`${mount}: ${expected.join(' on a manager, ')} on a laptop`, async () => {
-    for (const [at, wanted] of expected.entries()) {
+    for (const [at, desired] of expected.entries()) {
       const placing = place([mount], { onManager: at === 0 })
-      if (typeof wanted !== 'string') await assert.rejects(placing, wanted)
+      if (typeof desired !== 'string') await assert.rejects(placing, desired)
       else {
         const before = await placing
-        assert.deepEqual(before.services.map(outcome), [wanted])
+        assert.deepEqual(before.services.map(outcome), [desired])
         assert.equal(before.notes.length, 1)
         assert.deepEqual(
           (await place([mount], { before, onManager: at === 0 })).services,
@@ -157,9 +157,9 @@ test('a mount without :ro is not shipped if the service is seen to write to it',
     ['image: influxdb', './nginx.conf:/etc/influxdb2/config.yml', pinned],
     ['image: certbot/certbot', './src:/usr/share/nginx/html', pinned],
   ]
-  for (const [keys, mounts, wanted] of services) {
+  for (const [keys, mounts, desired] of services) {
     const placed = await place([mounts], { keys, onManager: true })
-    assert.deepEqual(placed.services.map(outcome), [wanted], `${keys} with ${mounts}`)
+    assert.deepEqual(placed.services.map(outcome), [desired], `${keys} with ${mounts}`)
   }
 })
 

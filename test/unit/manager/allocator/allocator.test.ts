@@ -191,10 +191,10 @@ test('networks get their subnets in the order of their creation', async () => {
 
 test('a container that attaches itself gets the address that it wants, and runs already', async () => {
   const { store, restart, write } = cluster()
-  const attach = (tx: Tx, id: string, wanted: readonly string[]) => {
+  const attach = (tx: Tx, id: string, desired: readonly string[]) => {
     const spec = { NetworkAttachmentSpec: { ContainerID: '' }, Networks: [{ Target: 'b' }, { Target: 'a' }] }
     const networks = [
-      { networkId: 'a', addresses: wanted, aliases: [] },
+      { networkId: 'a', addresses: desired, aliases: [] },
       { networkId: 'unknown', addresses: ['10.0.0.77'], aliases: [] },
     ]
     tx.create('tasks', newObject(aTask({ id, spec, networks, status: created })))

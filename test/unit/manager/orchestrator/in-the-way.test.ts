@@ -31,10 +31,10 @@ async function updated(template: TaskSpec, more: ServiceSpec = {}) {
   return { images, message }
 }
 
-function isInTheWayOn(old: Task, wanted: Task, node: Node, tasks: readonly Task[], view = emptyTables()) {
+function isInTheWayOn(old: Task, desired: Task, node: Node, tasks: readonly Task[], view = emptyTables()) {
   view.nodes.set(node.id, node)
   for (const task of tasks) view.tasks.set(task.id, task)
-  return isInTheWay(old, wanted, () => fitsInsteadOf(view, wanted, old))
+  return isInTheWay(old, desired, () => fitsInsteadOf(view, desired, old))
 }
 
 const fallback = 'update in progress: stop-first on slot 1, where the old task is in the way'
@@ -109,8 +109,8 @@ test('an old task is not in the way if the new one must run beside a task on ano
     view.nodes.set('node2', aNode('node2'))
     const old = aTask(service)
     const pending = aTask(service, { state: TaskState.Pending })
-    const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWayOn(old, wanted, aNode(), [old, wanted, ...others], view)
+    const desired = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
+    return isInTheWayOn(old, desired, aNode(), [old, desired, ...others], view)
   }
   assert.equal(isFree(), true)
   assert.equal(isFree(aTask(service, { nodeId: 'node2' })), false)
@@ -123,9 +123,9 @@ test('6.13 an old task is stopped early only for a new one that found no node', 
   const service = aService({ EndpointSpec: { Ports } })
   const old = aTask(service, { endpoint })
   const pending = aTask(service, { endpoint, state: TaskState.Pending })
-  const wanted = { ...pending, id: 'wanted', status: { ...pending.status, err: 'no suitable node' } }
-  assert.equal(isInTheWayOn(old, wanted, aNode(), [old, pending, wanted]), true)
-  assert.equal(isInTheWayOn(old, wanted, aNode(), [old, aTask(service, { endpoint }), wanted]), false)
+  const desired = { ...pending, id: 'wanted', status: { ...pending.status, err: 'no suitable node' } }
+  assert.equal(isInTheWayOn(old, desired, aNode(), [old, pending, desired]), true)
+  assert.equal(isInTheWayOn(old, desired, aNode(), [old, aTask(service, { endpoint }), desired]), false)
   assert.equal(isInTheWayOn(old, pending, aNode(), [old, pending]), false)
 })
 
@@ -133,8 +133,8 @@ test('6.13 an old task is not in the way if its node would refuse the new one an
   const service = aService()
   const isFree = (node: Partial<Node>, template: TaskSpec = {}, old = aTask(service)) => {
     const pending = aTask(service, { spec: template, state: TaskState.Pending })
-    const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWayOn(old, wanted, aNode('node1', node), [old, wanted])
+    const desired = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
+    return isInTheWayOn(old, desired, aNode('node1', node), [old, desired])
   }
   assert.equal(isFree({}), true)
   assert.equal(isFree({ spec: {} }), true)
@@ -155,8 +155,8 @@ test('6.13 an old task is not in the way if other tasks hold what the new one ne
   const isFree = (template: TaskSpec, other: Parameters<typeof aTask>[1]) => {
     const old = aTask(service, { spec: template })
     const pending = aTask(service, { spec: template, state: TaskState.Pending })
-    const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWayOn(old, wanted, node, [old, aTask(service, other), wanted])
+    const desired = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
+    return isInTheWayOn(old, desired, node, [old, aTask(service, other), desired])
   }
   assert.equal(isFree(reserving({ NanoCPUs: 6 }), { spec: reserving({ NanoCPUs: 4 }) }), true)
   assert.equal(isFree(reserving({ NanoCPUs: 6 }), { spec: reserving({ NanoCPUs: 5 }) }), false)
@@ -181,8 +181,8 @@ test('6.13 two tasks conflict only over the same host port and protocol', () => 
   const isFree = (other: object) => {
     const old = aTask(service, { endpoint: withPort({}) })
     const pending = aTask(service, { endpoint: withPort({}), state: TaskState.Pending })
-    const wanted = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
-    return isInTheWayOn(old, wanted, aNode(), [old, aTask(service, { endpoint: withPort(other) }), wanted])
+    const desired = { ...pending, status: { ...pending.status, err: 'no suitable node' } }
+    return isInTheWayOn(old, desired, aNode(), [old, aTask(service, { endpoint: withPort(other) }), desired])
   }
   assert.equal(isFree({}), false)
   assert.equal(isFree({ Protocol: 'tcp' }), false)

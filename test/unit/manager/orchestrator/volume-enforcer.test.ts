@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Volume } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import {
-  stillWanted,
+  stillDesired,
   tasksToStop,
   volumeEnforcer,
 } from '../../../../src/manager/orchestrator/enforcer/volume-enforcer.js'
@@ -49,12 +49,12 @@ test('9.17 a volume leaves a node when no task uses it there', () => {
     publishStatus: [status('n1', 'published'), status('n2', 'published'), status('n3', 'pending-publish')],
   })
   const tasks = [user('a', 'n1'), user('b', 'n2', TaskState.Failed)]
-  assert.deepEqual(stillWanted(volume, tasks), [
+  assert.deepEqual(stillDesired(volume, tasks), [
     status('n1', 'published'),
     { ...status('n2', 'published'), state: 'pending-node-unpublish' },
   ])
-  const settled = { ...volume, publishStatus: stillWanted(volume, tasks) ?? [] }
-  assert.equal(stillWanted(settled, tasks), undefined)
+  const settled = { ...volume, publishStatus: stillDesired(volume, tasks) ?? [] }
+  assert.equal(stillDesired(settled, tasks), undefined)
 })
 
 test('8.10, 9.17 the loop stops them, with a reason that stays, and frees the volume when they have stopped', async () => {

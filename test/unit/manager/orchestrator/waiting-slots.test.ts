@@ -80,13 +80,13 @@ test('6.26 a rollback does not wait for a replica without room', async () => {
 
 const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
 const gpu = { DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }
-const crowds: readonly (readonly [string, number, TaskSpec, ServiceSpec])[] = [
+const fleets: readonly (readonly [string, number, TaskSpec, ServiceSpec])[] = [
   ['memory', 1, reserving(9), {}],
   ['a GPU', 1, { Resources: { Reservations: { GenericResources: [gpu] } } }, {}],
   ['a port of the host', 2, {}, { EndpointSpec: { Ports: [port] } }],
   ['a node with fewer replicas', 2, { Placement: { MaxReplicas: 1 } }, {}],
 ]
-for (const [what, nodes, template, more] of crowds) {
+for (const [what, nodes, template, more] of fleets) {
   test(`6.26 a replica that waits for ${what} does not keep others from a new image`, async () => {
     const { h, id, updated } = await crowded(nodes, template, more)
     await h.updateService(id, withImage('app:2'))

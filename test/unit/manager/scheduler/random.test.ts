@@ -197,10 +197,10 @@ function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
   for (const task of cluster.tasks.values()) {
     const isWaiting = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
     if (!isWaiting) continue
-    const wanted = requirementsOf(task, facts)
+    const requirements = requirementsOf(task, facts)
     const candidates =
       task.nodeId === undefined ? [...set.nodes()] : [set.get(task.nodeId)].flatMap((s) => s ?? [])
-    const fitting = candidates.filter((state) => failingFilter(state, wanted) === undefined)
+    const fitting = candidates.filter((state) => failingFilter(state, requirements) === undefined)
     assert.deepEqual(
       fitting.map(({ node }) => node.id),
       [],

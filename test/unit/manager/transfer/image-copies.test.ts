@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { EngineGate } from '../../../../src/worker/agent/index.js'
+import { EngineProxy } from '../../../../src/worker/agent/index.js'
 import { createControl } from '../../../../src/manager/control/index.js'
 import { pinningControl } from '../../../../src/manager/control/services/pin-images.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
@@ -33,7 +33,7 @@ async function setUp(t: TestContext) {
   const newNode = (hostname: string) => {
     const engine = new SimulatedEngine(env, new SimWorld(env, { hostname, cpus: 1, memoryBytes: 1e9 }))
     const images = new NodeImages(env, engine)
-    const gate = new EngineGate(
+    const gate = new EngineProxy(
       env,
       engine,
       () => undefined,

@@ -329,14 +329,14 @@ test('an agent can be stopped while it starts', async () => {
 
 test('an agent starts while its engine hangs, and adopts its tasks when the engine answers', async () => {
   const node = new Fixture()
-  const answers: (() => void)[] = []
-  node.engine.listTaskContainers = () => new Promise((resolve) => answers.push(() => resolve([])))
+  const responses: (() => void)[] = []
+  node.engine.listTaskContainers = () => new Promise((resolve) => responses.push(() => resolve([])))
   const started = node.agent.startInTime(true)
   await node.run(4000)
   await started
   assert.match(node.agent.awaits, /engine is slow/)
   assert.equal(node.managers.length, 0)
-  for (const answer of answers) answer()
+  for (const answer of responses) answer()
   await node.run(2000)
   assert.equal(node.agent.awaits, '')
   assert.equal(node.managers.length, 1)
@@ -578,8 +578,8 @@ test('a node leaves even if the engine does not remove a container, or close a t
     const node = new Fixture()
     const controller = node.engine.controller.bind(node.engine)
     const fail = () => Promise.reject(new Error('the engine is busy'))
-    node.engine.controller = (...wanted) =>
-      Object.assign(controller(...wanted), { remove: fail, close: fail })
+    node.engine.controller = (...desired) =>
+      Object.assign(controller(...desired), { remove: fail, close: fail })
     let isListening = true
     node.engine.onRunning = () => () => (isListening = false)
     await node.open([assignment('t')])
@@ -654,7 +654,7 @@ test('a container that cannot be removed is tried again after 1 s, 2 s and so on
     triedMs.push(node.env.monotonicMs())
     return Promise.reject(new Error('the engine is busy'))
   }
-  node.engine.controller = (...wanted) => Object.assign(controller(...wanted), { remove })
+  node.engine.controller = (...desired) => Object.assign(controller(...desired), { remove })
   const manager = await node.open([assignment('t')])
   manager.assign('incremental', 1, 2, [{ op: 'remove', kind: 'task', id: 't' }])
   await node.run(200_000)
@@ -745,7 +745,7 @@ test('a stop waits for the removal that is under way', async () => {
   const controller = node.engine.controller.bind(node.engine)
   let removed: () => void = () => undefined
   const remove = () => new Promise<void>((resolve) => (removed = resolve))
-  node.engine.controller = (...wanted) => Object.assign(controller(...wanted), { remove })
+  node.engine.controller = (...desired) => Object.assign(controller(...desired), { remove })
   const manager = await node.open([assignment('t')])
   manager.assign('incremental', 1, 2, [{ op: 'remove', kind: 'task', id: 't' }])
   await node.run(10)

@@ -65,8 +65,8 @@ test('a tail has no more messages than requested, however fast the container wri
     log.append({ stream: 'stdout', timestampNs: ++atNs, attrs: {}, data: Buffer.from(`${atNs}`) })
   for (let line = 0; line < 1000; line++) write()
   const readLog = log.read.bind(log)
-  log.read = async function* (...wanted) {
-    yield* readLog(...wanted)
+  log.read = async function* (...desired) {
+    yield* readLog(...desired)
     for (let line = 0; line < 1000; line++) write()
   }
   node.engine.logs.set('a', log)
@@ -349,10 +349,10 @@ test('the agent reads no further for a reader that is gone, or subscribes again'
   node.engine.logs.set('a', log)
   let open = 0
   const read = log.read.bind(log)
-  log.read = async function* (...wanted) {
+  log.read = async function* (...desired) {
     open++
     try {
-      yield* read(...wanted)
+      yield* read(...desired)
     } finally {
       open--
     }

@@ -32,8 +32,8 @@ test('2.5 a task goes step by step to its desired state', () => {
 test('2.5 a task that must shut down is stopped once, whatever its state', () => {
   for (const desired of [TaskState.Shutdown, TaskState.Remove]) {
     for (const observed of Object.values(TaskState)) {
-      const wanted = observed < TaskState.Complete ? ['shutdown'] : []
-      assert.deepEqual(way(desired, observed), wanted, `${observed} to ${desired}`)
+      const expected = observed < TaskState.Complete ? ['shutdown'] : []
+      assert.deepEqual(way(desired, observed), expected, `${observed} to ${desired}`)
     }
   }
 })

@@ -395,23 +395,23 @@ test('a container whose ports cannot be checked counts as serving at once', asyn
 test('a watch that was stopped reports nothing, even if its container listens later', async () => {
   const env = new SimulatedEnv(1)
   const task: AssignedTask = { ...aTask({ id: 't' }), networks: [] }
-  const answers: (() => void)[] = []
-  const listening = () => new Promise<void>((resolve) => answers.push(resolve))
+  const responses: (() => void)[] = []
+  const listening = () => new Promise<void>((resolve) => responses.push(resolve))
   const controller = Object.assign(new FakeExecutor(env).controller(task, dependencies), { listening })
   const heard: string[] = []
   const watch = new ListeningWatch(env, (result) => heard.push(result))
   watch.start(controller)
   watch.start(controller)
-  assert.deepEqual([answers.length, watch.isWaiting], [1, true])
+  assert.deepEqual([responses.length, watch.isWaiting], [1, true])
   watch.stop()
   assert.equal(watch.isWaiting, false)
   watch.start(controller)
-  answers[0]?.()
+  responses[0]?.()
   await runFor(env, 9999)
   assert.deepEqual([heard, watch.isWaiting], [[], true])
   await runFor(env, 1)
   assert.deepEqual(heard, ['portless'])
-  answers[1]?.()
+  responses[1]?.()
   await runFor(env, 1)
   assert.deepEqual([heard, watch.isWaiting], [['portless', 'listening'], false])
   assert.equal(env.nextDueMs(), undefined)

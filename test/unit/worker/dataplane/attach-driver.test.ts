@@ -60,7 +60,7 @@ describe('the network driver for Docker', () => {
   })
 
   const overlayEnd = { NetworkID: 'overlay', EndpointID: 'end1' }
-  const leg = { NetworkID: 'legs', EndpointID: 'leg1' }
+  const gatewayEndpoint = { NetworkID: 'legs', EndpointID: 'leg1' }
   const joinOverlay = async () => {
     const created = await driver('CreateEndpoint', {
       ...overlayEnd,
@@ -69,12 +69,18 @@ describe('the network driver for Docker', () => {
     })
     return { created, joined: await driver('Join', { ...overlayEnd, SandboxKey: '/ns/1', Options: null }) }
   }
-  const joinLeg = async () => {
-    await driver('CreateEndpoint', { ...leg, Interface: { Address: '242.0.0.2/16', AddressIPv6: '' } })
-    return driver('Join', { ...leg, SandboxKey: '/ns/1' })
+  const joinGatewayEndpoint = async () => {
+    await driver('CreateEndpoint', {
+      ...gatewayEndpoint,
+      Interface: { Address: '242.0.0.2/16', AddressIPv6: '' },
+    })
+    return driver('Join', { ...gatewayEndpoint, SandboxKey: '/ns/1' })
   }
   const publish = (...ports: object[]) =>
-    driver('ProgramExternalConnectivity', { ...leg, Options: { 'com.docker.network.portmap': ports } })
+    driver('ProgramExternalConnectivity', {
+      ...gatewayEndpoint,
+      Options: { 'com.docker.network.portmap': ports },
+    })
 
   it('introduces itself as a network driver', async () => {
     assert.deepEqual(await call('Plugin.Activate'), { Implements: ['NetworkDriver'] })
@@ -125,7 +131,7 @@ describe('the network driver for Docker', () => {
 
   it('finds the task of a gateway interface by the other interface of the container', async () => {
     await joinOverlay()
-    const { Gateway } = await joinLeg()
+    const { Gateway } = await joinGatewayEndpoint()
     assert.equal(Gateway, '242.0.0.1')
     const { taskId, networkId, dnsServers, device } = dataPath.attached.get('leg1') ?? {}
     assert.deepEqual(
@@ -172,7 +178,7 @@ describe('the network driver for Docker', () => {
 
   it('publishes host ports, and refuses those in use', async () => {
     await joinOverlay()
-    await joinLeg()
+    await joinGatewayEndpoint()
     listeners =
       'tcp LISTEN 0 128 0.0.0.0:8080 0.0.0.0:* users:(("web",pid=1,fd=3))\nudp UNCONN 0 0 [::]:53 [::]:*\n'
     const web = { Proto: 6, Port: 80, HostIP: '' }
@@ -185,7 +191,7 @@ describe('the network driver for Docker', () => {
       { protocol: 'udp', containerPort: 53, hostPort: 8080 },
     ])
     assert.ok((ports[2]?.hostPort ?? 0) >= 32768)
-    await driver('RevokeExternalConnectivity', leg)
+    await driver('RevokeExternalConnectivity', gatewayEndpoint)
     assert.equal(dataPath.attached.get('leg1')?.hostPorts, undefined)
   })
 

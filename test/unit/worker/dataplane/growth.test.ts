@@ -57,7 +57,7 @@ function containerOf(index: number) {
     names: [],
     serving: true,
   }
-  const leg: LocalEndpoint = {
+  const gatewayEndpoint: LocalEndpoint = {
     id,
     networkId: 'gateway',
     sandbox: id,
@@ -66,7 +66,7 @@ function containerOf(index: number) {
     mac: '02:42:f2:00:00:02',
     addresses: [`242.0.0.${index}`, `fd73:6b65:7000:2::${index}`],
   }
-  return { service, task, leg }
+  return { service, task, gatewayEndpoint }
 }
 
 const byId = <T extends { readonly id: string }>(rows: readonly T[]) =>
@@ -98,7 +98,7 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
     const input: MeshInput = {
       tables: { nodeId: 'node1', port: 4789, nodes, networks: new Map([[network.id, table]]) },
       networks: new Map(),
-      endpoints: running.map(({ leg }) => leg),
+      endpoints: running.map(({ gatewayEndpoint }) => gatewayEndpoint),
       silent: new Set(),
       underlay: { address: '192.0.0.1', mtu: 1500 },
       ipv6: true,
@@ -107,11 +107,11 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
     const held: HeldPorts = new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
     proxyCandidates(input)
     // The fake programs below cannot answer for iptables.
-    const { iptables: _, ...wanted } = planMesh(input, held)
-    return wanted
+    const { iptables: _, ...desired } = planMesh(input, held)
+    return desired
   }
   const commands: string[] = []
-  const links = JSON.stringify(containers.map(({ leg }) => ({ ifname: leg.device })))
+  const links = JSON.stringify(containers.map(({ gatewayEndpoint }) => ({ ifname: gatewayEndpoint.device })))
   const run = (program: string, args: readonly string[], input = '') => {
     commands.push([program, ...args, input].join(' '))
     return Promise.resolve(input.startsWith('addr show') ? `${links}\n[]\n[]\n[]\n` : '')

@@ -7,7 +7,7 @@ const global = (local: string) => ({ local, scope: 'global' })
 
 const host: Programs = {
   run: (_program, args) => {
-    const answers: Readonly<Record<string, unknown>> = {
+    const responses: Readonly<Record<string, unknown>> = {
       'addr show': [
         { ifname: 'lo', mtu: 65536, addr_info: [{ local: '127.0.0.1', scope: 'host' }] },
         { ifname: 'eth0', mtu: 9000, addr_info: [global('10.1.0.5'), { local: 'fe80::1', scope: 'link' }] },
@@ -20,7 +20,7 @@ const host: Programs = {
       ],
       'route get 10.1.0.6': [{ dev: 'eth0', prefsrc: '10.1.0.5' }],
     }
-    return Promise.resolve(JSON.stringify(answers[args.slice(1).join(' ')] ?? []))
+    return Promise.resolve(JSON.stringify(responses[args.slice(1).join(' ')] ?? []))
   },
 }
 

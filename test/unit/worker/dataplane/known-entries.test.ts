@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { changesBetween } from '../../../../src/worker/dataplane/apply/compare.js'
-import { wantedEntries } from '../../../../src/worker/dataplane/apply/entries.js'
+import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
 import { KnownEntries } from '../../../../src/worker/dataplane/apply/known-entries.js'
 import { routeTo } from '../../../../src/worker/dataplane/plan/mesh-nodes.js'
 import {
   emptyNamespace,
-  type WantedEntries,
-  type WantedLink,
-  type WantedNamespace,
-} from '../../../../src/worker/dataplane/plan/wanted.js'
+  type DesiredEntries,
+  type DesiredLink,
+  type DesiredNamespace,
+} from '../../../../src/worker/dataplane/plan/desired.js'
 
-type Group = Partial<WantedEntries>
+type Group = Partial<DesiredEntries>
 
-const vxlan = (vxlanId: number): WantedLink => ({
+const vxlan = (vxlanId: number): DesiredLink => ({
   kind: 'vxlan',
   name: 'skmesh',
   vxlanId,
@@ -23,7 +23,7 @@ const vxlan = (vxlanId: number): WantedLink => ({
   mtu: 1450,
 })
 
-const plan = (groups: readonly Group[], link = vxlan(1)): WantedNamespace => ({
+const plan = (groups: readonly Group[], link = vxlan(1)): DesiredNamespace => ({
   ...emptyNamespace,
   links: [link],
   groups,
@@ -41,9 +41,9 @@ const first = group('242.0.0.2', 'skg1')
 const successor = group('242.0.0.2', 'skg10')
 const none = new Set<string>()
 
-function knowing(wanted: WantedNamespace): KnownEntries {
-  const known = new KnownEntries(wantedEntries(plan([])))
-  known.advance(wanted, none)
+function knowing(desired: DesiredNamespace): KnownEntries {
+  const known = new KnownEntries(desiredEntries(plan([])))
+  known.advance(desired, none)
   return known
 }
 
@@ -54,9 +54,9 @@ test('from each plan to each other, the changes are those of a full comparison',
   for (const before of plans) {
     for (const after of plans) {
       const known = knowing(before)
-      const expected = changesBetween(wantedEntries(before), wantedEntries(after))
+      const expected = changesBetween(desiredEntries(before), desiredEntries(after))
       assert.deepEqual(known.advance(after, none), expected)
-      assert.deepEqual(known.entries, wantedEntries(after))
+      assert.deepEqual(known.entries, desiredEntries(after))
     }
   }
 })
@@ -65,7 +65,7 @@ test('a container keeps its route when an earlier one with its address goes', ()
   const known = knowing(plan([first]))
   known.advance(plan([first, successor]), none)
   assert.doesNotMatch(known.advance(plan([successor]), none).remove.ip.join(), /route/)
-  assert.deepEqual(known.entries, wantedEntries(plan([successor])))
+  assert.deepEqual(known.entries, desiredEntries(plan([successor])))
 })
 
 test('an unchanged group is not read', () => {
@@ -86,5 +86,5 @@ test('a deleted device takes only its own entries with it', () => {
   const other = group('242.0.0.3', 'skg10')
   const known = knowing(plan([first, other]))
   known.dropDevice('skg1')
-  assert.deepEqual(known.entries, wantedEntries(plan([other])))
+  assert.deepEqual(known.entries, desiredEntries(plan([other])))
 })

@@ -5,7 +5,7 @@ import { ContainerListeners } from '../../../../src/worker/dataplane/ports/liste
 import { listeningSockets } from '../../../../src/worker/dataplane/ports/listening-sockets.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-const leg = {
+const gatewayEndpoint = {
   device: 'skg1',
   sandbox: 'box',
   mac: '',
@@ -22,7 +22,7 @@ function setUp() {
   const listeners = new ContainerListeners(env, list, () => seen.changes++)
   const needsProxy = async (...sockets: readonly string[]) => {
     seen.listing = sockets.map((local) => `tcp LISTEN 0  511  ${local}  *:*\n`).join('')
-    const [found] = await listeners.ipv4Only([{ leg, ports: [{ protocol: 'tcp', port: 80 }] }])
+    const [found] = await listeners.ipv4Only([{ gatewayEndpoint, ports: [{ protocol: 'tcp', port: 80 }] }])
     return found?.ports.length === 1
   }
   return { env, seen, listeners, needsProxy }
@@ -61,8 +61,8 @@ test('UDP sockets are searched only in containers that have a published UDP port
     return withUdp ? [{ port: 'udp/53', address: '0.0.0.0' }] : []
   }
   const listeners = new ContainerListeners(new SimulatedEnv(), list, () => undefined)
-  await listeners.ipv4Only([{ leg, ports: [{ protocol: 'tcp', port: 53 }] }])
-  const udp = [{ leg, ports: [{ protocol: 'udp', port: 53 }] }] as const
+  await listeners.ipv4Only([{ gatewayEndpoint, ports: [{ protocol: 'tcp', port: 53 }] }])
+  const udp = [{ gatewayEndpoint, ports: [{ protocol: 'udp', port: 53 }] }] as const
   assert.deepEqual(await listeners.ipv4Only(udp), udp)
   assert.deepEqual(searches, [false, true])
 })

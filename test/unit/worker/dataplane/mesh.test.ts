@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
 import { planMesh, portsOf, type MeshInput } from '../../../../src/worker/dataplane/plan/mesh.js'
 import { claimKey, type HeldPorts } from '../../../../src/worker/dataplane/plan/published.js'
-import { allEntries, type WantedRule } from '../../../../src/worker/dataplane/plan/wanted.js'
+import { allEntries, type DesiredRule } from '../../../../src/worker/dataplane/plan/desired.js'
 import { localAddresses } from '../../../../src/worker/dataplane/ports/local-addresses.js'
 import type {
   DataPathEndpoint,
@@ -48,7 +48,7 @@ const task = (last: number, host: number, more: Partial<DataPathEndpoint> = {}):
   ...more,
 })
 
-const leg = (taskId: string): LocalEndpoint => ({
+const gatewayEndpoint = (taskId: string): LocalEndpoint => ({
   id: `${taskId}.gateway`,
   networkId: 'gateway',
   sandbox: taskId,
@@ -61,7 +61,7 @@ const leg = (taskId: string): LocalEndpoint => ({
 interface Cluster {
   readonly nodes: readonly DataPathNode[]
   readonly tasks: readonly DataPathEndpoint[]
-  readonly legs?: readonly LocalEndpoint[]
+  readonly gatewayEndpoints?: readonly LocalEndpoint[]
   readonly service?: DataPathService
   readonly silent?: readonly string[]
   readonly idleTimeouts?: boolean
@@ -71,7 +71,7 @@ interface Cluster {
 function inputOf({
   nodes,
   tasks,
-  legs = [],
+  gatewayEndpoints = [],
   service = web,
   silent = [],
   idleTimeouts = true,
@@ -93,7 +93,7 @@ function inputOf({
       ]),
     },
     networks: new Map(),
-    endpoints: legs,
+    endpoints: gatewayEndpoints,
     silent: new Set(silent),
     underlay: { address: '192.0.0.1', mtu: 1500 },
     ipv6: false,
@@ -105,7 +105,10 @@ const allHeld = (input: MeshInput): HeldPorts =>
   new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
 
 /** The rule that the kernel would use for a mark, and how many it compares before. */
-function follow(rules: readonly WantedRule[], mark: number): { table: number | undefined; compared: number } {
+function follow(
+  rules: readonly DesiredRule[],
+  mark: number,
+): { table: number | undefined; compared: number } {
   const sorted = rules.toSorted((a, b) => a.priority - b.priority)
   let compared = 0
   let from = 0
@@ -123,7 +126,10 @@ function follow(rules: readonly WantedRule[], mark: number): { table: number | u
 test('a reply finds its entry node among 10,000 in a few comparisons, other packets need one', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => node(index + 1))
   const { rules, routes } = allEntries(
-    planMesh(inputOf({ nodes, tasks: [task(5, 1)], legs: [leg('task5')] }), new Map()),
+    planMesh(
+      inputOf({ nodes, tasks: [task(5, 1)], gatewayEndpoints: [gatewayEndpoint('task5')] }),
+      new Map(),
+    ),
   )
   const tables = new Map(routes.map(({ table, via }) => [table, via]))
   let most = 0
@@ -153,9 +159,16 @@ test('a node without published containers has no routes for answers, and only pe
 
 test('one more container changes only its own groups of a plan', () => {
   const nodes = Array.from({ length: 1000 }, (_, index) => node(index + 1))
-  const input = inputOf({ nodes, tasks: [task(5, 1), task(6, 2)], legs: [leg('task5')] })
+  const input = inputOf({
+    nodes,
+    tasks: [task(5, 1), task(6, 2)],
+    gatewayEndpoints: [gatewayEndpoint('task5')],
+  })
   const before = new Set(planMesh(input, new Map()).groups)
-  const { groups = [] } = planMesh({ ...input, endpoints: [...input.endpoints, leg('task7')] }, new Map())
+  const { groups = [] } = planMesh(
+    { ...input, endpoints: [...input.endpoints, gatewayEndpoint('task7')] },
+    new Map(),
+  )
   const devices = groups
     .filter((group) => !before.has(group))
     .map(({ routes = [] }) => routes.map(({ device }) => device))
@@ -174,7 +187,9 @@ test('new connections go to containers that serve, on real nodes that answer', (
     // Its leg is not there yet.
     task(6, 1),
   ]
-  const [port] = portsOf(inputOf({ nodes, tasks, legs: [leg('task1')], silent: ['node4'] }))
+  const [port] = portsOf(
+    inputOf({ nodes, tasks, gatewayEndpoints: [gatewayEndpoint('task1')], silent: ['node4'] }),
+  )
   assert.deepEqual(port?.targets, ['242.0.0.2', '241.0.1.2'])
 })
 
@@ -233,7 +248,10 @@ test('a kernel without timeouts for single connections gets no such rules', () =
 })
 
 test('containers reach the outside before managers have sent tables', () => {
-  const input: MeshInput = { ...inputOf({ nodes: [], tasks: [], legs: [leg('task1')] }), tables: undefined }
+  const input: MeshInput = {
+    ...inputOf({ nodes: [], tasks: [], gatewayEndpoints: [gatewayEndpoint('task1')] }),
+    tables: undefined,
+  }
   const plan = planMesh(input, new Map())
   const { links, routes, nftables } = { ...plan, ...allEntries(plan) }
   assert.deepEqual(

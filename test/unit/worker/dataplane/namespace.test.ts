@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Namespace } from '../../../../src/worker/dataplane/apply/namespace.js'
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { nftChain } from '../../../../src/worker/dataplane/plan/nft.js'
-import type { WantedNamespace, WantedRoute } from '../../../../src/worker/dataplane/plan/wanted.js'
+import type { DesiredNamespace, DesiredRoute } from '../../../../src/worker/dataplane/plan/desired.js'
 import { silentLog } from '../../../../src/env/log.js'
 
 /** A kernel that has one device and accepts everything, or fails a command once. */
@@ -26,13 +26,13 @@ class FakePrograms implements Programs {
   }
 }
 
-const route = (last: number): WantedRoute => ({
+const route = (last: number): DesiredRoute => ({
   destination: `242.0.0.${last}/32`,
   family: 4,
   device: 'skg1',
 })
 
-const wanted = (routes: readonly WantedRoute[], target: number): WantedNamespace => ({
+const desired = (routes: readonly DesiredRoute[], target: number): DesiredNamespace => ({
   name: undefined,
   links: [],
   sysctls: {},
@@ -47,24 +47,24 @@ const wanted = (routes: readonly WantedRoute[], target: number): WantedNamespace
 const setUp = async () => {
   const programs = new FakePrograms()
   const namespace = new Namespace(undefined, programs, silentLog)
-  await namespace.apply(wanted([route(2)], 11))
+  await namespace.apply(desired([route(2)], 11))
   programs.take()
   return { programs, namespace }
 }
 
 test('a change of one rule loads that rule and reads nothing else', async () => {
   const { programs, namespace } = await setUp()
-  await namespace.apply(wanted([route(2)], 12))
+  await namespace.apply(desired([route(2)], 12))
   assert.deepEqual(programs.take(), [
     'nft -f -\nflush chain inet skep sk_svc-web\ntable inet skep {\nchain sk_svc-web {\ndnat ip to 10.0.2.12\n}\n}\n',
   ])
-  await namespace.apply(wanted([route(2)], 12))
+  await namespace.apply(desired([route(2)], 12))
   assert.deepEqual(programs.take(), [])
 })
 
 test('a new route is added before the rules that use it, and an old one is deleted after them', async () => {
   const { programs, namespace } = await setUp()
-  await namespace.apply(wanted([route(3)], 12))
+  await namespace.apply(desired([route(3)], 12))
   const order = programs
     .take()
     .flatMap((call) =>
@@ -77,7 +77,7 @@ test('a new route is added before the rules that use it, and an old one is delet
 test('after a failed command, the kernel is read and the change is tried again', async () => {
   const { programs, namespace } = await setUp()
   programs.failing = 'route del'
-  await namespace.apply(wanted([route(3)], 11))
+  await namespace.apply(desired([route(3)], 11))
   const calls = programs.take()
   assert.ok(calls.some((call) => call.includes('addr show')))
   assert.equal(calls.filter((call) => call.includes('route replace 242.0.0.3/32')).length, 2)
@@ -86,10 +86,10 @@ test('after a failed command, the kernel is read and the change is tried again',
 test('an entry of a device that does not exist is left out', async () => {
   const { programs, namespace } = await setUp()
   programs.failing = 'skg2'
-  await namespace.apply(wanted([route(2), { ...route(4), device: 'skg2' }], 11))
+  await namespace.apply(desired([route(2), { ...route(4), device: 'skg2' }], 11))
   assert.ok(namespace.lacks('skg2'))
   programs.take()
-  await namespace.apply(wanted([route(2), { ...route(4), device: 'skg2' }], 12))
+  await namespace.apply(desired([route(2), { ...route(4), device: 'skg2' }], 12))
   assert.ok(programs.take().every((call) => !call.includes('skg2')))
 })
 
@@ -97,29 +97,29 @@ test('only connections to an address that rules led to are forgotten', async () 
   const { programs, namespace } = await setUp()
   const forgotten = () => programs.take().flatMap((call) => /^conntrack .* (\S+)$/.exec(call)?.[1] ?? [])
   await namespace.apply({
-    ...wanted([route(2), route(3), route(4)], 11),
+    ...desired([route(2), route(3), route(4)], 11),
     targets: ['242.0.0.3', '242.0.0.4'],
   })
-  await namespace.apply(wanted([route(2), route(3), route(4)], 11))
+  await namespace.apply(desired([route(2), route(3), route(4)], 11))
   assert.deepEqual(forgotten(), [])
-  await namespace.apply(wanted([route(4)], 11))
+  await namespace.apply(desired([route(4)], 11))
   assert.deepEqual(forgotten(), ['242.0.0.3'])
   // The next container has the address before the change that follows the deletion.
   namespace.dropDevice('skg1', ['242.0.0.4'])
-  await namespace.apply(wanted([{ ...route(4), device: 'skg2' }], 11))
+  await namespace.apply(desired([{ ...route(4), device: 'skg2' }], 11))
   assert.deepEqual(forgotten(), ['242.0.0.4'])
 })
 
 test('the entries of a deleted device need no commands', async () => {
   const { programs, namespace } = await setUp()
   namespace.dropDevice('skg1', ['242.0.0.2'])
-  await namespace.apply(wanted([], 11))
+  await namespace.apply(desired([], 11))
   assert.deepEqual(programs.take(), [])
 })
 
 test('an unchanged group gets its entries when its device appears', async () => {
   const { programs, namespace } = await setUp()
-  const plan = { ...wanted([], 11), groups: [{ routes: [{ ...route(4), device: 'skg2' }] }] }
+  const plan = { ...desired([], 11), groups: [{ routes: [{ ...route(4), device: 'skg2' }] }] }
   await namespace.repair(plan)
   programs.take()
   namespace.expect('skg2')
@@ -140,15 +140,15 @@ test('a peer that bridge refuses fails alone', async () => {
     },
   }
   const namespace = new Namespace(undefined, programs, silentLog)
-  await namespace.apply(wanted([], 11))
+  await namespace.apply(desired([], 11))
   const forwarding = [2, 3, 4].map((last) => ({
     device: 'skg1',
     mac: `02:53:00:00:00:0${last}`,
     destination: `10.77.0.${last}`,
   }))
-  await namespace.apply({ ...wanted([], 11), forwarding })
+  await namespace.apply({ ...desired([], 11), forwarding })
   assert.deepEqual([...added], ['10.77.0.2', '10.77.0.4'])
   assert.deepEqual(namespace.refused, ['cannot add the way to another node: bridge: Invalid argument'])
-  await namespace.repair(wanted([], 11))
+  await namespace.repair(desired([], 11))
   assert.deepEqual(namespace.refused, [])
 })

@@ -54,9 +54,9 @@ function chain(changed: Partial<OverlayInput>): readonly string[] {
 }
 
 test('a network connects a container here and one on another node', () => {
-  const { nftables, sysctls, ...wanted } = planOverlay(input)
+  const { nftables, sysctls, ...desired } = planOverlay(input)
   assert.equal(sysctls['net.ipv4.ip_forward'], '1')
-  assert.deepEqual(wanted, {
+  assert.deepEqual(desired, {
     name: 'sk-abcdefghijkl',
     links: [
       { kind: 'bridge', name: 'gw0' },
@@ -167,12 +167,12 @@ test('silent peers are targets only when there is no other', () => {
 })
 
 test('simulated containers get neither connections nor routes', () => {
-  const wanted = {
+  const desired = {
     endpoints: byId(endpoint(2, 12)),
     nodes: byId(node(1), { ...node(2), simulated: true as const }),
   }
-  assert.deepEqual(chain(wanted), [])
-  const { forwarding, routes } = planOverlay({ ...input, ...wanted })
+  assert.deepEqual(chain(desired), [])
+  const { forwarding, routes } = planOverlay({ ...input, ...desired })
   assert.deepEqual(forwarding, [])
   assert.ok(routes.every(({ device }) => device !== 'vx0'))
 })
@@ -216,9 +216,9 @@ test('an encrypted network travels through the tunnel, in smaller packets', () =
 })
 
 test('a host without IPv6 gets no IPv6 entry', () => {
-  const wanted = planOverlay({ ...input, ipv6: false })
-  assert.doesNotMatch(JSON.stringify({ ...wanted, nftables: '' }), /fd00|fd73|ipv6/)
-  assert.doesNotMatch(wanted.nftables, /fd00/)
+  const desired = planOverlay({ ...input, ipv6: false })
+  assert.doesNotMatch(JSON.stringify({ ...desired, nftables: '' }), /fd00|fd73|ipv6/)
+  assert.doesNotMatch(desired.nftables, /fd00/)
 })
 
 test('a service can shorten the idle timeout of its connections', () => {

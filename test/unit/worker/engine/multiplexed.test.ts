@@ -30,19 +30,19 @@ describe('streams of the engine', () => {
   it('are split into frames wherever the data is cut', async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = seededRandom(seed)
-      const wanted = Array.from({ length: 20 }, (_, index) => ({
+      const desired = Array.from({ length: 20 }, (_, index) => ({
         stream: 1 + (index % 2),
         data: 'x'.repeat(Math.floor(random() * 60)),
       }))
       const bytes = Buffer.concat([
-        ...wanted.map(({ stream, data }) => frame(stream, data)),
+        ...desired.map(({ stream, data }) => frame(stream, data)),
         Buffer.from([1, 0, 0]),
       ])
       const read = (await collect(readFrames(chunked(bytes, random)))).flat().map(({ stream, data }) => ({
         stream,
         data: data.toString(),
       }))
-      assert.deepEqual(read, wanted, `seed ${seed}`)
+      assert.deepEqual(read, desired, `seed ${seed}`)
     }
   })
 

@@ -71,13 +71,13 @@ function open() {
   const engine = new SimulatedEngine(env, world)
   const call = async (line: string, body?: unknown) => {
     const [method, path = ''] = line.split(' ')
-    const answer = engine.call({
+    const response = engine.call({
       method: method as EngineRequest['method'],
       path,
       ...(body !== undefined && { body }),
     })
     await env.advanceAsync(60_000)
-    const { status, body: text } = await answer
+    const { status, body: text } = await response
     return { status, text: text.toString('utf8') }
   }
   return call

@@ -45,7 +45,7 @@ class FakeHost implements EngineHost {
   answers(): Promise<boolean> {
     return Promise.resolve(this.alive !== undefined)
   }
-  lastWords(): string {
+  logTail(): string {
     return 'no space left'
   }
   close(): void {

@@ -6,10 +6,10 @@ import { test, type TestContext } from 'node:test'
 import { startingEngine } from '../../../../src/worker/engine/starting.js'
 
 /** Puts a `systemctl` into PATH that answers `answer` for `unit`, and that all other units are inactive. */
-function fakeSystemctl(t: TestContext, unit: string, answer: string): void {
+function fakeSystemctl(t: TestContext, unit: string, response: string): void {
   const dir = mkdtempSync(join(tmpdir(), 'skep-systemctl-'))
   const path = join(dir, 'systemctl')
-  writeFileSync(path, `#!/bin/sh\n[ "$3" = ${unit} ] && echo "${answer}" || echo ActiveState=inactive\n`)
+  writeFileSync(path, `#!/bin/sh\n[ "$3" = ${unit} ] && echo "${response}" || echo ActiveState=inactive\n`)
   chmodSync(path, 0o755)
   const before = process.env['PATH']
   process.env['PATH'] = `${dir}:${before ?? ''}`

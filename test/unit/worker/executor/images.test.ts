@@ -18,8 +18,8 @@ class FakeApi {
   /** What a pull with this login fails with. */
   readonly answer: (login: string | undefined) => string | undefined
 
-  constructor(answer: FakeApi['answer']) {
-    this.answer = answer
+  constructor(response: FakeApi['answer']) {
+    this.answer = response
   }
 
   hasImage(): Promise<boolean> {

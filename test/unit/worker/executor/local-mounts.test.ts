@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { execFileSync } from 'node:child_process'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
-import type { VolumeInspect } from '../../../../src/worker/engine/answers.js'
+import type { VolumeInspect } from '../../../../src/worker/engine/responses.js'
 import { fileSystemOf, findLocalMounts } from '../../../../src/worker/executor/dockerd/local-mounts.js'
 import { keepsLocalData } from '../../../../src/model/local-volumes.js'
 

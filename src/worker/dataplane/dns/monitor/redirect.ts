@@ -1,4 +1,4 @@
-import { legGateway, resolverAddress } from '../../addresses.js'
+import { gatewayAddress, resolverAddress } from '../../addresses.js'
 import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { DnsTransport } from '../protocol.js'
 import { commands, statements } from './nftables.js'
@@ -31,18 +31,20 @@ export function redirectRules(
   hasEngineResolver: boolean,
 ): readonly NetlinkRequest[] {
   const { ipSaddrIsNot, ipDaddr, dport, ctOriginalZoneSet, dnatTo } = statements
-  const rules = (hasEngineResolver ? [resolverAddress] : [resolverAddress, legGateway]).flatMap((address) => {
-    const query = (transport: DnsTransport) => [
-      ...ipSaddrIsNot(forwarderAddress),
-      ...ipDaddr(address),
-      ...dport(transport, dnsPort),
-    ]
-    return [
-      commands.addRule(table, 'sk_zone', query('udp'), ctOriginalZoneSet(ports.udp)),
-      commands.addRule(table, 'sk_redirect', query('udp'), dnatTo(resolverAddress, ports.udp)),
-      commands.addRule(table, 'sk_redirect', query('tcp'), dnatTo(resolverAddress, ports.tcp)),
-    ]
-  })
+  const rules = (hasEngineResolver ? [resolverAddress] : [resolverAddress, gatewayAddress]).flatMap(
+    (address) => {
+      const query = (transport: DnsTransport) => [
+        ...ipSaddrIsNot(forwarderAddress),
+        ...ipDaddr(address),
+        ...dport(transport, dnsPort),
+      ]
+      return [
+        commands.addRule(table, 'sk_zone', query('udp'), ctOriginalZoneSet(ports.udp)),
+        commands.addRule(table, 'sk_redirect', query('udp'), dnatTo(resolverAddress, ports.udp)),
+        commands.addRule(table, 'sk_redirect', query('tcp'), dnatTo(resolverAddress, ports.tcp)),
+      ]
+    },
+  )
   return [
     commands.addTable(table),
     commands.flushTable(table),

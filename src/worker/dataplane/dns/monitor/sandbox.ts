@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import type { Env } from '../../../../env/env.js'
 import { errorText } from '../../../../model/errors.js'
 import { resolverAddress } from '../../addresses.js'
-import { Merging } from '../../merging.js'
+import { Coalescer } from '../../coalescer.js'
 import type { Libc } from '../../netlink/libc.js'
 import type { NetlinkRequest } from '../../netlink/messages.js'
 import type { Channel } from '../channel.js'
@@ -39,7 +39,7 @@ export class ServedSandbox {
   problem: string | undefined
   readonly path: string
   readonly #tools: SandboxTools
-  readonly #work = new Merging(() => this.#reconcile())
+  readonly #work = new Coalescer(() => this.#reconcile())
   /** Inode of the namespace that has the sockets. */
   #served: number | undefined
   /** Undefined once the namespace has appeared. */

@@ -5,7 +5,15 @@ import { familiarReference } from '../images.js'
 import type { SimContainer } from '../container.js'
 import { simLogs } from '../logs.js'
 import { signalName, type SimWorld } from '../world.js'
-import { flag, json, jsonLine, noContent, notModified, type SimAnswer, type SimRequest } from './answer.js'
+import {
+  flag,
+  json,
+  jsonLine,
+  noContent,
+  notModified,
+  type SimResponse,
+  type SimRequest,
+} from './response.js'
 import { containerInspect, containerSummary } from './container-views.js'
 import { readCreateBody } from './create-body.js'
 import { EngineFilters, nameMatches } from './filters.js'
@@ -35,7 +43,7 @@ export function mustFind(world: SimWorld, id: string): SimContainer {
 }
 
 /** `GET /containers/json` */
-export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, listFilters)
   // To an engine outside a swarm no container is a task.
   if (filters.flag('is-task') === true) return json([])
@@ -86,10 +94,10 @@ function matchesPorts(filters: EngineFilters, { publishedPorts }: SimContainer):
 }
 
 /** @param range `80`, `80/udp` or `8000-8080/tcp`. */
-function isInRange(range: string, port: number, wanted: string): boolean {
+function isInRange(range: string, port: number, desired: string): boolean {
   const [ports = '', protocol = 'tcp'] = range.split('/')
   const [first, last = first] = ports.split('-').map(Number)
-  return protocol === wanted && first !== undefined && last !== undefined && first <= port && port <= last
+  return protocol === desired && first !== undefined && last !== undefined && first <= port && port <= last
 }
 
 function isMadeFrom({ make }: SimContainer, image: string): boolean {
@@ -100,7 +108,7 @@ function isMadeFrom({ make }: SimContainer, image: string): boolean {
 }
 
 /** `POST /containers/create` */
-export function create(world: SimWorld, { query, body }: SimRequest): SimAnswer {
+export function create(world: SimWorld, { query, body }: SimRequest): SimResponse {
   const config = readCreateBody(body)
   const name = query.get('name') ?? ''
   if (name !== '' && !/^\/?[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name)) {
@@ -113,7 +121,7 @@ export function create(world: SimWorld, { query, body }: SimRequest): SimAnswer 
   return json({ Id: container.id, Warnings: [] }, 201)
 }
 
-export async function start(world: SimWorld, { params }: SimRequest): Promise<SimAnswer> {
+export async function start(world: SimWorld, { params }: SimRequest): Promise<SimResponse> {
   const container = mustFind(world, params['id'] ?? '')
   if (container.state === 'running') return notModified
   checkNetworks(world, container)
@@ -127,14 +135,14 @@ function checkNetworks({ networks }: SimWorld, { make }: SimContainer): void {
   if (missing !== undefined) throw new SwarmError('NotFound', `network ${missing} not found`)
 }
 
-export async function stop(world: SimWorld, { params, query }: SimRequest): Promise<SimAnswer> {
+export async function stop(world: SimWorld, { params, query }: SimRequest): Promise<SimResponse> {
   const container = mustFind(world, params['id'] ?? '')
   if (container.state !== 'running') return notModified
   await container.stop(timeoutOf(query))
   return noContent
 }
 
-export async function restart(world: SimWorld, { params, query }: SimRequest): Promise<SimAnswer> {
+export async function restart(world: SimWorld, { params, query }: SimRequest): Promise<SimResponse> {
   const container = mustFind(world, params['id'] ?? '')
   await container.stop(timeoutOf(query))
   await container.start()
@@ -146,7 +154,7 @@ function timeoutOf(query: URLSearchParams): number | undefined {
   return text === null || text === '' || !Number.isInteger(Number(text)) ? undefined : Number(text)
 }
 
-export function kill(world: SimWorld, { params, query }: SimRequest): SimAnswer {
+export function kill(world: SimWorld, { params, query }: SimRequest): SimResponse {
   const id = params['id'] ?? ''
   const container = mustFind(world, id)
   if (container.state !== 'running') {
@@ -160,18 +168,18 @@ export function kill(world: SimWorld, { params, query }: SimRequest): SimAnswer 
   return noContent
 }
 
-export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswer {
+export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
   const container = mustFind(world, params['id'] ?? '')
   world.remove(container, { force: flag(query, 'force'), volumes: flag(query, 'v') })
   return noContent
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
+export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   return json(containerInspect(world, mustFind(world, params['id'] ?? '')))
 }
 
 /** `POST /containers/{id}/wait`: the head goes out at once, so that clients know that the wait has begun. */
-export function wait(world: SimWorld, { params, query, signal }: SimRequest): SimAnswer {
+export function wait(world: SimWorld, { params, query, signal }: SimRequest): SimResponse {
   const container = mustFind(world, params['id'] ?? '')
   const condition = query.get('condition') ?? ''
   const runsBefore = container.runs.length - (container.state === 'running' ? 1 : 0)
@@ -208,7 +216,7 @@ export function wait(world: SimWorld, { params, query, signal }: SimRequest): Si
 }
 
 /** `GET /containers/{id}/logs` */
-export function logs(world: SimWorld, { params, query, signal }: SimRequest): SimAnswer {
+export function logs(world: SimWorld, { params, query, signal }: SimRequest): SimResponse {
   const container = mustFind(world, params['id'] ?? '')
   const stdout = flag(query, 'stdout')
   const stderr = flag(query, 'stderr')
@@ -272,7 +280,7 @@ export function timestampMs(text: string): number | undefined {
 }
 
 /** `POST /containers/prune` */
-export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world

@@ -1,11 +1,11 @@
 import { SwarmError } from '../../../../model/errors.js'
-import { connectBodyShape } from '../../answers.js'
+import { connectBodyShape } from '../../responses.js'
 import type { SimWorld } from '../world.js'
-import { noContent, type SimAnswer, type SimRequest } from './answer.js'
+import { noContent, type SimResponse, type SimRequest } from './response.js'
 import { mustFind } from './containers.js'
 
 /** `POST /networks/{id}/connect` */
-export function connect(world: SimWorld, request: SimRequest): SimAnswer {
+export function connect(world: SimWorld, request: SimRequest): SimResponse {
   const { container, name, endpoints, settings } = read(world, request)
   if (!endpoints.has(name)) container.setEndpoints(Object.fromEntries(endpoints.set(name, settings)))
   else if (container.state === 'running')
@@ -17,7 +17,7 @@ export function connect(world: SimWorld, request: SimRequest): SimAnswer {
 }
 
 /** `POST /networks/{id}/disconnect` */
-export function disconnect(world: SimWorld, request: SimRequest): SimAnswer {
+export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
   const { container, ref, name, endpoints } = read(world, request)
   if (!endpoints.delete(name) && !endpoints.delete(ref))
     throw new SwarmError('Unknown', `container ${container.id} is not connected to the network ${name}`)
@@ -27,8 +27,8 @@ export function disconnect(world: SimWorld, request: SimRequest): SimAnswer {
 
 /** As in Docker, the networks of a stopped container need not exist. */
 function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
-  if (!connectBodyShape.fits(body))
-    throw new SwarmError('InvalidArgument', `invalid request${connectBodyShape.misfit(body)}`)
+  if (!connectBodyShape.validate(body))
+    throw new SwarmError('InvalidArgument', `invalid request${connectBodyShape.errors(body)}`)
   const container = mustFind(world, body.Container)
   const network = world.networks.find(ref)
   if (network === undefined && container.state === 'running')

@@ -1,7 +1,7 @@
 import { parseDurationMs } from '../../../../model/duration.js'
 import { errorText, SwarmError } from '../../../../model/errors.js'
 import { parseTime } from '../../../../model/time.js'
-import { record } from './answer.js'
+import { record } from './response.js'
 
 const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
@@ -49,9 +49,9 @@ export class EngineFilters {
 
   /** Labels, as `k` or `k=v`: all of `label` must match, and not all of `label!`. */
   labels(labels: Readonly<Record<string, string>>): boolean {
-    const matches = (wanted: string) => {
-      const at = wanted.indexOf('=')
-      return at < 0 ? Object.hasOwn(labels, wanted) : labels[wanted.slice(0, at)] === wanted.slice(at + 1)
+    const matches = (desired: string) => {
+      const at = desired.indexOf('=')
+      return at < 0 ? Object.hasOwn(labels, desired) : labels[desired.slice(0, at)] === desired.slice(at + 1)
     }
     const unwanted = this.values('label!')
     return this.values('label').every(matches) && (unwanted.length === 0 || !unwanted.every(matches))
@@ -83,11 +83,11 @@ export class EngineFilters {
 }
 
 /** A filter value of a name: a regular expression, or a part where it is none. */
-export function nameMatches(name: string, wanted: string): boolean {
+export function nameMatches(name: string, desired: string): boolean {
   try {
-    return new RegExp(wanted).test(name)
+    return new RegExp(desired).test(name)
   } catch {
     // Searches for the plain text if it is not a regular expression.
-    return name.includes(wanted)
+    return name.includes(desired)
   }
 }

@@ -6,7 +6,7 @@ import { SwarmError } from '../../../../model/errors.js'
 import { Shape } from '../../../../model/shape.js'
 import { readTar, tarFile, writeTar } from '../../tar.js'
 import type { SimWorld } from '../world.js'
-import { failure, json, type SimAnswer } from './answer.js'
+import { failure, json, type SimResponse } from './response.js'
 
 const manifestShape = new Shape(
   Type.Tuple([Type.Object({ Config: Type.String(), RepoTags: Type.Array(Type.String()) })]),
@@ -22,13 +22,13 @@ export function answerArchiveCall(
   world: SimWorld,
   path: string,
   archive: Readable | undefined,
-): Promise<SimAnswer> | undefined {
+): Promise<SimResponse> | undefined {
   if (path.startsWith('/images/load') && archive !== undefined) return load(world, archive).catch(failure)
   const [, name] = /^\/images\/(.+)\/get$/.exec(path) ?? []
   return name === undefined ? undefined : Promise.resolve(save(world, name))
 }
 
-function save(world: SimWorld, name: string): SimAnswer {
+function save(world: SimWorld, name: string): SimResponse {
   const image = world.images.find(name)
   if (image === undefined) return json({ message: `No such image: ${name}` }, 404)
   const layer = `the layer of ${image.id}`
@@ -40,7 +40,7 @@ function save(world: SimWorld, name: string): SimAnswer {
   return { status: 200, contentType: 'application/x-tar', stream: writeTar(files) }
 }
 
-async function load(world: SimWorld, archive: Readable): Promise<SimAnswer> {
+async function load(world: SimWorld, archive: Readable): Promise<SimResponse> {
   const files = new Map<string, string>()
   for await (const { name, size, content } of readTar(archive)) {
     // A real image could fill the memory.
@@ -48,10 +48,10 @@ async function load(world: SimWorld, archive: Readable): Promise<SimAnswer> {
     files.set(name, await text(Readable.from(content)))
   }
   const manifest: unknown = JSON.parse(files.get('manifest.json') ?? 'null')
-  if (!manifestShape.fits(manifest)) throw realImage()
+  if (!manifestShape.validate(manifest)) throw realImage()
   const [{ Config, RepoTags }] = manifest
   const config: unknown = JSON.parse(files.get(Config) ?? 'null')
-  if (!configShape.fits(config)) throw realImage()
+  if (!configShape.validate(config)) throw realImage()
   const { images, env } = world
   const image = images.find(config.simulatedId) ?? {
     id: config.simulatedId,

@@ -2,7 +2,7 @@ import { SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/time.js'
 import { familiarReference, simDigest, simImageSizeBytes, type SimImage } from '../images.js'
 import type { SimWorld } from '../world.js'
-import { flag, json, jsonLine, type SimAnswer, type SimRequest } from './answer.js'
+import { flag, json, jsonLine, type SimResponse, type SimRequest } from './response.js'
 import { EngineFilters } from './filters.js'
 
 function mustFind(world: SimWorld, name: string): SimImage {
@@ -12,14 +12,16 @@ function mustFind(world: SimWorld, name: string): SimImage {
 }
 
 /** `GET /images/json` */
-export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['before', 'dangling', 'label', 'reference', 'since'])
   const images = world.images
     .list()
     .filter(({ tags }) => filters.flag('dangling') !== true || tags.length === 0)
     // Simulated images have no labels.
     .filter(() => filters.labels({}))
-    .filter(({ tags }) => filters.any('reference', (wanted) => tags.some((tag) => matchesName(tag, wanted))))
+    .filter(({ tags }) =>
+      filters.any('reference', (desired) => tags.some((tag) => matchesName(tag, desired))),
+    )
   return json(
     images.map((image) => ({
       Id: image.id,
@@ -36,8 +38,8 @@ export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
   )
 }
 
-function matchesName(tag: string, wanted: string): boolean {
-  const pattern = wanted
+function matchesName(tag: string, desired: string): boolean {
+  const pattern = desired
     .replace(/[.+^${}()|[\]\\]/g, '\\$&')
     .replaceAll('*', '[^/]*')
     .replaceAll('?', '[^/]')
@@ -45,7 +47,7 @@ function matchesName(tag: string, wanted: string): boolean {
 }
 
 /** `GET /images/{name}/json` */
-export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
+export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   const image = mustFind(world, params['name'] ?? '')
   return json({
     Id: image.id,
@@ -68,7 +70,7 @@ export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
 }
 
 /** `POST /images/create`: a pull, with the progress lines that clients read. */
-export function pull(world: SimWorld, { query, signal }: SimRequest): SimAnswer {
+export function pull(world: SimWorld, { query, signal }: SimRequest): SimResponse {
   const from = query.get('fromImage') ?? ''
   if (from === '') throw new SwarmError('Unimplemented', 'the simulated engine cannot import images')
   const tag = query.get('tag') ?? ''
@@ -85,14 +87,14 @@ export function pull(world: SimWorld, { query, signal }: SimRequest): SimAnswer 
 }
 
 /** `POST /images/{name}/tag` */
-export function tag(world: SimWorld, { params, query }: SimRequest): SimAnswer {
+export function tag(world: SimWorld, { params, query }: SimRequest): SimResponse {
   const image = mustFind(world, params['name'] ?? '')
   world.images.tag(image, `${query.get('repo') ?? ''}:${query.get('tag') || 'latest'}`)
   return { status: 201 }
 }
 
 /** `DELETE /images/{name}` */
-export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswer {
+export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
   const name = params['name'] ?? ''
   const image = mustFind(world, name)
   const [user] = world.usersOfImage(image.id)
@@ -107,7 +109,7 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswe
 }
 
 /** `POST /images/prune` */
-export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['dangling', 'label', 'label!', 'until'])
   const all = filters.flag('dangling') === false
   const untilMs = filters.untilMs(world.env.nowMs())
@@ -120,7 +122,7 @@ export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
 }
 
 /** `GET /distribution/{name}/json`: every tag exists, with the digest that a pull gives. */
-export function distribution(_world: SimWorld, { params }: SimRequest): SimAnswer {
+export function distribution(_world: SimWorld, { params }: SimRequest): SimResponse {
   const reference = familiarReference(params['name'] ?? '')
   return json({
     Descriptor: {

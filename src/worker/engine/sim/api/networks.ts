@@ -2,7 +2,7 @@ import { SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/time.js'
 import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
-import { json, noContent, record, stringRecord, type SimAnswer, type SimRequest } from './answer.js'
+import { json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
 import { memberOf } from './endpoint-views.js'
 import { EngineFilters, nameMatches } from './filters.js'
 
@@ -40,7 +40,7 @@ function mustFind(world: SimWorld, text: string): SimNetwork {
   return network
 }
 
-export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['dangling', 'driver', 'id', 'label', 'name', 'scope', 'type'])
   const dangling = filters.flag('dangling')
   const networks = world.networks
@@ -58,7 +58,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
   return json(networks.map((network) => view(network, {})))
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
+export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   const network = mustFind(world, params['id'] ?? '')
   const containers = Object.fromEntries(
     users(world, network).map((container) => [container.id, memberOf(network, container)]),
@@ -66,7 +66,7 @@ export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
   return json(view(network, containers))
 }
 
-export function create(world: SimWorld, { body }: SimRequest): SimAnswer {
+export function create(world: SimWorld, { body }: SimRequest): SimResponse {
   const { Name, Driver, Internal, Attachable, Labels, Options, IPAM } = record(body)
   if (typeof Name !== 'string' || Name === '') {
     throw new SwarmError('InvalidArgument', 'invalid network name: name is empty')
@@ -89,7 +89,7 @@ export function create(world: SimWorld, { body }: SimRequest): SimAnswer {
   return json({ Id: network.id, Warning: '' }, 201)
 }
 
-export function remove(world: SimWorld, { params }: SimRequest): SimAnswer {
+export function remove(world: SimWorld, { params }: SimRequest): SimResponse {
   const network = mustFind(world, params['id'] ?? '')
   const active = users(world, network)
   if (!network.builtin && active.length > 0) {
@@ -102,7 +102,7 @@ export function remove(world: SimWorld, { params }: SimRequest): SimAnswer {
   return noContent
 }
 
-export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['label', 'label!', 'until'])
   const untilMs = filters.untilMs(world.env.nowMs())
   const gone = world.networks

@@ -1,6 +1,6 @@
 import { SwarmError } from '../../../../model/errors.js'
 import type { SimWorld } from '../world.js'
-import { failure, json, type SimAnswer, type SimRequest } from './answer.js'
+import { failure, json, type SimResponse, type SimRequest } from './response.js'
 import * as containers from './containers.js'
 import * as endpoints from './endpoints.js'
 import * as images from './images.js'
@@ -8,7 +8,7 @@ import * as networks from './networks.js'
 import * as system from './system.js'
 import * as volumes from './volumes.js'
 
-type Handler = (world: SimWorld, request: SimRequest) => SimAnswer | Promise<SimAnswer>
+type Handler = (world: SimWorld, request: SimRequest) => SimResponse | Promise<SimResponse>
 
 interface Route {
   readonly method: string
@@ -115,9 +115,9 @@ export async function answer(
   method: string,
   path: string,
   request: Omit<SimRequest, 'params' | 'method'>,
-): Promise<SimAnswer> {
-  for (const { method: wanted, pattern, handle } of routes) {
-    const match = wanted === method || new RegExp(`^${wanted}$`).test(method) ? pattern.exec(path) : null
+): Promise<SimResponse> {
+  for (const { method: desired, pattern, handle } of routes) {
+    const match = desired === method || new RegExp(`^${desired}$`).test(method) ? pattern.exec(path) : null
     if (match === null) continue
     try {
       const params = Object.fromEntries(

@@ -2,7 +2,7 @@ import { formatTime } from '../../../../model/time.js'
 import type { EngineEvent } from '../../types.js'
 import { simImageSizeBytes } from '../images.js'
 import { simEngineVersion, type SimWorld } from '../world.js'
-import { json, jsonLine, text, type SimAnswer, type SimRequest } from './answer.js'
+import { json, jsonLine, text, type SimResponse, type SimRequest } from './response.js'
 import { containerSummary } from './container-views.js'
 import { timestampMs } from './containers.js'
 import { EngineFilters } from './filters.js'
@@ -12,11 +12,11 @@ import * as volumes from './volumes.js'
 export const simApiVersion = '1.51'
 export const simMinApiVersion = '1.24'
 
-export function ping(): SimAnswer {
+export function ping(): SimResponse {
   return text('OK')
 }
 
-export function version(): SimAnswer {
+export function version(): SimResponse {
   return json({
     Platform: { Name: 'Skep simulated engine' },
     Components: [
@@ -38,7 +38,7 @@ export function version(): SimAnswer {
   })
 }
 
-export function info(world: SimWorld): SimAnswer {
+export function info(world: SimWorld): SimResponse {
   const containers = world.containers()
   const running = containers.filter(({ state }) => state === 'running').length
   const { hostname, cpus, memoryBytes, labels = [] } = world.options
@@ -128,7 +128,7 @@ const objectKeys = [
 ]
 
 /** `GET /events`: the kept ones from `since` on, then the new ones until `until` or forever. */
-export function events(world: SimWorld, { query, signal }: SimRequest): SimAnswer {
+export function events(world: SimWorld, { query, signal }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
   const sinceMs = timestampMs(query.get('since') ?? '')
   const untilMs = timestampMs(query.get('until') ?? '')
@@ -181,8 +181,8 @@ function withLegacyMembers(event: EngineEvent): object {
 
 function matches(filters: EngineFilters, event: EngineEvent): boolean {
   const { Type, Action, Actor } = event
-  const isActor = (type: string) => (wanted: string) =>
-    Type === type && (Actor.ID.startsWith(wanted) || Actor.Attributes['name'] === wanted)
+  const isActor = (type: string) => (desired: string) =>
+    Type === type && (Actor.ID.startsWith(desired) || Actor.Attributes['name'] === desired)
   return (
     filters.any('type', (type) => Type === type) &&
     filters.any('event', (action) => Action === action || Action.split(':')[0] === action) &&
@@ -193,8 +193,8 @@ function matches(filters: EngineFilters, event: EngineEvent): boolean {
 }
 
 /** `GET /system/df` */
-export function diskUsage(world: SimWorld, request: SimRequest): SimAnswer {
-  const read = ({ body }: SimAnswer): unknown => JSON.parse(body?.toString('utf8') ?? 'null')
+export function diskUsage(world: SimWorld, request: SimRequest): SimResponse {
+  const read = ({ body }: SimResponse): unknown => JSON.parse(body?.toString('utf8') ?? 'null')
   const plain = { ...request, query: new URLSearchParams() }
   const nowMs = world.env.nowMs()
   const volumeList = read(volumes.list(world, plain)) as { Volumes: { Name: string }[] }

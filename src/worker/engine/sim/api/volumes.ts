@@ -2,7 +2,7 @@ import { SwarmError } from '../../../../model/errors.js'
 import { formatTime } from '../../../../model/time.js'
 import type { SimVolume } from '../volumes.js'
 import type { SimWorld } from '../world.js'
-import { flag, json, noContent, record, stringRecord, type SimAnswer, type SimRequest } from './answer.js'
+import { flag, json, noContent, record, stringRecord, type SimResponse, type SimRequest } from './response.js'
 import { volumeMountpoint } from './container-views.js'
 import { EngineFilters } from './filters.js'
 
@@ -24,7 +24,7 @@ function mustFind(world: SimWorld, name: string): SimVolume {
   return volume
 }
 
-export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['dangling', 'driver', 'label', 'name'])
   const dangling = filters.flag('dangling')
   const volumes = world.volumes
@@ -39,7 +39,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimAnswer {
   return json({ Volumes: volumes.map(view), Warnings: null })
 }
 
-export function create(world: SimWorld, { body }: SimRequest): SimAnswer {
+export function create(world: SimWorld, { body }: SimRequest): SimResponse {
   const { Name, Driver, Labels, DriverOpts } = record(body)
   const volume = world.volumes.ensure(typeof Name === 'string' ? Name : '', {
     driver: typeof Driver === 'string' ? Driver : undefined,
@@ -49,11 +49,11 @@ export function create(world: SimWorld, { body }: SimRequest): SimAnswer {
   return json(view(volume), 201)
 }
 
-export function inspect(world: SimWorld, { params }: SimRequest): SimAnswer {
+export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   return json(view(mustFind(world, params['name'] ?? '')))
 }
 
-export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswer {
+export function remove(world: SimWorld, { params, query }: SimRequest): SimResponse {
   const name = params['name'] ?? ''
   const volume = world.volumes.get(name)
   if (volume === undefined) {
@@ -68,7 +68,7 @@ export function remove(world: SimWorld, { params, query }: SimRequest): SimAnswe
   return noContent
 }
 
-export function prune(world: SimWorld, { query }: SimRequest): SimAnswer {
+export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, ['all', 'label', 'label!'])
   const all = filters.flag('all') === true
   const gone = world.volumes

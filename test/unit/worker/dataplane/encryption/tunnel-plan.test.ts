@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 import { withTunnel } from '../../../../../src/worker/dataplane/encryption/tunnel-plan.js'
-import type { WantedNamespace } from '../../../../../src/worker/dataplane/plan/wanted.js'
+import type { DesiredNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import { needs } from '../../../../lib/needs.js'
 
-const host: WantedNamespace = {
+const host: DesiredNamespace = {
   name: undefined,
   links: [],
   sysctls: { 'net.ipv4.ip_forward': '1' },

@@ -4,7 +4,7 @@ import { ProgramError, type Programs } from '../../../../../src/worker/dataplane
 import { keyPairOf } from '../../../../../src/worker/dataplane/encryption/keys.js'
 import { periodMs, preferredSlot } from '../../../../../src/worker/dataplane/encryption/slots.js'
 import { Tunnel, type TunnelInput } from '../../../../../src/worker/dataplane/encryption/tunnel.js'
-import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/wanted.js'
+import { emptyNamespace } from '../../../../../src/worker/dataplane/plan/desired.js'
 import type { NetworkTables } from '../../../../../src/model/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'

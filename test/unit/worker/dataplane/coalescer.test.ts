@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Merging } from '../../../../src/worker/dataplane/merging.js'
+import { Coalescer } from '../../../../src/worker/dataplane/coalescer.js'
 import { settle } from '../../../lib/simulated-env.js'
 
 test('calls during a run share the next one', async () => {
   const ends: (() => void)[] = []
-  const merging = new Merging(async () => {
+  const coalescer = new Coalescer(async () => {
     const run = ends.length + 1
     await new Promise<void>((resolve) => ends.push(resolve))
     return run
   })
-  const first = [merging.run(), merging.run()]
+  const first = [coalescer.run(), coalescer.run()]
   await settle()
-  const second = [merging.run(), merging.run()]
+  const second = [coalescer.run(), coalescer.run()]
   await settle()
   assert.equal(ends.length, 1)
   ends[0]?.()
@@ -24,11 +24,11 @@ test('calls during a run share the next one', async () => {
 
 test('a run that failed does not keep the next one from starting', async () => {
   let runs = 0
-  const merging = new Merging(async () => {
+  const coalescer = new Coalescer(async () => {
     if (++runs === 1) throw new Error('busy')
     return runs
   })
-  const failing = merging.run()
+  const failing = coalescer.run()
   await assert.rejects(failing, { message: 'busy' })
-  assert.equal(await merging.run(), 2)
+  assert.equal(await coalescer.run(), 2)
 })

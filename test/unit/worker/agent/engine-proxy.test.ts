@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test, type TestContext } from 'node:test'
-import { EngineGate } from '../../../../src/worker/agent/index.js'
+import { EngineProxy } from '../../../../src/worker/agent/index.js'
 import type { Finding } from '../../../../src/worker/doctor/index.js'
 import { readAll, sendThrough } from '../../../../src/worker/engine/docker/connection.js'
 import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.js'
@@ -39,18 +39,20 @@ async function start(context: TestContext) {
   ])
   const call = engine.call.bind(engine)
   engine.call = async (request) => {
-    const answer = await call(request)
+    const response = await call(request)
     const exec = execs.get(/^\/exec\/(.*)\/json$/.exec(request.path)?.[1] ?? '')
-    return exec === undefined ? answer : { ...answer, status: 200, body: Buffer.from(JSON.stringify(exec)) }
+    return exec === undefined
+      ? response
+      : { ...response, status: 200, body: Buffer.from(JSON.stringify(exec)) }
   }
-  const gate = new EngineGate(
+  const gate = new EngineProxy(
     env,
     engine,
     (id) => (id === task ? 't1' : undefined),
     () => Promise.resolve([finding]),
     { handlers: [] },
   )
-  const door = {
+  const dialer = {
     async connect() {
       const { near, far } = await webSocketPair(context)
       gate.serve(tunnelStream(far))
@@ -59,12 +61,12 @@ async function start(context: TestContext) {
     unreachable: (error: unknown) => new SwarmError('Unavailable', String(error)),
   }
   const ask = async (method: EngineRequest['method'], path: string) => {
-    const { status, body } = await sendThrough(door, { method, path })
+    const { status, body } = await sendThrough(dialer, { method, path })
     return { status, text: (await readAll(body)).toString() }
   }
   /** Status of the answer to a request that takes over the connection. */
   const upgrade = async (path: string) => {
-    const stream = await door.connect()
+    const stream = await dialer.connect()
     context.after(() => stream.destroy())
     stream.write(`POST ${path} HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n`)
     const [first] = (await once(stream, 'data')) as [Buffer]

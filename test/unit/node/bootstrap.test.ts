@@ -10,7 +10,7 @@ import {
   checkRootDigest,
   verifyChain,
 } from '../../../src/ca/index.js'
-import { foundCluster } from '../../../src/node/founding.js'
+import { bootstrapCluster } from '../../../src/node/bootstrap.js'
 import { planInit } from '../../../src/node/init-request.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
 import type { CAConfig } from '../../../src/model/spec/index.js'
@@ -26,7 +26,7 @@ async function found(t: TestContext, CAConfig: CAConfig) {
   const directory = new SwarmDirectory(folder)
   directory.create()
   const plan = planInit({ ListenAddr: '0.0.0.0:2377', Spec: { CAConfig } })
-  const { keys, newCluster } = await foundCluster(env, directory, plan)
+  const { keys, newCluster } = await bootstrapCluster(env, directory, plan)
   return { keys, cluster: newCluster.cluster }
 }
 

@@ -1,11 +1,11 @@
-// `node crowd-program.js COUNT MANAGER TOKEN`: joins simulated workers that real nodes take for real ones.
-import { Crowd } from '../../src/cli/sim/crowd.js'
+// `node fleet-program.js COUNT MANAGER TOKEN`: joins simulated workers that real nodes take for real ones.
+import { Fleet } from '../../src/cli/sim/fleet.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 
 const [count, host = '', token = ''] = process.argv.slice(2)
 const env = systemEnv(silentLog)
-const crowd = new Crowd(env, {
+const fleet = new Fleet(env, {
   names: Array.from({ length: Number(count) }, (_, index) => String(index)),
   shape: {
     cpus: 1,
@@ -17,5 +17,5 @@ const crowd = new Crowd(env, {
   token,
   randomInt: (bound) => env.randomInt(bound),
 })
-await crowd.join(new AbortController().signal, () => undefined)
+await fleet.join(new AbortController().signal, () => undefined)
 console.log('joined')

@@ -16,7 +16,7 @@ import type { InitPlan } from './init-request.js'
 import type { SwarmDirectory } from './state-file.js'
 
 /** Everything that the first node of a swarm creates by itself. */
-export interface Founding {
+export interface Bootstrap {
   readonly keys: KeyReadWriter
   readonly newCluster: NewCluster
   readonly availability: InitPlan['availability']
@@ -25,7 +25,11 @@ export interface Founding {
 const nsPerMs = 1_000_000
 
 /** Root, tokens and, with autolock, the unlock key of a new cluster; certificate and data key of its first manager. */
-export async function foundCluster(env: Env, directory: SwarmDirectory, plan: InitPlan): Promise<Founding> {
+export async function bootstrapCluster(
+  env: Env,
+  directory: SwarmDirectory,
+  plan: InitPlan,
+): Promise<Bootstrap> {
   const root = firstRoot(env, plan.caConfig)
   const clusterId = newId(env)
   const key = generateKey()

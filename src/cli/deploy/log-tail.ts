@@ -9,7 +9,7 @@ interface FailedTask {
 const tail = 20
 
 /** Why the last task of a service failed, and the end of its log. */
-export async function lastWords(
+export async function logTail(
   api: Pick<DaemonClient, 'json' | 'open'>,
   serviceName: string,
 ): Promise<readonly string[]> {
@@ -19,9 +19,9 @@ export async function lastWords(
     .filter(({ Status }) => ['failed', 'rejected'].includes(Status.State))
     .sort((a, b) => (a.UpdatedAt < b.UpdatedAt ? 1 : -1))
   if (last === undefined) return []
-  const answer = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`)
-  const isTerminal = answer.headers['content-type'] === 'application/vnd.docker.raw-stream'
-  const log = await readAll(answer)
+  const response = await api.open('GET', `/tasks/${last.ID}/logs?stdout=1&stderr=1&tail=${tail}`)
+  const isTerminal = response.headers['content-type'] === 'application/vnd.docker.raw-stream'
+  const log = await readAll(response)
   const text = isTerminal ? log.toString() : withoutHeaders(log)
   const lines = text.split('\n').filter((line) => line !== '')
   return [

@@ -4,14 +4,14 @@ import type { Duplex } from 'node:stream'
 import { errorText, SwarmError } from '../../../model/errors.js'
 
 /** The way to an engine. Each request has a connection of its own: the engine may restart at any time. */
-export interface EngineDoor {
+export interface EngineDialer {
   /** Both directions end by themselves. @throws {Error} whatever is in the way. */
   connect(): Promise<Duplex>
   /** Error for clients if `connect` fails, or if the connection ends before any answer. */
   unreachable(error: unknown): SwarmError
 }
 
-export function unixDoor(socketPath: string): EngineDoor {
+export function unixDialer(socketPath: string): EngineDialer {
   return {
     connect: () =>
       new Promise((resolve, reject) => {
@@ -34,19 +34,19 @@ export function unixDoor(socketPath: string): EngineDoor {
 }
 
 /** For one request of Node's HTTP client; closes the connection behind it. */
-export class DoorAgent extends Agent {
-  readonly #door: EngineDoor
+export class DialerAgent extends Agent {
+  readonly #dialer: EngineDialer
 
-  constructor(door: EngineDoor) {
+  constructor(dialer: EngineDialer) {
     super({ keepAlive: false })
-    this.#door = door
+    this.#dialer = dialer
   }
 
   override createConnection(
     _options: ClientRequestArgs,
     callback?: (error: Error | null, stream: Duplex) => void,
   ): undefined {
-    this.#door.connect().then(
+    this.#dialer.connect().then(
       (stream) => callback?.(null, stream),
       // Node ignores the stream where there is an error.
       (error: unknown) => (callback as ((error: unknown) => void) | undefined)?.(error),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Service, UpdateStatus } from '../../../../src/model/objects.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { Marks } from '../../../../src/manager/orchestrator/marks.js'
+import { DirtySet } from '../../../../src/manager/orchestrator/dirty-set.js'
 import type { Patch } from '../../../../src/store/action.js'
 import type { Tx } from '../../../../src/store/store.js'
 import { newObject } from '../../../lib/builders.js'
@@ -22,7 +22,7 @@ const second = aTask(web, { id: 'second', slot: 2, state: Starting })
 /** Services and slots that the service loop must look at after the last of these changes. */
 async function marksAfter(...changes: readonly ((tx: Tx) => void)[]): Promise<readonly string[]> {
   const { store } = memoryStore(new SimulatedEnv())
-  const marks = new Marks(store.view, new Map())
+  const marks = new DirtySet(store.view, new Map())
   store.watch((commit) => {
     for (const change of commit.changes) marks.note(change)
   })
@@ -132,7 +132,7 @@ test('services with containers without networks are looked at when their node ca
 
 test('a task that ends is known to have run from its first to its last report', async () => {
   const { store } = memoryStore(new SimulatedEnv())
-  const marks = new Marks(store.view, new Map())
+  const marks = new DirtySet(store.view, new Map())
   const at = (state: TaskState, timestampMs: number, appliedAtMs: number) => ({
     ...first,
     status: { state, timestampMs, appliedAtMs, message: '' },

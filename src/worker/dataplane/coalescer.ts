@@ -3,7 +3,7 @@ import { SerialQueue } from '../../env/serial-queue.js'
 /**
  * Runs `work` one at a time. Calls during a run share the next one, which sees all changes made until it begins.
  */
-export class Merging<T> {
+export class Coalescer<T> {
   readonly #work: () => Promise<T>
   readonly #queue = new SerialQueue()
   #next: Promise<T> | undefined

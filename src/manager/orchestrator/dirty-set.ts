@@ -14,7 +14,7 @@ export interface SlotRef {
 }
 
 /** Services, slots and rollouts that the service loop must look at because of commits. Decides nothing. */
-export class Marks {
+export class DirtySet {
   /** Services, by ID, to be planned as a whole. */
   readonly services = new Set<string>()
   /** Slots by key. */

@@ -19,7 +19,7 @@ export function isInterruption(error: unknown): boolean {
 }
 
 /** The time that a deployment has. It outlasts restarts of the daemon and elections. */
-export class Patience {
+export class DeployTimeout {
   readonly #clock: Clock
   readonly #endMs: number
 

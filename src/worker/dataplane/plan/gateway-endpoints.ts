@@ -5,7 +5,7 @@ import { groupBy } from '../../../env/group-by.js'
 import { remember } from './remember.js'
 
 /** The second interface of a container, which ends in the host's namespace. */
-export interface Leg {
+export interface GatewayEndpoint {
   readonly device: string
   /** The container's network namespace. */
   readonly sandbox: string
@@ -22,11 +22,11 @@ export interface Leg {
  * @param endpoints all of this node: the others say which networks a leg's container is in.
  * @param networks those that are open on this node.
  */
-export function legsOf(
+export function gatewayEndpointsOf(
   endpoints: readonly LocalEndpoint[],
   networks: ReadonlyMap<string, DataPathNetwork>,
   ipv6: boolean,
-): readonly Leg[] {
+): readonly GatewayEndpoint[] {
   const bySandbox = groupBy(endpoints, ({ sandbox }) => sandbox)
   return endpoints
     .filter(({ networkId }) => networkId === gatewayNetworkId)
@@ -35,12 +35,22 @@ export function legsOf(
       const others = all.filter(({ networkId }) => networkId !== gatewayNetworkId)
       const isolated =
         others.length > 0 && others.every(({ networkId }) => networks.get(networkId)?.internal !== false)
-      return legOf(endpoint, all.find(({ taskId }) => taskId !== undefined)?.taskId, isolated, ipv6)
+      return gatewayEndpointOf(
+        endpoint,
+        all.find(({ taskId }) => taskId !== undefined)?.taskId,
+        isolated,
+        ipv6,
+      )
     })
 }
 
-const legOf = remember(
-  (endpoint: LocalEndpoint, taskId: string | undefined, isolated: boolean, ipv6: boolean): Leg => {
+const gatewayEndpointOf = remember(
+  (
+    endpoint: LocalEndpoint,
+    taskId: string | undefined,
+    isolated: boolean,
+    ipv6: boolean,
+  ): GatewayEndpoint => {
     const { device, sandbox, mac, hostPorts = [] } = endpoint
     const addresses = endpoint.addresses.filter((address) => ipv6 || !isIpv6(address))
     return { device, sandbox, mac, addresses, taskId, isolated, hostPorts }

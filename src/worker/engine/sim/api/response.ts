@@ -12,21 +12,21 @@ export interface SimRequest {
 }
 
 /** The answer of a route: nothing, JSON, text, or a stream whose head is sent before its first chunk. */
-export interface SimAnswer {
+export interface SimResponse {
   readonly status: number
   readonly contentType?: string
   readonly body?: Buffer
   readonly stream?: AsyncIterable<Buffer>
 }
 
-export const noContent: SimAnswer = { status: 204 }
-export const notModified: SimAnswer = { status: 304 }
+export const noContent: SimResponse = { status: 204 }
+export const notModified: SimResponse = { status: 304 }
 
-export function json(value: unknown, status = 200): SimAnswer {
+export function json(value: unknown, status = 200): SimResponse {
   return { status, contentType: 'application/json', body: Buffer.from(`${JSON.stringify(value)}\n`) }
 }
 
-export function text(value: string): SimAnswer {
+export function text(value: string): SimResponse {
   return { status: 200, contentType: 'text/plain; charset=utf-8', body: Buffer.from(value) }
 }
 
@@ -41,7 +41,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 }
 
 /** An engine's error answer: `{"message": …}`. */
-export function failure(error: unknown): SimAnswer {
+export function failure(error: unknown): SimResponse {
   const status = error instanceof SwarmError ? (statuses[error.code] ?? 500) : 500
   return json({ message: errorText(error) }, status)
 }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import { formatIp, parseIpSubnet } from '../../../model/ip.js'
-import { legSubnet, legSubnet6 } from '../addresses.js'
+import { gatewaySubnet, gatewaySubnet6 } from '../addresses.js'
 
 /** Whether the host's kernel has IPv6. Without it, legs have IPv4 only. */
 export const hostHasIpv6 = (): boolean => existsSync('/proc/net/if_inet6')
@@ -16,16 +16,19 @@ const last = 0xfffe
  * @param taken plain addresses of the other legs.
  * @returns IPv4 first, without a prefix.
  */
-export function chooseLegAddresses(env: Env, taken: ReadonlySet<string>): readonly string[] {
+export function chooseGatewayAddresses(env: Env, taken: ReadonlySet<string>): readonly string[] {
   const count = last - first + 1
   // Not the address that was released last: the kernel may still remember its connections.
   const start = env.randomInt(count)
   for (let tried = 0; tried < count; tried++) {
     const number = first + ((start + tried) % count)
-    const address = addressIn(legSubnet, number)
-    if (!taken.has(address)) return [address, ...(hostHasIpv6() ? [addressIn(legSubnet6, number)] : [])]
+    const address = addressIn(gatewaySubnet, number)
+    if (!taken.has(address)) return [address, ...(hostHasIpv6() ? [addressIn(gatewaySubnet6, number)] : [])]
   }
-  throw new SwarmError('FailedPrecondition', `this node has no address left in ${legSubnet} for a container`)
+  throw new SwarmError(
+    'FailedPrecondition',
+    `this node has no address left in ${gatewaySubnet} for a container`,
+  )
 }
 
 function addressIn(text: string, number: number): string {

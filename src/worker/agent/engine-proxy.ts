@@ -18,7 +18,7 @@ const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['POST', /^(start|resize)$/],
 ]
 
-interface Wanted {
+interface Desired {
   readonly kind: 'containers' | 'exec'
   readonly id: string
   /** Without version, with the query. */
@@ -35,7 +35,7 @@ export const doctorPath = '/skep/v1/doctor'
  * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found, and
  * can list and move volumes, and copy the images that have Skep's tag.
  */
-export class EngineGate {
+export class EngineProxy {
   readonly #env: Env
   readonly #engine: HostEngine
   readonly #taskOf: (containerId: string) => string | undefined
@@ -88,20 +88,20 @@ export class EngineGate {
   }
 
   /** @throws {Error} saying why not. */
-  async #admit(request: IncomingMessage): Promise<Wanted> {
-    const wanted = parse(request)
-    if (wanted === undefined) {
+  async #admit(request: IncomingMessage): Promise<Desired> {
+    const desired = parse(request)
+    if (desired === undefined) {
       throw new Error(`other nodes may not request ${request.method ?? ''} ${request.url ?? ''}`)
     }
-    const containerId = wanted.kind === 'exec' ? await this.#containerOfExec(wanted.id) : wanted.id
+    const containerId = desired.kind === 'exec' ? await this.#containerOfExec(desired.id) : desired.id
     const taskId = this.#taskOf(containerId)
     if (taskId === undefined)
       throw new Error(`container ${containerId} does not belong to a task of this node`)
     this.#env.log.info(
-      { task: taskId, method: request.method, path: wanted.path },
+      { task: taskId, method: request.method, path: desired.path },
       'a manager sends a request to the engine',
     )
-    return wanted
+    return desired
   }
 
   async #containerOfExec(execId: string): Promise<string> {
@@ -113,7 +113,7 @@ export class EngineGate {
   }
 }
 
-function parse({ method = '', url = '' }: IncomingMessage): Wanted | undefined {
+function parse({ method = '', url = '' }: IncomingMessage): Desired | undefined {
   const match = /^\/v([0-9.]+)(\/(containers|exec)\/([0-9a-f]+)\/([a-z]+)(?:\?.*)?)$/.exec(url)
   if (match === null) return undefined
   const [, apiVersion = '', path = '', kind, id = '', verb = ''] = match

@@ -1,7 +1,7 @@
 import { nodeAddress, nodeAddress6 } from '../addresses.js'
 import { meshDevice, type MeshPeer } from './mesh-nodes.js'
 import { remember } from './remember.js'
-import type { WantedEntries, WantedRule } from './wanted.js'
+import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
  * How containers' answers find the node by which the client entered: the connection's mark names it, and a routing
@@ -31,7 +31,7 @@ const afterTree = 50_000
 const levelBits = 4
 
 /** For a node that has published containers. */
-export const answerRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<WantedEntries> => {
+export const replyRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<DesiredEntries> => {
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   const indexes = peers.map(({ index }) => index)
   const rules = ruleTree(indexes)
@@ -49,7 +49,7 @@ export const answerRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean)
   }
 })
 
-type Rule = Omit<WantedRule, 'family'>
+type Rule = Omit<DesiredRule, 'family'>
 
 function ruleTree(indexes: readonly number[]): readonly Rule[] {
   const marked = { mark: entryPrefix, mask: prefixMask }

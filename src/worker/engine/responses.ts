@@ -204,10 +204,14 @@ export const pullProgressShape = new Shape(Type.Object({ error: text }))
  * @param call for the error: `GET /info`.
  * @throws {SwarmError} Unknown.
  */
-export function readAnswer<S extends TSchema>(shape: Shape<S>, call: string, json: Buffer | string): Spec<S> {
-  const answer = parse(call, json.toString())
-  if (shape.fits(answer)) return answer as Spec<S>
-  throw unexpected(call, shape.misfit(answer))
+export function readResponse<S extends TSchema>(
+  shape: Shape<S>,
+  call: string,
+  json: Buffer | string,
+): Spec<S> {
+  const response = parse(call, json.toString())
+  if (shape.validate(response)) return response as Spec<S>
+  throw unexpected(call, shape.errors(response))
 }
 
 function parse(call: string, json: string): unknown {

@@ -62,13 +62,13 @@ interface DocumentedBody {
  * of the body, at every level. Operations that the document lacks are not checked.
  * @throws {Error} that lists everything else.
  */
-export function documented<A extends Answer>(method: string, path: string, answer: A): A {
+export function documented<A extends Answer>(method: string, path: string, response: A): A {
   const faults = description
-    .faultsOf(method, path, answer)
+    .faultsOf(method, path, response)
     .filter((text) => !acceptedFaults.some(({ fault }) => fault.test(text)))
   if (faults.length > 0)
     throw new Error(`${method} ${path} is not answered as documented:\n${faults.join('\n')}`)
-  return answer
+  return response
 }
 
 const description = readDescription()

@@ -5,10 +5,10 @@ import { errorText, isPassing } from '../../model/errors.js'
 import type { HostPort } from '../../node/addresses.js'
 import { chooseNodes, type Chaos } from './chaos.js'
 import { findSwarm, join, type JoinedWorker, type SwarmToJoin } from './cluster-access.js'
-import { DialGate } from './dial-gate.js'
+import { DialLimiter } from './dial-limiter.js'
 import { SimNode, type SimNodeShape } from './sim-node.js'
 
-export interface CrowdOptions {
+export interface FleetOptions {
   readonly names: readonly string[]
   readonly shape: SimNodeShape
   readonly manager: HostPort
@@ -27,13 +27,13 @@ const maxRetryMs = 8000
 const attempts = 8
 
 /** Many workers of one swarm in this process. */
-export class Crowd {
+export class Fleet {
   readonly #env: Env
-  readonly #options: CrowdOptions
+  readonly #options: FleetOptions
   readonly #nodes = new Map<string, SimNode>()
-  readonly #gate = new DialGate()
+  readonly #gate = new DialLimiter()
 
-  constructor(env: Env, options: CrowdOptions) {
+  constructor(env: Env, options: FleetOptions) {
     this.#env = env
     this.#options = options
   }

@@ -5,7 +5,7 @@ const dialsAtATime = 64
  * Lets few nodes of one process connect at a time. Real nodes have a processor each. If all nodes of a crowd connected
  * at once, each would be so slow that it gave up. A node that does not get through tries again after its wait.
  */
-export class DialGate {
+export class DialLimiter {
   #dialling = 0
 
   /** @throws {Error} when enough others are connecting; what `dial` throws. */

@@ -4,16 +4,16 @@ import {
   containerShape,
   containersShape,
   infoShape,
-  readAnswer,
-} from '../../../../src/worker/engine/answers.js'
+  readResponse,
+} from '../../../../src/worker/engine/responses.js'
 
 test("an engine's answer may lack members, have null for empty ones, and have more than Skep reads", () => {
-  const answer = [{ Id: 'a', Labels: null, NetworkSettings: null, Ports: [{ Type: 'tcp' }] }, { Id: 'b' }]
-  assert.deepEqual(readAnswer(containersShape, 'GET /containers/json', JSON.stringify(answer)), answer)
+  const response = [{ Id: 'a', Labels: null, NetworkSettings: null, Ports: [{ Type: 'tcp' }] }, { Id: 'b' }]
+  assert.deepEqual(readResponse(containersShape, 'GET /containers/json', JSON.stringify(response)), response)
 })
 
 test('an unexpected answer of an engine names the call and the member', () => {
-  const read = (json: string) => () => readAnswer(infoShape, 'GET /info', json)
+  const read = (json: string) => () => readResponse(infoShape, 'GET /info', json)
   assert.throws(read('{"NCPU":"4"}'), {
     code: 'Unknown',
     message: 'the container engine gave an unexpected response to GET /info: /NCPU must be number',
@@ -22,7 +22,7 @@ test('an unexpected answer of an engine names the call and the member', () => {
     message: 'the container engine gave an unexpected response to GET /info: it is not JSON',
   })
   assert.throws(
-    () => readAnswer(containerShape, 'GET /containers/a/json', '{"Id":"a"}'),
+    () => readResponse(containerShape, 'GET /containers/a/json', '{"Id":"a"}'),
     /must have required/,
   )
 })

@@ -16,7 +16,7 @@ export interface Forwarder {
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
 }
 
-export interface DoorOptions {
+export interface BrowserProxyOptions {
   /** The secret in the printed address. */
   readonly code: string
   readonly forwarder: Forwarder
@@ -43,8 +43,8 @@ export const newSecret = (): string => randomBytes(32).toString('base64url')
  * which the browser gets for a code that works once. The page keeps the secret in `localStorage`, which belongs to one
  * origin. A cookie would go to every port of the host.
  */
-export class Door {
-  readonly #options: DoorOptions
+export class BrowserProxy {
+  readonly #options: BrowserProxyOptions
   readonly #session = newSecret()
   readonly #guard = new BrowserGuard({
     hosts: [],
@@ -54,7 +54,7 @@ export class Door {
   })
   #isCodeUsed = false
 
-  constructor(options: DoorOptions) {
+  constructor(options: BrowserProxyOptions) {
     this.#options = options
   }
 

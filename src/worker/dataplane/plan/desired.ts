@@ -2,18 +2,18 @@
  * Our part of one network namespace of the host, as it should be. Pure data: `apply` compares it with the kernel and
  * changes the differences.
  */
-export interface WantedNamespace extends WantedEntries {
+export interface DesiredNamespace extends DesiredEntries {
   /** Name below `/run/netns`; undefined: the host's own. */
   readonly name: string | undefined
   /** No manager has sent tables yet: the kernel keeps what an earlier skepd made by them. */
   readonly isIncomplete?: boolean
   /** Devices that belong to the network itself. Veth pairs of containers are made when they are attached. */
-  readonly links: readonly WantedLink[]
+  readonly links: readonly DesiredLink[]
   /**
    * More entries. `apply` skips a group that is the same object as in the last plan. If two groups have an entry for the
    * same destination, the newer one counts.
    */
-  readonly groups?: readonly Partial<WantedEntries>[]
+  readonly groups?: readonly Partial<DesiredEntries>[]
   /** Addresses of containers that `nftables` may lead connections to. These connections must end with the container. */
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
@@ -28,20 +28,20 @@ export interface WantedNamespace extends WantedEntries {
    * Only for the host's namespace, which is shared with engines and firewalls. Where they had not turned on forwarding
    * (`net.ipv4.ip_forward`, `net.ipv6.conf.all.forwarding`), the chain FORWARD gets the policy DROP before that happens.
    */
-  readonly iptables?: readonly WantedIptablesRule[]
+  readonly iptables?: readonly DesiredIptablesRule[]
 }
 
-export interface WantedEntries {
+export interface DesiredEntries {
   /** `net.ipv4.ip_forward` → `1`. Of a device, its name is part of the key. */
   readonly sysctls: Readonly<Record<string, string>>
-  readonly addresses: readonly WantedAddress[]
-  readonly routes: readonly WantedRoute[]
-  readonly neighbours: readonly WantedNeighbour[]
-  readonly forwarding: readonly WantedForwarding[]
-  readonly rules: readonly WantedRule[]
+  readonly addresses: readonly DesiredAddress[]
+  readonly routes: readonly DesiredRoute[]
+  readonly neighbours: readonly DesiredNeighbour[]
+  readonly forwarding: readonly DesiredForwarding[]
+  readonly rules: readonly DesiredRule[]
 }
 
-export const emptyNamespace: WantedNamespace = {
+export const emptyNamespace: DesiredNamespace = {
   name: undefined,
   links: [],
   sysctls: {},
@@ -54,8 +54,8 @@ export const emptyNamespace: WantedNamespace = {
 }
 
 /** The entries of a plan together with those of its groups. */
-export function allEntries(wanted: WantedNamespace): WantedEntries {
-  const all = [wanted, ...(wanted.groups ?? [])]
+export function allEntries(desired: DesiredNamespace): DesiredEntries {
+  const all = [desired, ...(desired.groups ?? [])]
   return {
     sysctls: Object.fromEntries(all.flatMap(({ sysctls = {} }) => Object.entries(sysctls))),
     addresses: all.flatMap(({ addresses = [] }) => addresses),
@@ -80,12 +80,12 @@ export interface ProxiedPort {
   /** IPv6 address of the container's gateway endpoint. */
   readonly address: string
   readonly port: number
-  /** Port of `legGateway6` that takes its IPv6 clients. */
+  /** Port of `gatewayAddress6` that takes its IPv6 clients. */
   readonly proxyPort: number
 }
 
 /** A rule of the `filter` table of `iptables` and `ip6tables`. */
-export interface WantedIptablesRule {
+export interface DesiredIptablesRule {
   readonly family: 4 | 6
   readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
   /** `first`: before the rules of others, so that none of them can refuse. `last`: whatever they refuse stays refused. */
@@ -94,7 +94,7 @@ export interface WantedIptablesRule {
   readonly rule: string
 }
 
-export type WantedLink =
+export type DesiredLink =
   | { readonly kind: 'bridge'; readonly name: string; readonly mtu?: number }
   | {
       readonly kind: 'vxlan'
@@ -107,13 +107,13 @@ export type WantedLink =
       readonly mtu: number
     }
 
-export interface WantedAddress {
+export interface DesiredAddress {
   readonly device: string
   /** With its prefix: `10.0.2.1/32`. */
   readonly address: string
 }
 
-export interface WantedRoute {
+export interface DesiredRoute {
   /** `10.0.2.12/32`, or `default`. */
   readonly destination: string
   readonly family: 4 | 6
@@ -124,21 +124,21 @@ export interface WantedRoute {
   readonly table?: number
 }
 
-export interface WantedNeighbour {
+export interface DesiredNeighbour {
   readonly device: string
   readonly address: string
   readonly mac: string
 }
 
 /** Where a VXLAN device sends frames for a hardware address. */
-export interface WantedForwarding {
+export interface DesiredForwarding {
   readonly device: string
   readonly mac: string
   readonly destination: string
 }
 
 /** A routing rule for packets with a mark. */
-export interface WantedRule {
+export interface DesiredRule {
   readonly family: 4 | 6
   readonly priority: number
   readonly mark: number

@@ -1,15 +1,15 @@
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
-import type { EngineResponse, LatestAnswer } from '../interface.js'
+import type { EngineResponse, LatestResponse } from '../interface.js'
 
 /** An engine under load needs about a second for a list. */
-const patienceMs = 2000
+const waitTimeoutMs = 2000
 /** Bounds the memory, because paths contain names. */
 const maxRemembered = 32
 
 /** Questions with a deadline. If the engine is too slow, the caller gets its previous answer. */
-export class LatestAnswers {
+export class LatestResponses {
   readonly #env: Env
   readonly #get: (path: string) => Promise<EngineResponse>
   readonly #last = new Map<string, EngineResponse>()
@@ -22,13 +22,13 @@ export class LatestAnswers {
   }
 
   /** @throws {SwarmError} DeadlineExceeded if there is no previous answer; any error that `get` throws in time. */
-  async ask(path: string): Promise<LatestAnswer> {
+  async ask(path: string): Promise<LatestResponse> {
     if (!this.#late.has(path)) {
       const asked = this.#get(path).then((response) => {
         if (response.status === 200) this.remember(path, response)
         return response
       })
-      const response = await inTime(this.#env, patienceMs, asked)
+      const response = await inTime(this.#env, waitTimeoutMs, asked)
       if (response !== undefined) return { ...response, isOld: false }
       this.#late.add(path)
       const answered = () => this.#late.delete(path)
@@ -39,7 +39,7 @@ export class LatestAnswers {
     const [name] = path.split('?')
     throw new SwarmError(
       'DeadlineExceeded',
-      `the container engine has not answered GET ${name} within ${patienceMs / 1000} s`,
+      `the container engine has not answered GET ${name} within ${waitTimeoutMs / 1000} s`,
     )
   }
 
