@@ -4,7 +4,7 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import fastify from 'fastify'
-import { DatabaseThread } from '../src/env/db/index.js'
+import { DatabaseThread } from '../src/env/db/database-thread.js'
 
 const { values } = parseArgs({
   options: { host: { type: 'string', default: '' }, 'data-root': { type: 'string', default: '' } },

@@ -2,9 +2,10 @@
 import { Fleet } from '../../src/cli/sim/fleet.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
+import { withSystemIo } from '../../src/env/system-io.js'
 
 const [count, host = '', token = ''] = process.argv.slice(2)
-const env = systemEnv(silentLog)
+const env = withSystemIo(systemEnv(silentLog))
 const fleet = new Fleet(env, {
   names: Array.from({ length: Number(count) }, (_, index) => String(index)),
   shape: {

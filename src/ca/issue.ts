@@ -67,7 +67,7 @@ export function createRootCa(
   env: Env,
   options: { readonly expiryMs?: number } = {},
 ): { readonly certPem: string; readonly keyPem: string } {
-  const key = generateKey()
+  const key = generateKey(env)
   const spki = publicKeyDer(key)
   const name = distinguishedName({ commonName: caName })
   const algorithm = algorithmOfKey(key)

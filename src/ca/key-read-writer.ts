@@ -1,10 +1,9 @@
 import type { KeyObject } from 'node:crypto'
-import { mkdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Env } from '../env/env.js'
+import { replaceFile, type Files } from '../env/io.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { parseCertificate, type Certificate } from './certificate.js'
-import { readIfPresent, replaceFile, syncFolder, writeSynced } from './durable-file.js'
 import { formatKeyFile, parseKeyFile, type DataKey, type KeyFile } from './key-file.js'
 import { publicKeyDer } from './keys.js'
 
@@ -42,6 +41,7 @@ const dataKeyBytes = 32
  * Behaviour: moby/swarmkit ca/keyreadwriter.go.
  */
 export class KeyReadWriter {
+  readonly #files: Files
   readonly #folder: string
   #file: KeyFile
   #unlockKey: Buffer | undefined
@@ -52,12 +52,14 @@ export class KeyReadWriter {
   readonly #lockListeners = new Set<() => void>()
 
   private constructor(
+    files: Files,
     folder: string,
     file: KeyFile,
     unlockKey: Buffer | undefined,
     certificatePem: string,
     rootPem: string,
   ) {
+    this.#files = files
     this.#folder = folder
     this.#file = file
     this.#unlockKey = unlockKey
@@ -70,25 +72,27 @@ export class KeyReadWriter {
    * Reads the files of `folder`.
    * @throws {Error} when they are damaged, or certificate and key do not belong together.
    */
-  static async load(folder: string, unlockKey?: Buffer): Promise<LoadOutcome> {
-    const [keyText, certificatePem, rootPem] = await Promise.all(
-      [paths(folder).key, paths(folder).certificate, paths(folder).root].map(readIfPresent),
+  static async load(files: Files, folder: string, unlockKey?: Buffer): Promise<LoadOutcome> {
+    const { key, certificate, root, pendingCertificate } = paths(folder)
+    const [keyText, certificatePem, rootPem, pendingPem] = [key, certificate, root, pendingCertificate].map(
+      (path) => files.read(path),
     )
-    const pendingPem = await readIfPresent(paths(folder).pendingCertificate)
-    if (keyText === undefined) return { state: 'missing', path: paths(folder).key }
-    if (rootPem === undefined) return { state: 'missing', path: paths(folder).root }
-    if ((certificatePem ?? pendingPem) === undefined)
-      return { state: 'missing', path: paths(folder).certificate }
+    if (keyText === undefined) return { state: 'missing', path: key }
+    if (rootPem === undefined) return { state: 'missing', path: root }
+    if ((certificatePem ?? pendingPem) === undefined) return { state: 'missing', path: certificate }
     const file = parseKeyFile(keyText, unlockKey)
     if ('locked' in file) return { state: file.locked === 'keyNeeded' ? 'locked' : 'wrongKey' }
     const usedKey = keyText.includes('ENCRYPTED') ? unlockKey : undefined
     if (certificatePem !== undefined && belongsTo(certificatePem, file.key)) {
-      return { state: 'loaded', keys: new KeyReadWriter(folder, file, usedKey, certificatePem, rootPem) }
+      return {
+        state: 'loaded',
+        keys: new KeyReadWriter(files, folder, file, usedKey, certificatePem, rootPem),
+      }
     }
     if (pendingPem !== undefined && belongsTo(pendingPem, file.key)) {
-      await rename(paths(folder).pendingCertificate, paths(folder).certificate)
-      await syncFolder(folder)
-      return { state: 'loaded', keys: new KeyReadWriter(folder, file, usedKey, pendingPem, rootPem) }
+      await files.rename(pendingCertificate, certificate)
+      await files.syncFolder(folder)
+      return { state: 'loaded', keys: new KeyReadWriter(files, folder, file, usedKey, pendingPem, rootPem) }
     }
     throw new Error(`certificate and key in ${folder} do not belong together`)
   }
@@ -98,14 +102,15 @@ export class KeyReadWriter {
    * @param options.unlockKey locks the key file from the first byte on; managers of autolocked clusters.
    */
   static async create(
+    files: Files,
     folder: string,
     credentials: NodeCredentials,
     options: { readonly unlockKey?: Buffer; readonly kekVersion?: number } = {},
   ): Promise<KeyReadWriter> {
     const { key, certificatePem, rootPem } = credentials
     const file: KeyFile = { key, dataKeyNeedsRotation: false, kekVersion: options.kekVersion ?? 0 }
-    await mkdir(folder, { recursive: true, mode: 0o700 })
-    const keys = new KeyReadWriter(folder, file, options.unlockKey, certificatePem, rootPem)
+    files.makeFolder(folder)
+    const keys = new KeyReadWriter(files, folder, file, options.unlockKey, certificatePem, rootPem)
     await keys.saveRoot(rootPem)
     await keys.saveCertificate(key, certificatePem)
     return keys
@@ -149,10 +154,10 @@ export class KeyReadWriter {
       const certificate = parseCertificate(certificatePem)
       if (!belongsTo(certificatePem, key)) throw new Error('certificate and key do not belong together')
       const { pendingCertificate, certificate: path } = paths(this.#folder)
-      await writeSynced(pendingCertificate, certificatePem, 0o644)
+      await this.#files.write(pendingCertificate, certificatePem, 0o644)
       await this.#writeKey({ ...this.#file, key }, this.#unlockKey)
-      await rename(pendingCertificate, path)
-      await syncFolder(this.#folder)
+      await this.#files.rename(pendingCertificate, path)
+      await this.#files.syncFolder(this.#folder)
       this.#certificatePem = certificatePem
       this.#certificate = certificate
     })
@@ -161,7 +166,7 @@ export class KeyReadWriter {
   /** Another root bundle to trust, byte for byte. */
   saveRoot(rootPem: string): Promise<void> {
     return this.#writes.run(async () => {
-      await replaceFile(paths(this.#folder).root, rootPem, 0o644)
+      await replaceFile(this.#files, paths(this.#folder).root, rootPem, 0o644)
       this.#rootPem = rootPem
     })
   }
@@ -244,7 +249,7 @@ export class KeyReadWriter {
   }
 
   async #writeKey(file: KeyFile, unlockKey: Buffer | undefined): Promise<void> {
-    await replaceFile(paths(this.#folder).key, formatKeyFile(file, unlockKey), 0o600)
+    await replaceFile(this.#files, paths(this.#folder).key, formatKeyFile(file, unlockKey), 0o600)
     this.#file = file
     this.#unlockKey = unlockKey
   }

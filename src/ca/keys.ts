@@ -1,5 +1,9 @@
 import { createECDH, createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
+import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
+
+/** A private key of P-256 is a number below this one. Source: SEC 2, section 2.4.2. */
+const groupOrder = Buffer.from('ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551', 'hex')
 
 /**
  * A new P-256 key. Synchronous: it takes a fifth of a millisecond. (RSA would take 100 and is never generated.)
@@ -7,16 +11,19 @@ import { SwarmError } from '../model/errors.js'
  * collected while another call (`asymmetricKeyDetails`, for one) holds that lock, Node.js 20 waits for itself forever.
  * OpenSSL reads a JWK five times as fast as its own formats.
  */
-export function generateKey(): KeyObject {
+export function generateKey(env: Pick<Env, 'randomBytes'>): KeyObject {
   const pair = createECDH('prime256v1')
+  let secret = env.randomBytes(32)
+  while (secret.compare(groupOrder) >= 0) secret = env.randomBytes(32)
+  pair.setPrivateKey(secret)
   // 0x04, x, y
-  const point = pair.generateKeys()
+  const point = pair.getPublicKey()
   const jwk = {
     kty: 'EC',
     crv: 'P-256',
     x: point.toString('base64url', 1, 33),
     y: point.toString('base64url', 33),
-    d: pair.getPrivateKey('base64url'),
+    d: secret.toString('base64url'),
   }
   return createPrivateKey({ key: jwk, format: 'jwk' })
 }

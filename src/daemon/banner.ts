@@ -1,4 +1,4 @@
-import type { LocalNodeState } from '../node/node-runner.js'
+import type { LocalNodeState } from '../node/status.js'
 import type { ListenAddress } from './config.js'
 
 /** This node's part in a swarm when the daemon has started. */

@@ -6,12 +6,13 @@ import { DockerEngine, openEngine, openSpawnedEngine, type SpawnedEngine } from 
 import { findLocalNetwork } from '../worker/engine/local-networks.js'
 import type { Env } from '../env/env.js'
 import { systemEnv } from '../env/system.js'
+import { systemFiles } from '../env/system-files.js'
+import { systemNetwork, withSystemIo } from '../env/system-io.js'
 import { createExecutor } from '../worker/executor/index.js'
 import { SocketMounts } from '../worker/executor/socket-mounts/index.js'
 import { errorText, SwarmError } from '../model/errors.js'
 import { defaultClusterPort, resolveAddresses } from '../node/addresses.js'
-import { systemInterfaces } from '../node/interfaces.js'
-import { LocalNode } from '../node/local-node.js'
+import { Node } from '../node/node.js'
 import { SwarmDirectory } from '../node/state-file.js'
 import type { Metrics } from './metrics/index.js'
 import { BrowserGuard } from '../routes/http/browsers.js'
@@ -129,7 +130,7 @@ async function prepare(
   base.add('the data root', lockDataRoot(config.dataRoot))
   await claimDataFormat(config.dataRoot, invocation.version)
   if (config.pidfile !== undefined) base.add('the pid file', writePidfile(config.pidfile))
-  const isInSwarm = new SwarmDirectory(config.dataRoot).holdsCertificate
+  const isInSwarm = new SwarmDirectory(systemFiles, config.dataRoot).holdsCertificate
   const known = isInSwarm ? await readEngineOfTasks(env, config.dataRoot) : undefined
   const desired = followDockerSocket(engineToOpen(env, config.engine, known), config.ownsDockerSocket)
   const network = await openNetwork(env, desired.engine, config.dataRoot)
@@ -198,8 +199,8 @@ async function createNode(
   })
   cleanup.add('the executor', () => executor.close())
 
-  const node = new LocalNode(env, {
-    directory: new SwarmDirectory(config.dataRoot),
+  const node = new Node(withSystemIo(env), {
+    dataRoot: config.dataRoot,
     host: {
       hostname: config.hostname,
       executor,
@@ -208,7 +209,6 @@ async function createNode(
       network: hostNetwork(env, network),
       examine: () => doctor.examine(),
     },
-    interfaces: systemInterfaces,
     defaultAdvertiseAddr: config.defaultAdvertiseAddr,
   })
   cleanup.add('the node', async () => node.stop(await stopScope(spawned)))
@@ -295,7 +295,7 @@ function knowsItsAddress({ defaultAdvertiseAddr }: DaemonConfig): boolean {
   try {
     resolveAddresses(
       { listenAddr, advertiseAddr: '', dataPathAddr: '', defaultAdvertiseAddr },
-      systemInterfaces(),
+      systemNetwork.interfaces(),
     )
     return true
   } catch (error) {

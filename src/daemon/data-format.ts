@@ -1,7 +1,8 @@
 import { join } from 'node:path'
 import Type from 'typebox'
 import Value from 'typebox/value'
-import { readIfPresent, replaceFile } from '../ca/durable-file.js'
+import { replaceFile } from '../env/io.js'
+import { systemFiles } from '../env/system-files.js'
 import { dataFormat, formatProblem } from '../model/data-format.js'
 import { OptionError } from './options.js'
 
@@ -18,7 +19,7 @@ const FormatSchema = Type.Object({
  */
 export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
   const path = join(dataRoot, 'format.json')
-  const text = await readIfPresent(path)
+  const text = systemFiles.read(path)
   const found = text === undefined ? undefined : parseMark(path, text)
   if (found?.format === dataFormat) return
   const problem = found && formatProblem(found.format)
@@ -29,7 +30,7 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   }
   // Builds of format 2 refuse with "install skepd SINCE or newer".
   const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
-  await replaceFile(path, `${JSON.stringify(mark)}\n`, 0o600)
+  await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }
 
 function parseMark(path: string, text: string) {

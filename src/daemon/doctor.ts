@@ -14,7 +14,7 @@ import type { Env } from '../env/env.js'
 import { packageVersion } from '../env/package-version.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { defaultClusterPort, parseHostPort, type HostPort } from '../node/addresses.js'
-import type { LocalNode } from '../node/local-node.js'
+import type { Node } from '../node/node.js'
 import { countManagers, managersIn } from '../routes/manager-count.js'
 import { formatAddress } from './banner.js'
 import { isLoopback, type DaemonConfig } from './config.js'
@@ -29,7 +29,7 @@ export interface DoctorTarget {
   readonly engine: HostEngine
   /** Undefined with the simulated engine. */
   readonly network: NodeNetwork | undefined
-  readonly node: LocalNode
+  readonly node: Node
 }
 
 export function createDoctor(env: Env, { config, engine, network, node }: DoctorTarget): Doctor {
@@ -42,7 +42,8 @@ export function createDoctor(env: Env, { config, engine, network, node }: Doctor
     iptables: () =>
       iptablesState(programs, network?.description.problem === undefined ? network?.tables : undefined),
     async clusterPort() {
-      const { listenAddr = '', isManager = false } = node.membership ?? {}
+      const listenAddr = node.membership?.state.listenAddr ?? ''
+      const isManager = node.membership?.identity.role === 'manager'
       const address = parseHostPort(listenAddr, defaultClusterPort) ?? {
         host: '0.0.0.0',
         port: defaultClusterPort,
@@ -73,8 +74,12 @@ export function createDoctor(env: Env, { config, engine, network, node }: Doctor
         }),
       )
     },
-    certificate: () =>
-      Promise.resolve(node.membership && { nowMs: env.nowMs(), ...node.membership.validity }),
+    certificate: () => {
+      const own = node.membership?.keys.certificate
+      return Promise.resolve(
+        own && { nowMs: env.nowMs(), issuedMs: own.notBeforeMs, expiresMs: own.notAfterMs },
+      )
+    },
     space: () => freeSpace(config.dataRoot),
     sync: () => syncTime(env, config.dataRoot),
     quorum: () => quorumOf(env, node),
@@ -119,7 +124,7 @@ async function networkState(programs: HostPrograms, network: NodeNetwork): Promi
   }
 }
 
-async function quorumOf(env: Env, node: LocalNode): Promise<Facts['quorum']> {
+async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
   const manager = node.localManager()
   if (manager === undefined) return undefined
   const leading = await inTime(
@@ -143,7 +148,7 @@ async function quorumOf(env: Env, node: LocalNode): Promise<Facts['quorum']> {
   }
 }
 
-function backupTimes(env: Env, node: LocalNode): Facts['backup'] {
+function backupTimes(env: Env, node: Node): Facts['backup'] {
   const manager = node.localManager()
   const cluster = manager && clusterOf(manager.view)
   if (cluster === undefined) return undefined

@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import Type from 'typebox'
 import Value from 'typebox/value'
-import { readIfPresent, replaceFile } from '../ca/durable-file.js'
+import { replaceFile } from '../env/io.js'
+import { systemFiles } from '../env/system-files.js'
 import { dockerSocket, isDockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import {
   DockerEngine,
@@ -27,7 +28,7 @@ const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
 /** The engine that runs this node's tasks. After a reboot it may start later than skepd. */
 export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<EngineOfTasks | undefined> {
   const path = pathIn(dataRoot)
-  const text = await readIfPresent(path)
+  const text = systemFiles.read(path)
   if (text === undefined) return undefined
   try {
     const known: unknown = JSON.parse(text)
@@ -41,7 +42,7 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
 
 export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promise<void> {
   const known = engine instanceof DockerEngine ? engine.known : simulated
-  return replaceFile(pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
+  return replaceFile(systemFiles, pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
 }
 
 /**

@@ -2,6 +2,7 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
 import { errorText } from '../model/errors.js'
+import { systemFiles } from '../env/system-files.js'
 import { strangerCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
@@ -41,7 +42,7 @@ export async function serveMetrics(
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('see /metrics\n')
   })
   limitRequests(server)
-  const strangers = strangerCounter()
+  const strangers = strangerCounter(systemFiles)
   server.on('connection', (socket) => strangers.arrived(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) =>

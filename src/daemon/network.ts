@@ -4,7 +4,7 @@ import type { LocalEndpoint } from '../worker/dataplane/local-endpoint.js'
 import { NodeNetwork } from '../worker/dataplane/node-network.js'
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
-import type { HostNetwork } from '../node/swarm-run.js'
+import type { HostNetwork } from '../node/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
 
 /** @returns undefined where there are no real containers: the simulated engine needs no network. */

@@ -12,6 +12,8 @@ export interface Env {
   monotonicMs(): number
   /** Runs `fn` once after `delayMs` (0 = in a later turn). Returns a function that cancels it. */
   after(delayMs: number, fn: () => void): () => void
+  /** Runs `fn` after the I/O events of this turn of the event loop, as `setImmediate` does. */
+  readonly defer: (fn: () => void) => void
   /** Uniform integer in [0, bound). Seeded in tests. */
   randomInt(bound: number): number
   /** `length` bytes: from the system's CSPRNG; seeded in tests. */

@@ -22,6 +22,7 @@ export function systemEnv(log: Logger, measure: Measure = () => undefined): Env 
       let timer = begin(delayMs)
       return () => clearTimeout(timer)
     },
+    defer: setImmediate,
     randomInt: systemRandomInt,
     randomBytes: pooledRandomBytes,
     log,

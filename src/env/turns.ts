@@ -1,22 +1,25 @@
 import type { Env } from './env.js'
 
-const waiting: (() => void)[] = []
+type Turns = Pick<Env, 'defer'>
+
+/** The waiting callers of each event loop. A simulation has one loop for each node. */
+const queues = new WeakMap<Env['defer'], (() => void)[]>()
 
 /**
- * Resolves in a later turn of the event loop, and for one caller in each turn. Many parts of a manager may have much to
- * do at once; elections and clients get theirs in between.
+ * Resolves in a later turn of the event loop, for one caller in each turn. So elections and clients get a turn even if
+ * many parts of a manager are busy.
  */
-export function ownTurn(): Promise<void> {
+export function ownTurn({ defer }: Turns): Promise<void> {
+  const waiting = queues.get(defer) ?? []
+  queues.set(defer, waiting)
+  const next = () => {
+    const resolve = waiting.shift()
+    if (waiting.length > 0) defer(next)
+    resolve?.()
+  }
   return new Promise((resolve) => {
-    waiting.push(resolve)
-    if (waiting.length === 1) setImmediate(next)
+    if (waiting.push(resolve) === 1) defer(next)
   })
-}
-
-function next(): void {
-  const resolve = waiting.shift()
-  if (waiting.length > 0) setImmediate(next)
-  resolve?.()
 }
 
 /** How long one stretch of work may hold the event loop. */
@@ -37,7 +40,7 @@ export async function inSlices<T>(
     if (signal?.aborted === true) return
     fn(item)
     if (env.monotonicMs() < endMs) continue
-    await ownTurn()
+    await ownTurn(env)
     endMs = env.monotonicMs() + sliceMs
   }
 }

@@ -1,19 +1,11 @@
 import { isIP } from 'node:net'
+import type { NetworkInterface } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
 
 /**
  * Which addresses a node listens on and announces, from what the user said and what the machine has.
  * Behaviour and texts: moby daemon/cluster/listen_addr.go, listen_addr_linux.go.
  */
-
-/** A network interface that is up. */
-export interface NetworkInterface {
-  readonly name: string
-  readonly addresses: readonly string[]
-  readonly isLoopback: boolean
-  /** A real network card, not a bridge, tunnel or the like. */
-  readonly isDevice: boolean
-}
 
 export interface HostPort {
   readonly host: string

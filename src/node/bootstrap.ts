@@ -8,7 +8,7 @@ import {
   publicKeyDer,
 } from '../ca/index.js'
 import { firstRoot } from '../manager/control/root-ca.js'
-import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { newId } from '../env/id.js'
 import type { NewCluster } from '../manager/bootstrap.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
@@ -26,13 +26,13 @@ const nsPerMs = 1_000_000
 
 /** Root, tokens and, with autolock, the unlock key of a new cluster; certificate and data key of its first manager. */
 export async function bootstrapCluster(
-  env: Env,
+  env: IoEnv,
   directory: SwarmDirectory,
   plan: InitPlan,
 ): Promise<Bootstrap> {
   const root = firstRoot(env, plan.caConfig)
   const clusterId = newId(env)
-  const key = generateKey()
+  const key = generateKey(env)
   const certificatePem = issueNodeCertificate(env, createSigner(root.certPem, root.keyPem), {
     nodeId: newId(env),
     role: 'manager',
@@ -43,6 +43,7 @@ export async function bootstrapCluster(
   const unlockKey = plan.spec.EncryptionConfig?.AutoLockManagers === true ? createUnlockKey(env) : undefined
   const credentials = { key, certificatePem, rootPem: root.certPem }
   const keys = await KeyReadWriter.create(
+    env.files,
     directory.certificates,
     credentials,
     unlockKey === undefined ? {} : { unlockKey },

@@ -110,7 +110,7 @@ export class CertificateRenewer {
 
   async #renew(): Promise<void> {
     const { keys, request, onRenewed } = this.#options
-    const key = generateKey()
+    const key = generateKey(this.#env)
     const issued = await request(createCsr(key))
     if (this.#isStopped) return
     checkIssued(this.#env, issued, key, keys.credentials.rootPem)

@@ -12,6 +12,7 @@ import {
 import type { KeyObject } from 'node:crypto'
 import Value from 'typebox/value'
 import { sleep, type Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { SwarmError, clusterError, errorText, isPassing } from '../model/errors.js'
 import { IssuedCertificateSchema, type IssuedCertificate } from '../wire/index.js'
@@ -36,8 +37,10 @@ export interface JoinTarget {
   readonly token: string
   readonly availability: 'active' | 'pause' | 'drain'
   readonly witness?: true
-  /** Where the node listens if it becomes a manager, or a witness. */
-  readonly state: { readonly listenAddr: string }
+  /** Where the node listens if it becomes a manager or a witness. Absent: it never listens. */
+  readonly state?: { readonly listenAddr: string }
+  /** The result of `fetchRoot`, if the caller has it. */
+  readonly rootPem?: string
 }
 
 export interface Joined {
@@ -54,20 +57,16 @@ export interface Joined {
  *   cluster refuses the token, or the port of a manager is taken; Unavailable when no manager answers.
  */
 export async function joinCluster(
-  env: Env,
+  env: IoEnv,
   directory: Pick<SwarmDirectory, 'certificates'>,
-  { address, token, availability, witness, state }: JoinTarget,
+  target: JoinTarget,
   signal: AbortSignal,
 ): Promise<Joined> {
-  const parsed = token === '' ? undefined : parseJoinToken(token)
-  const rootPem = await insist(env, signal, () => askForRoot(env, address)).catch((error: unknown) => {
-    if (error instanceof SwarmError) throw noManagerAt(address, error)
-    throw error
-  })
-  if (parsed !== undefined) checkRootDigest(parsed, rootPem)
-  const key = generateKey()
+  const { address, token, availability, witness, state } = target
+  const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
+  const key = generateKey(env)
   // Only the managers can tell the role from the token, and a worker needs no port.
-  const cannotListen = await whyNotListen(state.listenAddr)
+  const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),
     clusterVersion: latestClusterVersion,
@@ -85,15 +84,26 @@ export async function joinCluster(
   const issued = readIssued(response.result)
   checkIssued(env, issued, key, rootPem)
   const credentials = { key, certificatePem: issued.certificatePem, rootPem }
-  const keys = await KeyReadWriter.create(directory.certificates, credentials, unlockKeyOf(issued))
+  const keys = await KeyReadWriter.create(env.files, directory.certificates, credentials, unlockKeyOf(issued))
   return { keys, managers: managersOf(issued, address), localAddress: response.localAddress }
 }
 
+/** Fetches the swarm's root, and verifies it with the token. @throws {SwarmError} as `joinCluster`. */
+export async function fetchRoot(
+  env: IoEnv,
+  { address, token }: Pick<JoinTarget, 'address' | 'token'>,
+  signal: AbortSignal,
+): Promise<string> {
+  const parsed = token === '' ? undefined : parseJoinToken(token)
+  const rootPem = await insist(env, signal, () => askForRoot(env, address)).catch((error: unknown) => {
+    throw error instanceof SwarmError ? noManagerAt(address, error) : error
+  })
+  if (parsed !== undefined) checkRootDigest(parsed, rootPem)
+  return rootPem
+}
+
 /** Also the manager at `address`, which a node may reach only there. */
-export function managersOf(
-  { managers = [] }: IssuedCertificate,
-  address: HostPort,
-): readonly WeightedManager[] {
+function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
   const addr = formatHostPort(address)
   return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { nodeId: '', addr }]
 }
@@ -104,11 +114,11 @@ function noManagerAt(address: HostPort, error: SwarmError): SwarmError {
   return new SwarmError(error.code, `${error.message}. ${advice}`, { cause: error })
 }
 
-async function whyNotListen(listenAddr: string): Promise<string | undefined> {
+async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | undefined> {
   const address = parseHostPort(listenAddr, defaultClusterPort)
   if (address === undefined) return `malformed address ${listenAddr}`
   try {
-    await tryToListen(address)
+    await tryToListen(env.network, address)
     return undefined
   } catch (error) {
     return errorText(error)
@@ -152,7 +162,7 @@ function unlockKeyOf(issued: IssuedCertificate): { unlockKey?: Buffer; kekVersio
  * The root of the swarm as whoever answers at `address` says: nothing proves it.
  * @throws {SwarmError} as `callNode`; Internal for a malformed answer.
  */
-export async function askForRoot(env: Env, address: HostPort): Promise<string> {
+export async function askForRoot(env: IoEnv, address: HostPort): Promise<string> {
   const tls = joinTlsOptions()
   const { result } = await callNode(env, address, rootCaCall, {}, { tls })
   const rootPem =
@@ -163,7 +173,7 @@ export async function askForRoot(env: Env, address: HostPort): Promise<string> {
 }
 
 /** A manager that cannot be reached may be about to start; what it refuses, it refuses. */
-async function insist<T>(env: Env, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+async function insist<T>(env: IoEnv, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted()
     try {

@@ -1,7 +1,8 @@
 import { isIP } from 'node:net'
 import type { NetworkConsumer } from '../worker/agent/index.js'
+import type { NetworkInterface } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
-import { dataPathAddress, type NetworkInterface } from './addresses.js'
+import { dataPathAddress } from './addresses.js'
 
 /**
  * The data path at the address that the user chose for it. An interface is looked up whenever the node describes

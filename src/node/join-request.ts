@@ -1,3 +1,4 @@
+import type { NetworkInterface } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
 import type { SwarmJoinRequest } from '../model/spec/index.js'
 import {
@@ -7,7 +8,6 @@ import {
   resolveAddresses,
   type HostNames,
   type HostPort,
-  type NetworkInterface,
 } from './addresses.js'
 import type { JoinTarget } from './certificates.js'
 import type { InitPlan } from './init-request.js'

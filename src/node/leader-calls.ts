@@ -1,15 +1,15 @@
-import { Agent } from 'node:https'
+import type { Agent } from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
 import type { WebSocket } from 'ws'
 import { nodeTlsOptions, type KeyReadWriter } from '../ca/index.js'
-import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { SwarmError, clusterError, errorText } from '../model/errors.js'
 import type { LogBatch, LogRequest } from '../model/logs.js'
 import { noLeaderText, type LeaderRelay } from '../manager/manager.js'
 import type { MemberContext } from '../raft/index.js'
 import { webSocketConnection, type Connection } from '../wire/index.js'
-import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
-import { callNode, type Caller } from './cluster-port/cluster-calls.js'
+import { defaultClusterPort, parseHostPort, type HostPort } from './addresses.js'
+import { callNode, keepAliveAgent, type Caller } from './cluster-port/cluster-calls.js'
 import { logsPath, readLogs } from './log-relay.js'
 import { openSocket } from './cluster-port/open-socket.js'
 import { managersOnlyText, noManagerText } from './refusals.js'
@@ -26,15 +26,16 @@ const relayHandshakeTimeoutMs = 2000
 
 /** A follower's calls to the leader, over connections that stay open. */
 export class LeaderCalls implements LeaderRelay {
-  readonly #env: Env
+  readonly #env: IoEnv
   readonly #keys: KeyReadWriter
   readonly #leaderOf: () => MemberContext | undefined
-  readonly #agent = new Agent({ keepAlive: true, timeout: idleTimeoutMs })
+  readonly #agent: Agent
 
   /** @param leaderOf names the leader, as far as this manager knows. */
-  constructor(env: Env, keys: KeyReadWriter, leaderOf: () => MemberContext | undefined) {
+  constructor(env: IoEnv, keys: KeyReadWriter, leaderOf: () => MemberContext | undefined) {
     this.#env = env
     this.#keys = keys
+    this.#agent = keepAliveAgent(env, idleTimeoutMs)
     this.#leaderOf = leaderOf
   }
 
@@ -88,7 +89,6 @@ export class LeaderCalls implements LeaderRelay {
 
   async #dial(path: string): Promise<WebSocket> {
     const { address, tls } = this.#leader()
-    const url = `wss://${formatHostPort(address)}${path}`
-    return openSocket(url, { tls, timeoutMs: relayHandshakeTimeoutMs })
+    return openSocket(this.#env, address, path, { tls, timeoutMs: relayHandshakeTimeoutMs })
   }
 }

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../ca/index.js'
-import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { clusterError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { applyForwarded } from '../manager/forwarding-control.js'
@@ -11,7 +11,7 @@ import { certificateCall, rootCaCall } from './certificates.js'
 import { callNode, type Caller } from './cluster-port/cluster-calls.js'
 import type { CallHandler } from './cluster-port/cluster-server.js'
 import type { LeaderCalls } from './leader-calls.js'
-import type { ManagerRun } from './manager-run.js'
+import type { ManagerServer } from './manager-server.js'
 import { joinRaftCall, leaveRaftCall, probeCall } from './raft-membership.js'
 import { managersOnlyText } from './refusals.js'
 
@@ -31,14 +31,14 @@ interface ManagerCallOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   /** Undefined until the manager has started. */
-  readonly run: () => ManagerRun | undefined
+  readonly running: () => ManagerServer | undefined
   readonly leader: LeaderCalls
 }
 
-type LeaderResponse = (args: unknown, caller: Caller, run: ManagerRun) => Promise<unknown>
+type LeaderResponse = (args: unknown, caller: Caller, running: ManagerServer) => Promise<unknown>
 
 /** The calls that managers answer. */
-export function managerCalls(env: Env, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
+export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
   const { keys, identity } = options
   const onLeader = (name: string, answer: LeaderResponse): [string, CallHandler] => [
     name,
@@ -81,9 +81,13 @@ export function managerCalls(env: Env, options: ManagerCallOptions): ReadonlyMap
 }
 
 /** Answers a call on the leader; any other manager passes it on, once. */
-function leaderOnly({ run, leader }: ManagerCallOptions, name: string, answer: LeaderResponse): CallHandler {
+function leaderOnly(
+  { running, leader }: ManagerCallOptions,
+  name: string,
+  answer: LeaderResponse,
+): CallHandler {
   return async (args, caller) => {
-    const here = run()
+    const here = running()
     if (here?.leads === true) return answer(args, caller, here)
     if (caller.isForwarded) {
       throw clusterError('Unavailable', `more than one redirect to leader from: ${caller.remoteAddress}`)
@@ -116,7 +120,7 @@ function managerOf(caller: Caller): { readonly identity: NodeIdentity; readonly 
 }
 
 /** Rejects unless the node's manager answers at `addr`. */
-async function probe(env: Env, keys: KeyReadWriter, addr: string, nodeId: string): Promise<void> {
+async function probe(env: IoEnv, keys: KeyReadWriter, addr: string, nodeId: string): Promise<void> {
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
   const tls = nodeTlsOptions(keys.credentials, nodeId)

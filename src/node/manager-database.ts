@@ -1,7 +1,6 @@
-import { statSync } from 'node:fs'
 import { isDeepStrictEqual } from 'node:util'
 import {
-  DatabaseThread,
+  type Database,
   manifestSchema,
   putManifest,
   readManifest,
@@ -9,7 +8,7 @@ import {
   type Manifest,
   type Sealer,
 } from '../env/db/index.js'
-import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { EventLog, eventSchema } from '../manager/events/event-log.js'
 import { formatProblem } from '../model/data-format.js'
 import { SwarmError } from '../model/errors.js'
@@ -19,7 +18,7 @@ import { databaseFailure, missingFile } from './damage.js'
 
 /** A manager's open database, and its verified content. */
 export interface ManagerDatabase {
-  readonly db: DatabaseThread
+  readonly db: Database
   readonly stored: StoredState
   readonly events: EventLog
 }
@@ -35,15 +34,15 @@ const schemaWithoutManifests = schema.filter((sql) => sql !== manifestSchema)
  * @throws {DatabaseError} if the disk fails.
  */
 export async function openManagerDatabase(
-  env: Env,
+  env: IoEnv,
   path: string,
   sealer: Sealer,
   mayCreate = false,
 ): Promise<ManagerDatabase> {
-  let db: DatabaseThread | undefined
+  let db: Database | undefined
   try {
-    if (!mayCreate) checkSize(path)
-    db = await DatabaseThread.open(path, { schema: mayCreate ? schemaWithoutManifests : [], log: env.log })
+    if (!mayCreate) checkSize(env, path)
+    db = await env.openDatabase(path, mayCreate ? schemaWithoutManifests : [])
     const hasManifests = await checkStructure(db)
     const stored = await loadObjects(db, sealer)
     const events = await EventLog.open(env, db, sealer)
@@ -60,17 +59,17 @@ export async function openManagerDatabase(
 }
 
 /** SQLite would overwrite a file of at most one byte with a new database, and delete its write-ahead log. */
-function checkSize(path: string): void {
-  const file = statSync(path, { throwIfNoEntry: false })
-  if (file === undefined) throw missingFile(path)
-  if (file.size <= 1) throw new Error('the file is empty')
+function checkSize({ files }: IoEnv, path: string): void {
+  const size = files.size(path)
+  if (size === undefined) throw missingFile(path)
+  if (size <= 1) throw new Error('the file is empty')
 }
 
 /**
  * Checks SQLite's own structures. A damaged index or free list lets all reads succeed, and corrupts later writes.
  * @returns whether the database has manifests. The header and the schema must agree on that.
  */
-async function checkStructure(db: DatabaseThread): Promise<boolean> {
+async function checkStructure(db: Database): Promise<boolean> {
   const [check = {}] = await db.read('PRAGMA integrity_check(1)')
   const result = textColumn(check, 'integrity_check')
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
@@ -93,11 +92,7 @@ async function checkStructure(db: DatabaseThread): Promise<boolean> {
 
 const canonical = (sql: string): string => sql.replace('IF NOT EXISTS ', '').replace(/\s+/g, ' ')
 
-async function checkManifests(
-  db: DatabaseThread,
-  sealer: Sealer,
-  loaded: readonly Manifest[],
-): Promise<void> {
+async function checkManifests(db: Database, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
   for (const { name, summary } of loaded) {
     if (!isDeepStrictEqual(await readManifest(db, sealer, name), summary)) {
       throw new Error(`the content of the ${name} is not what this manager wrote`)
@@ -107,7 +102,7 @@ async function checkManifests(
   await db.write([{ sql: 'DELETE FROM manifests WHERE false', params: [] }])
 }
 
-function addManifests(db: DatabaseThread, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
+function addManifests(db: Database, sealer: Sealer, loaded: readonly Manifest[]): Promise<void> {
   return db.write([
     { sql: manifestSchema, params: [] },
     { sql: 'PRAGMA user_version = 1', params: [] },

@@ -7,10 +7,10 @@ import type { SocketRoute } from './cluster-port/cluster-server.js'
 import { maxWitnessFrameBytes, sessionCost, witnessCost } from './cluster-port/costs.js'
 import { relayPath } from './leader-calls.js'
 import { logsPath, serveLogs } from './log-relay.js'
-import type { ManagerRun } from './manager-run.js'
+import type { ManagerServer } from './manager-server.js'
 import { peerConnection } from './cluster-port/peer-socket.js'
 import { raftPath } from './raft-dial.js'
-import { sessionPath } from './session-dial.js'
+import { sessionPath } from './manager-client.js'
 import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
@@ -20,21 +20,25 @@ const wantsLogsMs = 5000
 const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */
-type FindRun = () => ManagerRun | undefined
+type FindServer = () => ManagerServer | undefined
 
 /** WebSockets that other nodes can open on a manager's port, by path. */
-export function managerSockets(env: Env, run: FindRun, tunnels: Tunnels): ReadonlyMap<string, SocketRoute> {
+export function managerSockets(
+  env: Env,
+  running: FindServer,
+  tunnels: Tunnels,
+): ReadonlyMap<string, SocketRoute> {
   return new Map([
-    [sessionPath, sessionRoute(env, run)],
-    [relayPath, relayRoute(run)],
-    [logsPath, logsRoute(env, run)],
+    [sessionPath, sessionRoute(env, running)],
+    [relayPath, relayRoute(running)],
+    [logsPath, logsRoute(env, running)],
     [tunnelPath, { roles: ['manager', 'worker'], accept: (socket, peer) => tunnels.accept(socket, peer) }],
-    [raftPath, raftRoute(run)],
+    [raftPath, raftRoute(running)],
   ])
 }
 
 /** Any manager accepts sessions. One that does not lead relays them. */
-function sessionRoute(env: Env, run: FindRun): SocketRoute {
+function sessionRoute(env: Env, running: FindServer): SocketRoute {
   return {
     roles: ['manager', 'worker', 'witness'],
     takesRemoved: true,
@@ -46,7 +50,7 @@ function sessionRoute(env: Env, run: FindRun): SocketRoute {
       const noteLogs = (data: string | Uint8Array) => {
         if (asksForLogs(data)) askedForLogsMs = env.monotonicMs()
       }
-      const manager = run()?.manager
+      const manager = running()?.manager
       if (manager === undefined) socket.close(CloseCode.NotLeader, startingText)
       else manager.dispatcher.accept(webSocketConnection(socket, noteLogs), peer, remoteAddress)
     },
@@ -54,29 +58,34 @@ function sessionRoute(env: Env, run: FindRun): SocketRoute {
 }
 
 /** Sessions that other managers relay. */
-function relayRoute(run: FindRun): SocketRoute {
-  return managersOnly(run, (socket, manager) => manager.dispatcher.acceptRelay(webSocketConnection(socket)))
+function relayRoute(running: FindServer): SocketRoute {
+  return managersOnly(running, (socket, manager) =>
+    manager.dispatcher.acceptRelay(webSocketConnection(socket)),
+  )
 }
 
-function logsRoute(env: Env, run: FindRun): SocketRoute {
-  return managersOnly(run, (socket, { dispatcher }) =>
+function logsRoute(env: Env, running: FindServer): SocketRoute {
+  return managersOnly(running, (socket, { dispatcher }) =>
     serveLogs(env, socket, (request, signal) => dispatcher.logs(request, signal)),
   )
 }
 
-function managersOnly(run: FindRun, accept: (socket: WebSocket, manager: Manager) => void): SocketRoute {
+function managersOnly(
+  running: FindServer,
+  accept: (socket: WebSocket, manager: Manager) => void,
+): SocketRoute {
   return {
     roles: ['manager'],
     maxMessageBytes: maxManagerMessageBytes,
     accept: (socket) => {
-      const manager = run()?.manager
+      const manager = running()?.manager
       if (manager === undefined) socket.close(CloseCode.NotLeader, startingText)
       else accept(socket, manager)
     },
   }
 }
 
-function raftRoute(run: FindRun): SocketRoute {
+function raftRoute(running: FindServer): SocketRoute {
   return {
     roles: ['manager', 'witness'],
     maxMessageBytes: maxManagerMessageBytes,
@@ -88,7 +97,7 @@ function raftRoute(run: FindRun): SocketRoute {
         if (socket.bufferedAmount > maxUnreadBytes) socket.terminate()
         return witnessCost(data)
       })
-      const transport = run()?.replica.transport
+      const transport = running()?.replica.transport
       if (transport === undefined) socket.close(PeerClose.NotReady, startingText)
       else transport.accept(peerConnection(socket), { nodeId, isWitness: role === 'witness' })
     },

@@ -1,5 +1,6 @@
 import Value from 'typebox/value'
 import Type from 'typebox'
+import { backoffMs } from '../env/backoff.js'
 import { sleep, type Env } from '../env/env.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isPassing, hasCode } from '../model/errors.js'
@@ -14,8 +15,7 @@ export const probeCall = 'probe'
 
 const ResponseSchema = Type.Object({ addr: Type.String() })
 
-const firstRetryMs = 100
-const maxRetryMs = 5000
+const backoff = { firstMs: 100, maxMs: 5000 }
 
 /** How long a manager that leaves asks the others for their consent, and how long it waits for each answer. */
 const leaveTimeoutMs = 12_000
@@ -41,7 +41,7 @@ export async function joinRaft(
 ): Promise<{ readonly addr: string } | 'removed' | 'stopped'> {
   const { memberId, addr, isMember, firstDelayMs, callManagers } = options
   if (firstDelayMs > 0) await sleep(env, firstDelayMs, signal).catch(() => undefined)
-  for (let delayMs = firstRetryMs; !signal.aborted; delayMs = Math.min(2 * delayMs, maxRetryMs)) {
+  for (let failures = 1; !signal.aborted; failures++) {
     if (isMember()) return { addr }
     try {
       const response = await callManagers(joinRaftCall, {
@@ -55,7 +55,7 @@ export async function joinRaft(
       if (text.includes(memberRemovedText)) return 'removed'
       env.log.info({ err: text }, 'this manager is not a member of raft yet; retrying')
     }
-    await sleep(env, delayMs, signal).catch(() => undefined)
+    await sleep(env, backoffMs(backoff, failures), signal).catch(() => undefined)
   }
   return 'stopped'
 }
@@ -82,6 +82,6 @@ export async function leaveRaft(
       if (hasCode(error, 'PermissionDenied')) return
       if (!isPassing(error) || env.monotonicMs() >= endMs) throw error
     }
-    await sleep(env, firstRetryMs)
+    await sleep(env, backoff.firstMs)
   }
 }

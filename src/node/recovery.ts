@@ -1,20 +1,16 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { Env } from '../env/env.js'
+import type { NetworkInterface } from '../env/io.js'
 import { clusterOf } from '../model/cluster-of.js'
-import { SwarmError } from '../model/errors.js'
+import { SwarmError, errorText } from '../model/errors.js'
 import { mergedSwarmSpec } from '../model/cluster-defaults.js'
 import { predefinedNetworkLabel } from '../model/objects.js'
 import type { SwarmInitRequest } from '../model/spec/index.js'
 import type { Manager } from '../manager/manager.js'
-import {
-  defaultClusterPort,
-  formatHostPort,
-  parseHostPort,
-  type NetworkInterface,
-  type ResolvedAddresses,
-} from './addresses.js'
+import { defaultClusterPort, formatHostPort, parseHostPort } from './addresses.js'
 import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from './state-file.js'
-import type { SwarmRun } from './swarm-run.js'
+import type { Membership } from './membership.js'
 
 const anyHost = '0.0.0.0'
 
@@ -87,22 +83,27 @@ export function restoredAddresses(
   }
 }
 
-export function toNodeAddresses(
-  { listen, advertise, dataPath, local }: ResolvedAddresses,
-  advertiseFrom: string,
-): NodeAddresses {
-  return {
-    advertiseFrom,
-    listenAddr: formatHostPort(listen),
-    advertiseAddr: formatHostPort(advertise),
-    dataPathAddr: dataPath,
-    localAddr: local,
+/** @throws {SwarmError} FailedPrecondition if the swarm has a leader. */
+export async function refuseIfLed(env: Env, manager: Manager | undefined): Promise<void> {
+  if (manager === undefined) return
+  try {
+    await manager.readBarrier()
+  } catch (error) {
+    env.log.info({ err: errorText(error) }, 'the swarm has no leader')
+    return
   }
+  throw new SwarmError(
+    'FailedPrecondition',
+    'This swarm has a leader, so it needs no recovery. To make this manager the only one anyway, use `--force`.',
+  )
 }
 
 /** Merges the settings given to `docker swarm init --force-new-cluster` into those that the swarm has. */
-export async function mergeSettings(run: SwarmRun, request: SwarmInitRequest, plan: InitPlan): Promise<void> {
-  const { control, view } = managerOf(run)
+export async function mergeSettings(
+  { control, view }: Manager,
+  request: SwarmInitRequest,
+  plan: InitPlan,
+): Promise<void> {
   const cluster = clusterOf(view)
   if (cluster === undefined) throw new SwarmError('Internal', 'the new cluster has no cluster object')
   const spec = mergedSwarmSpec(cluster.spec, request.Spec, request.AutoLockManagers ?? false)
@@ -125,12 +126,11 @@ export async function mergeSettings(run: SwarmRun, request: SwarmInitRequest, pl
   })
 }
 
-export function recovered(run: SwarmRun): Recovered {
-  const { view } = managerOf(run)
-  const managers = view.nodes.list().filter(({ id, role }) => role === 'manager' && id !== run.nodeId)
+export function recovered({ view }: Manager, { nodeId, state }: Membership): Recovered {
+  const managers = view.nodes.list().filter(({ id, role }) => role === 'manager' && id !== nodeId)
   return {
-    nodeId: run.nodeId,
-    advertiseAddr: run.state.advertiseAddr,
+    nodeId,
+    advertiseAddr: state.advertiseAddr,
     formerManagers: managers.map(({ id, description }) => ({
       nodeId: id,
       hostname: description?.Hostname ?? '',
@@ -142,9 +142,4 @@ export function recovered(run: SwarmRun): Recovered {
     networks: view.networks.list().filter(({ spec }) => spec.Labels?.[predefinedNetworkLabel] !== 'true')
       .length,
   }
-}
-
-function managerOf({ manager }: SwarmRun): Manager {
-  if (manager === undefined) throw new SwarmError('Internal', 'this node runs no manager')
-  return manager
 }

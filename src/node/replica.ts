@@ -1,6 +1,6 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
-import { copyDatabase, type DatabaseThread, type Sealer } from '../env/db/index.js'
-import type { Env } from '../env/env.js'
+import type { Database, Sealer } from '../env/db/index.js'
+import type { IoEnv } from '../env/io.js'
 import type { EventLog } from '../manager/events/event-log.js'
 import { noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText, SwarmError } from '../model/errors.js'
@@ -41,7 +41,7 @@ interface Parts {
   readonly raft: RaftDriver
   readonly transport: PeerTransport
   readonly events: EventLog
-  readonly db: DatabaseThread
+  readonly db: Database
   readonly persistence: ObjectPersistence
   readonly keyRotation: DataKeyRotation
 }
@@ -55,12 +55,12 @@ export class Replica {
   readonly raft: RaftDriver
   readonly transport: PeerTransport
   readonly events: EventLog
-  readonly #env: Env
-  readonly #db: DatabaseThread
+  readonly #env: IoEnv
+  readonly #db: Database
   readonly #persistence: ObjectPersistence
   readonly #keyRotation: DataKeyRotation
 
-  private constructor(env: Env, parts: Parts) {
+  private constructor(env: IoEnv, parts: Parts) {
     this.#env = env
     this.store = parts.store
     this.raft = parts.raft
@@ -75,7 +75,7 @@ export class Replica {
    * Opens what is on disk. The member takes part in raft, but hears nothing from the others before `connect`.
    * @throws {SwarmError} Internal if the database is damaged or does not fit the key.
    */
-  static async open(env: Env, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
+  static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
     const path = directory.managerDatabase
     const sealer = sealerOf(options.keys)
     const database = await openManagerDatabase(env, path, sealer, options.isBootstrapping)
@@ -88,7 +88,7 @@ export class Replica {
   }
 
   /** Creates the database of a new member. From then on, a missing or empty file means lost data. */
-  static async create(env: Env, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
+  static async create(env: IoEnv, directory: SwarmDirectory, keys: KeyReadWriter): Promise<void> {
     directory.create()
     const { db } = await openManagerDatabase(env, directory.managerDatabase, sealerOf(keys), true)
     await db.close()
@@ -122,7 +122,7 @@ export class Replica {
   async copyDatabase(path: string): Promise<void> {
     // An entry is applied once a majority has it, which may be before it is on this disk.
     await this.#db.write([])
-    await copyDatabase(this.#db.path, path)
+    await this.#db.copyTo(path)
   }
 
   /** Makes another member the leader, so that nobody has to wait for an election. */
@@ -146,7 +146,7 @@ export class Replica {
 }
 
 async function openParts(
-  env: Env,
+  env: IoEnv,
   { db, stored, events }: ManagerDatabase,
   sealer: Sealer,
   { state, identity, keys, isBootstrapping, onRemoved, onUnsupported }: ReplicaOptions,
@@ -182,13 +182,13 @@ async function openParts(
   const raft = await RaftDriver.start(env, {
     id,
     storage,
-    stateMachine: stateMachineOf(store, persistence, onUnsupported),
+    stateMachine: stateMachineOf(env, store, persistence, onUnsupported),
     transport,
     ...(isBootstrapping && { bootstrap: { context: context() } }),
     // Going on could acknowledge what is not on disk, or make members differ.
     onFatal: (error) => {
-      if (!(error.cause instanceof UnsupportedStateError)) throw error
-      onUnsupported(error.cause)
+      if (error.cause instanceof UnsupportedStateError) onUnsupported(error.cause)
+      else env.crash(error)
     },
   })
   log.raft = raft
@@ -218,6 +218,7 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
 
 /** The store as what the log drives. A member that lags too far behind is sent all objects. */
 function stateMachineOf(
+  env: IoEnv,
   store: Store,
   persistence: ObjectPersistence,
   onUnsupported: ReplicaOptions['onUnsupported'],
@@ -225,7 +226,7 @@ function stateMachineOf(
   return {
     appliedIndex: store.appliedIndex,
     apply: (index, _term, data) => store.apply(index, data),
-    snapshot: () => encodeSnapshot(store.view),
+    snapshot: () => encodeSnapshot(env, store.view),
     restore: ({ index }, content) =>
       persistence.stage(index, content).catch((error: unknown) => {
         if (error instanceof UnsupportedStateError) onUnsupported(error)

@@ -1,21 +1,10 @@
-import {
-  closeSync,
-  existsSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
 import { dirname, join } from 'node:path'
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
+import { KeyReadWriter } from '../ca/index.js'
+import { replaceFile, type Files } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
-import { damagedFiles } from './damage.js'
+import { damagedFiles, missingFile } from './damage.js'
 
 /**
  * A node's memory of its part in the cluster, in `swarm/node-state.json`. The rest is in its certificate (node ID,
@@ -47,8 +36,10 @@ const copyPrefix = 'backup-'
 /** The files of a node's membership: `DATA_ROOT/swarm`. */
 export class SwarmDirectory {
   readonly path: string
+  readonly #files: Files
 
-  constructor(dataRoot: string) {
+  constructor(files: Files, dataRoot: string) {
+    this.#files = files
     this.path = join(dataRoot, 'swarm')
   }
 
@@ -78,11 +69,11 @@ export class SwarmDirectory {
    * an earlier attempt.
    * @throws {SwarmError} FailedPrecondition for a swarm's data that cannot be from an earlier attempt.
    */
-  begin(): void {
+  async begin(): Promise<void> {
     this.create()
     if (this.holdsCertificate) throw this.withoutState()
-    this.wipe()
-    this.#mark()
+    await this.wipe()
+    await this.#mark()
     this.create()
   }
 
@@ -95,30 +86,24 @@ export class SwarmDirectory {
   }
 
   /** Marks the init, join or restore as complete. */
-  complete(): void {
-    rmSync(this.#incompletePath, { force: true })
-    syncFile(this.path)
+  async complete(): Promise<void> {
+    await this.#files.remove(this.#incompletePath)
+    await this.#files.syncFolder(this.path)
   }
 
   /** Whether an attempt to become a member was broken off by a crash. */
   get isIncomplete(): boolean {
-    return existsSync(this.#incompletePath)
+    return this.#files.size(this.#incompletePath) !== undefined
   }
 
   /** Whether this node is in a swarm, or has its data at least. */
   get holdsCertificate(): boolean {
-    return !this.isIncomplete && existsSync(join(this.certificates, 'swarm-node.crt'))
+    return !this.isIncomplete && this.#files.size(join(this.certificates, 'swarm-node.crt')) !== undefined
   }
 
   create(): void {
-    for (const directory of [
-      this.path,
-      this.certificates,
-      dirname(this.managerDatabase),
-      dirname(this.workerDatabase),
-    ]) {
-      mkdirSync(directory, { recursive: true, mode: 0o700 })
-    }
+    for (const folder of [this.certificates, dirname(this.managerDatabase), dirname(this.workerDatabase)])
+      this.#files.makeFolder(folder)
   }
 
   /**
@@ -127,13 +112,8 @@ export class SwarmDirectory {
    */
   readState(): SavedNodeState | undefined {
     const path = this.#statePath
-    let text: string
-    try {
-      text = readFileSync(path, 'utf8')
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-      throw error
-    }
+    const text = this.#files.read(path)
+    if (text === undefined) return undefined
     try {
       const state: unknown = JSON.parse(text)
       if (Value.Check(NodeStateSchema, state)) return state
@@ -143,44 +123,53 @@ export class SwarmDirectory {
     throw damagedFiles(path, new Error("it is not a node's state"))
   }
 
-  /** Replaced as a whole: after a crash there is the old file or the new one. */
-  writeState(state: SavedNodeState): void {
-    const temporary = `${this.#statePath}.tmp`
-    const file = openSync(temporary, 'w', 0o600)
-    writeSync(file, JSON.stringify(state, undefined, 2))
-    fsyncSync(file)
-    closeSync(file)
-    renameSync(temporary, this.#statePath)
-    syncFile(this.path)
+  /**
+   * Undefined if the key file is locked and no key was given.
+   * @throws {SwarmError} Unauthenticated for a wrong key; Internal if a file is missing or damaged.
+   */
+  async loadKeys(unlockKey?: Buffer): Promise<KeyReadWriter | undefined> {
+    const loaded = await KeyReadWriter.load(this.#files, this.certificates, unlockKey).catch(
+      (error: unknown) => {
+        throw damagedFiles(this.certificates, error)
+      },
+    )
+    if (loaded.state === 'missing') throw missingFile(loaded.path)
+    if (loaded.state === 'wrongKey')
+      throw new SwarmError('Unauthenticated', 'swarm could not be unlocked: invalid key provided')
+    return loaded.state === 'loaded' ? loaded.keys : undefined
   }
 
-  /** Copies for backups that a crash broke off. */
-  removeLeftovers(): void {
+  /** After a crash, the file has the old state or the new one. */
+  writeState(state: SavedNodeState): Promise<void> {
+    return replaceFile(this.#files, this.#statePath, JSON.stringify(state, undefined, 2), 0o600)
+  }
+
+  /** Removes the database copies of backups that a crash has interrupted. */
+  async removeLeftovers(): Promise<void> {
     const folder = dirname(this.managerDatabase)
-    if (!existsSync(folder)) return
-    for (const name of readdirSync(folder).filter((entry) => entry.startsWith(copyPrefix)))
-      rmSync(join(folder, name), { force: true })
+    for (const name of this.#files.list(folder).filter((entry) => entry.startsWith(copyPrefix)))
+      await this.#files.remove(join(folder, name))
   }
 
   /** Removes the files that only managers have, after a demotion. */
-  removeManagerFiles(): void {
-    rmSync(dirname(this.managerDatabase), { recursive: true, force: true })
+  removeManagerFiles(): Promise<void> {
+    return this.#files.remove(dirname(this.managerDatabase))
   }
 
   /** Empties the directory after this node has left its swarm. */
-  wipe(): void {
-    // A crash may have left a partial file, which counts as none.
-    this.#mark()
-    for (const entry of readdirSync(this.path)) {
+  async wipe(): Promise<void> {
+    // If a crash interrupts this, the next start removes the rest.
+    await this.#mark()
+    for (const entry of this.#files.list(this.path)) {
       const path = join(this.path, entry)
-      if (path !== this.#incompletePath) rmSync(path, { recursive: true, force: true })
+      if (path !== this.#incompletePath) await this.#files.remove(path)
     }
-    this.complete()
+    await this.complete()
   }
 
-  #mark(): void {
-    writeFileSync(this.#incompletePath, '', { mode: 0o600 })
-    syncFile(this.path)
+  async #mark(): Promise<void> {
+    await this.#files.write(this.#incompletePath, '', 0o600)
+    await this.#files.syncFolder(this.path)
   }
 
   get #incompletePath(): string {
@@ -189,15 +178,5 @@ export class SwarmDirectory {
 
   get #statePath(): string {
     return join(this.path, 'node-state.json')
-  }
-}
-
-/** Makes what is in a file durable, or new and removed names in a folder. */
-export function syncFile(path: string): void {
-  const file = openSync(path, 'r')
-  try {
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
   }
 }

@@ -23,8 +23,6 @@ export interface RaftDriverOptions {
   /** Default 1 MiB. A single larger entry still goes out whole. */
   readonly maxMessageBytes?: number
   readonly logEntriesForSlowFollowers?: number
-  /** Runs `fn` at the end of the turn. Default `setImmediate`. */
-  readonly defer?: (fn: () => void) => void
   /** Replaced only by tests that break them on purpose. */
   readonly rules?: Rules
 }

@@ -49,7 +49,6 @@ export class RaftDriver {
   readonly #core: RaftCore
   readonly #tickMs: number
   readonly #electionTicks: number
-  readonly #defer: (fn: () => void) => void
   readonly #reads: PendingReads
   readonly #listeners = new Set<(leadership: Leadership) => void>()
   readonly #saves: Saves
@@ -82,7 +81,6 @@ export class RaftDriver {
     this.#log = env.log.child({ raftMember: options.id })
     this.#tickMs = options.tickMs ?? 100
     this.#electionTicks = options.electionTicks ?? 10
-    this.#defer = options.defer ?? setImmediate
     this.#reads = new PendingReads({
       retryTicks: Math.ceil(this.#electionTicks / 2),
       leaderlessTicks: this.#electionTicks,
@@ -325,7 +323,7 @@ export class RaftDriver {
   #wake(): void {
     if (this.#deferred || this.#stopped) return
     this.#deferred = true
-    this.#defer(() => {
+    this.#env.defer(() => {
       this.#deferred = false
       this.#process()
     })

@@ -12,7 +12,7 @@ import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
 import type { ContainerAttachments } from '../node/attachments/container-attachments.js'
 import type { Backup } from '../node/backup/backup.js'
 import type { BackupManifest } from '../node/backup/format.js'
-import type { LocalNodeState } from '../node/node-runner.js'
+import type { NodeStatus } from '../node/status.js'
 import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '../node/recovery.js'
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
@@ -55,7 +55,7 @@ export interface NetworkDiff {
 /** This node's part in a cluster. Behaviour: moby daemon/cluster. */
 export interface SwarmBackend {
   /** What `/info` and the ping's header say of this node. Never throws. */
-  status(): SwarmStatus
+  status(): NodeStatus
   /** Waits a few seconds at most for a node that has just restarted to become active. */
   settled(): Promise<void>
   /** @returns the node ID. */
@@ -93,19 +93,6 @@ export interface SwarmBackend {
         'build' | 'create' | 'start' | 'connect' | 'update' | 'releaseStopped' | 'networksOf'
       >
     | undefined
-}
-
-export interface SwarmStatus {
-  readonly state: LocalNodeState
-  readonly nodeId: string
-  readonly nodeAddr: string
-  readonly error: string
-  /** A manager's control API answers here. */
-  readonly controlAvailable: boolean
-  readonly remoteManagers: readonly { readonly nodeId: string; readonly addr: string }[]
-  readonly warnings: readonly string[]
-  /** When this node's certificate runs out, Unix ms. Absent outside of a cluster. */
-  readonly certificateExpiresMs?: number
 }
 
 export interface ManagerBackend {

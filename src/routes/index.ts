@@ -75,7 +75,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
   app.addHook('preHandler', ({ rawBody }, _reply, done) => {
     // Working on it takes as long again: others come in between.
     if (rawBody === undefined || rawBody.length < longBodyBytes) done()
-    else void ownTurn().then(() => done())
+    else void ownTurn(context.env).then(() => done())
   })
   app.options('/*', { schema: { hide: true } }, (_request, reply) => reply.send())
 

@@ -2,13 +2,14 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { networksShortOfAddresses } from '../manager/allocator/address-use.js'
 import { clusterOf } from '../model/cluster-of.js'
 import { brakeWarnings } from '../model/brake.js'
-import type { Backend, DaemonFacts, SwarmBackend, SwarmStatus } from './backend.js'
+import type { Backend, DaemonFacts, SwarmBackend } from './backend.js'
 import type { RouteContext } from './context.js'
 import { toClusterInfo, unknownCluster } from './convert/swarm.js'
 import { sendJson } from './http/response.js'
 import { contentOf, latestResponse } from './http/engine.js'
 import { maxApiVersion, minApiVersion } from './http/versions.js'
 import { systemOperations as operations } from './schema/system.js'
+import type { NodeStatus } from '../node/status.js'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -42,7 +43,7 @@ function pingHeaders({ engine, swarm }: Backend, reply: FastifyReply): FastifyRe
   return reply
 }
 
-function swarmHeader({ state, controlAvailable }: SwarmStatus): string {
+function swarmHeader({ state, controlAvailable }: NodeStatus): string {
   if (state !== 'active') return state
   return controlAvailable ? 'active/manager' : 'active/worker'
 }

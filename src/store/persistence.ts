@@ -300,7 +300,7 @@ export class ObjectPersistence {
     for (const op of ops) {
       some.push(op)
       if (some.length === segmentsAtOnce) await this.#db.write(some.splice(0))
-      else await ownTurn()
+      else await ownTurn(this.#env)
     }
     return some
   }

@@ -5,7 +5,7 @@ import {
   numberColumn,
   putManifest,
   readManifest,
-  type DatabaseThread,
+  type Database,
   type Manifest,
   type SealedColumn,
   type Sealer,
@@ -32,7 +32,7 @@ export const objectSchema: readonly string[] = [
 ]
 
 /** What is needed of the node's database. */
-export type ObjectDatabase = Pick<DatabaseThread, 'read' | 'write'>
+export type ObjectDatabase = Pick<Database, 'read' | 'write'>
 
 /** Which segments count, and of which index of the log they are. */
 export interface SegmentState {

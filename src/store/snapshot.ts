@@ -1,3 +1,4 @@
+import type { Env } from '../env/env.js'
 import { ownTurn } from '../env/turns.js'
 import { tableNames, type Meta, type Task } from '../model/objects.js'
 import type { TaskSpec } from '../model/spec/index.js'
@@ -22,9 +23,9 @@ const format = 'skep objects 1'
 const pieceBytes = 64 * 1024
 
 /** The objects as they are now; what is written later does not show. Gives way to other work between pieces. */
-export function encodeSnapshot(view: View): AsyncIterable<Uint8Array> {
+export function encodeSnapshot(env: Env, view: View): AsyncIterable<Uint8Array> {
   const tables = tableNames.map((table) => ({ table, objects: view[table].list() }))
-  return pieces(lines(tables))
+  return pieces(env, lines(tables))
 }
 
 function* lines(
@@ -52,7 +53,7 @@ function* lines(
   yield { end: count }
 }
 
-async function* pieces(all: Iterable<Line>): AsyncGenerator<Uint8Array> {
+async function* pieces(env: Env, all: Iterable<Line>): AsyncGenerator<Uint8Array> {
   let texts: string[] = []
   let length = 0
   for (const line of all) {
@@ -63,7 +64,7 @@ async function* pieces(all: Iterable<Line>): AsyncGenerator<Uint8Array> {
     yield Buffer.from(texts.join(''))
     texts = []
     length = 0
-    await ownTurn()
+    await ownTurn(env)
   }
   yield Buffer.from(texts.join(''))
 }

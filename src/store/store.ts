@@ -50,13 +50,13 @@ export class Store {
   readonly #pending: Pending[] = []
   readonly #listeners = new Set<CommitListener>()
   readonly #completers = new Set<Completer>()
-  readonly #env: Env
+  readonly env: Env
   readonly #proposer: Proposer
   #appliedIndex = 0
   #isDrafting = false
 
   constructor(env: Env, proposer: Proposer) {
-    this.#env = env
+    this.env = env
     this.#proposer = proposer
     this.clock = new ClusterClock(env)
     this.#committed = emptyTables()
@@ -78,7 +78,7 @@ export class Store {
   update<T>(fn: (tx: Tx) => NotPromise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       if (this.#isDrafting) throw new Error('a transaction cannot start another one')
-      const draft = new Draft(this.#env, this.clock, this.#head, this.#completers)
+      const draft = new Draft(this.env, this.clock, this.#head, this.#completers)
       let result: T
       this.#isDrafting = true
       try {
@@ -117,7 +117,7 @@ export class Store {
       this.#pending.shift()
       for (const change of own.changes) put(this.#committed, change.table, change.id, change.after)
       this.#publish(index, own.changes)
-      this.#env.measure('transaction', this.#env.monotonicMs() - own.proposedAtMs)
+      this.env.measure('transaction', this.env.monotonicMs() - own.proposedAtMs)
       own.resolve()
       return
     }
@@ -201,7 +201,7 @@ export class Store {
     }
     const index = this.#proposer.propose(data)
     draft.commitAs(index)
-    const proposedAtMs = this.#env.monotonicMs()
+    const proposedAtMs = this.env.monotonicMs()
     this.#pending.push({ proposedAtMs, index, data, changes: draft.changes, resolve, reject })
   }
 

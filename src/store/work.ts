@@ -89,7 +89,7 @@ export class Work {
     this.#cost += cost
     if (this.#cost < costPerTurn) return
     this.#cost = 0
-    await ownTurn()
+    await ownTurn(this.#store.env)
   }
 
   /** Resolves when everything is committed. Throws the first failure. */

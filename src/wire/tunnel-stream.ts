@@ -1,4 +1,3 @@
-import { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { wholeBuffer } from './web-socket-connection.js'
@@ -54,7 +53,7 @@ export function tunnelStream(socket: WebSocket): Duplex {
 export function withoutFrames(tunnel: Duplex): Duplex {
   // `ws` has no public way to give up its connection. It keeps handling `error` and `close`, and can still terminate it.
   const connection: unknown = Reflect.get(webSockets.get(tunnel) ?? {}, '_socket')
-  if (!(connection instanceof Socket)) throw new TypeError('the stream is not a tunnel')
+  if (!(connection instanceof Duplex)) throw new TypeError('the stream is not a tunnel')
   connection.allowHalfOpen = true
   return connection.pause().removeAllListeners('data').removeAllListeners('end')
 }

@@ -3,8 +3,6 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import Database from 'better-sqlite3'
 import { KeyReadWriter } from '../../src/ca/index.js'
-import { silentLog } from '../../src/env/log.js'
-import { systemEnv } from '../../src/env/system.js'
 import { errorText } from '../../src/model/errors.js'
 import { dataSealer } from '../../src/node/data-key-rotation.js'
 import { openManagerDatabase } from '../../src/node/manager-database.js'
@@ -13,6 +11,7 @@ import { SqliteLog } from '../../src/raft/index.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 import { Skepd } from '../lib/skepd.js'
 import { firstSeed, seedCount } from '../sim/seeds.js'
+import { realEnv } from '../lib/real-env.js'
 
 const pageBytes = 4096
 const clearRefusal =
@@ -32,8 +31,8 @@ test('the database of a manager that stopped cleanly', async (t) => {
   }
   await skepd.terminate()
 
-  const { certificates, managerDatabase: path } = new SwarmDirectory(skepd.dataRoot)
-  const loaded = await KeyReadWriter.load(certificates)
+  const { certificates, managerDatabase: path } = new SwarmDirectory(realEnv.files, skepd.dataRoot)
+  const loaded = await KeyReadWriter.load(realEnv.files, certificates)
   assert.ok(loaded.state === 'loaded' && loaded.keys.dataKey)
   const sealer = dataSealer(loaded.keys.dataKey, undefined)
   const good = readFileSync(path)
@@ -45,7 +44,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
   }
   /** Reads what a manager reads at its start, appends to the log, and reads that again. */
   const start = async () => {
-    const { db, stored, events } = await openManagerDatabase(systemEnv(silentLog), path, sealer)
+    const { db, stored, events } = await openManagerDatabase(realEnv, path, sealer)
     try {
       const log = new SqliteLog(db, sealer)
       const { hardState, snapshot, entries } = await log.load()

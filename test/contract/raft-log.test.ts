@@ -3,7 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
-import { DatabaseThread, readManifest, Sealer } from '../../src/env/db/index.js'
+import { DatabaseThread } from '../../src/env/db/database-thread.js'
+import { readManifest, Sealer } from '../../src/env/db/index.js'
 import {
   MemoryLog,
   raftLogSchema,

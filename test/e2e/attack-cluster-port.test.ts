@@ -1,8 +1,6 @@
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { clientTlsOptions } from '../../src/ca/index.js'
-import { silentLog } from '../../src/env/log.js'
-import { systemEnv } from '../../src/env/system.js'
 import type { HostPort } from '../../src/node/addresses.js'
 import { stolenCredentials } from '../lib/attacker.js'
 import { TestCluster } from '../lib/cluster.js'
@@ -44,7 +42,7 @@ test('cluster ports withstand any input', { skip: needs('cli', 'schedstat') }, a
   await cluster.init()
   const { skepd, address, clusterAddr } = cluster.node(1)
   const manager = { host: address, port: cluster.port }
-  const stolen = await stolenCredentials(systemEnv(silentLog), {
+  const stolen = await stolenCredentials({
     address: manager,
     token: await cluster.token('worker'),
     availability: 'drain',

@@ -2,8 +2,6 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import type { WebSocket } from 'ws'
-import { silentLog } from '../../src/env/log.js'
-import { systemEnv } from '../../src/env/system.js'
 import { Attacker, closed, stolenCredentials } from '../lib/attacker.js'
 import { TestCluster, type ClusterNode } from '../lib/cluster.js'
 import { eventually } from '../lib/eventually.js'
@@ -14,7 +12,6 @@ import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
 
 // `npm run attack` plays more seeds.
 
-const env = systemEnv(silentLog)
 const paths = ['/session', '/tunnel', '/raft', '/relay', '/logs', '/none']
 const calls = ['probe', 'root-ca', 'certificate', 'join-raft', 'write', 'attach-network', 'none']
 /** So few descriptors that a hundred strangers could use them up. */
@@ -109,7 +106,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
   const firstManager = () => ({ host: cluster.node(1).address, port: cluster.port })
 
   async function steal(role: 'worker' | 'manager', witness?: true) {
-    return stolenCredentials(env, {
+    return stolenCredentials({
       address: firstManager(),
       token: await cluster.token(role),
       availability: 'drain',

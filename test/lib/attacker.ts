@@ -5,20 +5,20 @@ import { join } from 'node:path'
 import { connect as connectTls } from 'node:tls'
 import type { WebSocket } from 'ws'
 import { clientTlsOptions, type NodeCredentials } from '../../src/ca/index.js'
-import type { Env } from '../../src/env/env.js'
 import type { HostPort } from '../../src/node/addresses.js'
 import { joinCluster, type JoinTarget } from '../../src/node/certificates.js'
 import { callPrefix } from '../../src/node/cluster-port/cluster-calls.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { SwarmDirectory } from '../../src/node/state-file.js'
+import { realEnv } from './real-env.js'
 
 /** The files of a node that has joined, and of which a program has taken hold. */
-export async function stolenCredentials(env: Env, target: JoinTarget): Promise<NodeCredentials> {
+export async function stolenCredentials(target: JoinTarget): Promise<NodeCredentials> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-stolen-'))
   try {
-    const directory = new SwarmDirectory(folder)
+    const directory = new SwarmDirectory(realEnv.files, folder)
     directory.create()
-    return (await joinCluster(env, directory, target, new AbortController().signal)).keys.credentials
+    return (await joinCluster(realEnv, directory, target, new AbortController().signal)).keys.credentials
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }
@@ -65,9 +65,8 @@ export class Attacker {
 
   /** A WebSocket; undefined where the manager refuses it. */
   async open(path: string): Promise<WebSocket | undefined> {
-    const url = `wss://${this.#address.host}:${this.#address.port}${path}`
     try {
-      const socket = await openSocket(url, { tls: this.#tls, timeoutMs: 20_000 })
+      const socket = await openSocket(realEnv, this.#address, path, { tls: this.#tls, timeoutMs: 20_000 })
       const held = { destroy: () => socket.terminate() }
       this.#held.add(held)
       socket.on('error', () => undefined).once('close', () => this.#held.delete(held))

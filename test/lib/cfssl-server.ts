@@ -5,6 +5,7 @@ import type { TLSSocket } from 'node:tls'
 import { generateKey, parseCsr, privateKeyPem, publicKeyDer } from '../../src/ca/index.js'
 import type { distinguishedName } from '../../src/ca/issue.js'
 import { signCertificate, type Root } from './certificates.js'
+import { realEnv } from './real-env.js'
 
 interface SignRequest {
   readonly certificate_request: string
@@ -29,7 +30,7 @@ export class CfsslServer {
   readonly #server: Server
   readonly #root: Root
   #clientRoots: readonly string[]
-  readonly #serverKey = generateKey()
+  readonly #serverKey = generateKey(realEnv)
 
   private constructor(root: Root, clientRoots: readonly string[], server: Server, port: number) {
     this.#root = root

@@ -10,7 +10,7 @@ import {
   type KeyReadWriter,
   type NodeIdentity,
 } from '../../src/ca/index.js'
-import type { Env } from '../../src/env/env.js'
+import type { IoEnv } from '../../src/env/io.js'
 import { newId } from '../../src/env/id.js'
 import type { Manager } from '../../src/manager/manager.js'
 import { latestClusterVersion } from '../../src/model/cluster-version.js'
@@ -20,7 +20,7 @@ import { callNode } from '../../src/node/cluster-port/cluster-calls.js'
 import { ClusterServer } from '../../src/node/cluster-port/cluster-server.js'
 import { bootstrapCluster, type Bootstrap } from '../../src/node/bootstrap.js'
 import { planInit } from '../../src/node/init-request.js'
-import { ManagerRun } from '../../src/node/manager-run.js'
+import { ManagerServer } from '../../src/node/manager-server.js'
 import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { joinRaft, joinRaftCall, probeCall } from '../../src/node/raft-membership.js'
 import { Replica } from '../../src/node/replica.js'
@@ -30,18 +30,18 @@ const anyPort = '127.0.0.1:0'
 
 /** Managers of one swarm in this process: real ports, raft and stores, without agents or engines. */
 export class PortCluster {
-  readonly #env: Env
+  readonly #env: IoEnv
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-port-'))
   readonly #closing: (() => Promise<void>)[] = []
-  #leader: ManagerRun | undefined
+  #leader: ManagerServer | undefined
   #folders = 0
 
-  private constructor(env: Env) {
+  private constructor(env: IoEnv) {
     this.#env = env
   }
 
   /** A swarm of one manager. */
-  static async found(env: Env): Promise<PortCluster> {
+  static async found(env: IoEnv): Promise<PortCluster> {
     const cluster = new PortCluster(env)
     const directory = cluster.#directory()
     const bootstrap = await bootstrapCluster(env, directory, planInit({ ListenAddr: anyPort }))
@@ -51,7 +51,7 @@ export class PortCluster {
   }
 
   /** The first manager. */
-  get run(): ManagerRun {
+  get run(): ManagerServer {
     if (this.#leader === undefined) throw new Error('the cluster has no manager yet')
     return this.#leader
   }
@@ -65,7 +65,7 @@ export class PortCluster {
   }
 
   /** One more manager, which follows. */
-  async addManager(): Promise<ManagerRun> {
+  async addManager(): Promise<ManagerServer> {
     const directory = this.#directory()
     const { keys } = await joinCluster(this.#env, directory, this.#target('manager'), neverAborted)
     const run = await this.#start(directory, keys)
@@ -129,12 +129,16 @@ export class PortCluster {
   }
 
   #directory(): SwarmDirectory {
-    const directory = new SwarmDirectory(join(this.#folder, String(++this.#folders)))
+    const directory = new SwarmDirectory(this.#env.files, join(this.#folder, String(++this.#folders)))
     directory.create()
     return directory
   }
 
-  async #start(directory: SwarmDirectory, keys: KeyReadWriter, bootstrap?: Bootstrap): Promise<ManagerRun> {
+  async #start(
+    directory: SwarmDirectory,
+    keys: KeyReadWriter,
+    bootstrap?: Bootstrap,
+  ): Promise<ManagerServer> {
     if (keys.dataKey === undefined) await keys.createDataKey(this.#env)
     if (bootstrap === undefined) await Replica.create(this.#env, directory, keys)
     const state: SavedNodeState = {
@@ -144,12 +148,13 @@ export class PortCluster {
       localAddr: '',
       raftMemberId: newId(this.#env),
     }
-    const run = await ManagerRun.start(this.#env, directory, {
+    const run = await ManagerServer.start(this.#env, directory, {
       keys,
       identity: certificateIdentity(keys.certificate),
       state,
       images: { find: () => Promise.resolve(undefined), save: () => Promise.reject(new Error('no engine')) },
       findLocalNetwork: () => Promise.resolve(undefined),
+      onBound: (bound) => directory.writeState(bound),
       onRemoved: () => undefined,
       onUnsupported: () => undefined,
       isAgentAlive: () => true,
@@ -164,14 +169,14 @@ const neverAborted = new AbortController().signal
 
 /** A program with a node's certificate, or without one, that speaks with a manager's cluster port. */
 export class ClusterPeer {
-  readonly #env: Env
+  readonly #env: IoEnv
   readonly #address: HostPort
   readonly #keys: KeyReadWriter | undefined
   readonly #rootPem: string
   /** Handshakes are most of what a call costs. */
   readonly #agent = new Agent({ keepAlive: true })
 
-  constructor(env: Env, address: HostPort, keys?: KeyReadWriter, rootPem = '') {
+  constructor(env: IoEnv, address: HostPort, keys?: KeyReadWriter, rootPem = '') {
     this.#env = env
     this.#address = address
     this.#keys = keys
@@ -179,7 +184,7 @@ export class ClusterPeer {
   }
 
   /** The same at another manager's port. */
-  at({ ownAddress }: ManagerRun): ClusterPeer {
+  at({ ownAddress }: ManagerServer): ClusterPeer {
     return new ClusterPeer(this.#env, ownAddress, this.#keys, this.#rootPem)
   }
 
@@ -194,8 +199,7 @@ export class ClusterPeer {
 
   /** @throws {Error} when the port refuses it. */
   open(path: string): Promise<WebSocket> {
-    const url = `wss://${formatHostPort(this.#address)}${path}`
-    return openSocket(url, { tls: this.#tls(), timeoutMs: 5000 })
+    return openSocket(this.#env, this.#address, path, { tls: this.#tls(), timeoutMs: 5000 })
   }
 
   /** @throws {SwarmError} what the manager threw. */

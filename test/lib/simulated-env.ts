@@ -1,5 +1,9 @@
+import { DatabaseThread } from '../../src/env/db/database-thread.js'
 import type { Env } from '../../src/env/env.js'
+import type { IoEnv } from '../../src/env/io.js'
 import { silentLog, type Logger } from '../../src/env/log.js'
+import { systemFiles } from '../../src/env/system-files.js'
+import { systemNetwork } from '../../src/env/system-io.js'
 
 /** mulberry32: small, fast, and the same on every machine. */
 export function seededRandom(seed: number): () => number {
@@ -19,9 +23,12 @@ interface Timer {
   readonly fn: () => void
 }
 
-/** An `Env` whose time moves only by `advance`, and whose randomness comes from a seed. */
-export class SimulatedEnv implements Env {
+/** An `Env` whose time moves only by `advance`, and whose randomness comes from a seed. Its I/O is real. */
+export class SimulatedEnv implements IoEnv {
   readonly log: Logger
+  readonly defer = setImmediate
+  readonly network = systemNetwork
+  readonly files = systemFiles
   #monotonicMs = 0
   #order = 0
   #startMs: number
@@ -54,6 +61,14 @@ export class SimulatedEnv implements Env {
 
   randomBytes(length: number): Buffer {
     return Buffer.from(Array.from({ length }, () => this.randomInt(256)))
+  }
+
+  openDatabase(path: string, schema: readonly string[]): Promise<DatabaseThread> {
+    return DatabaseThread.open(path, { schema, log: this.log })
+  }
+
+  crash(error: Error): void {
+    throw error
   }
 
   measure(): void {
@@ -128,6 +143,7 @@ export function withWallClock(env: Env, clock: WallClock): Env {
     nowMs: () => env.nowMs() + clock.aheadMs,
     monotonicMs: () => env.monotonicMs(),
     after: (delayMs, fn) => env.after(delayMs, fn),
+    defer: env.defer,
     randomInt: (bound) => env.randomInt(bound),
     randomBytes: (length) => env.randomBytes(length),
     log: env.log,

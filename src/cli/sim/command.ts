@@ -2,6 +2,7 @@ import { createInterface } from 'node:readline'
 import { pino } from 'pino'
 import { sleep, type Env } from '../../env/env.js'
 import { systemEnv } from '../../env/system.js'
+import { withSystemIo } from '../../env/system-io.js'
 import { errorText } from '../../model/errors.js'
 import { parseChaosLine, type Chaos, type ChaosStep } from './chaos.js'
 import { Fleet } from './fleet.js'
@@ -31,7 +32,7 @@ export const simCommand = {
 async function runSim(options: SimOptions): Promise<number> {
   const log = pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))
   const randomInt = seededRandomInt(options.seed)
-  const env: Env = systemEnv(log)
+  const env = withSystemIo(systemEnv(log))
   const fleet = new Fleet(env, { ...options, randomInt })
   const stopping = stopOnSignals()
   const tell = (event: SimEvent) =>

@@ -1,10 +1,10 @@
-import { createCsr, generateKey } from '../../ca/index.js'
+import { abortable } from '../../env/abortable.js'
 import { anySignal } from '../../env/any-signal.js'
-import { sleep, type Env } from '../../env/env.js'
-import { errorText, isPassing } from '../../model/errors.js'
+import type { IoEnv } from '../../env/io.js'
+import { errorText } from '../../model/errors.js'
 import type { HostPort } from '../../node/addresses.js'
+import { fetchRoot, joinCluster, type JoinTarget } from '../../node/certificates.js'
 import { chooseNodes, type Chaos } from './chaos.js'
-import { findSwarm, join, type JoinedWorker, type SwarmToJoin } from './cluster-access.js'
 import { DialLimiter } from './dial-limiter.js'
 import { SimNode, type SimNodeShape } from './sim-node.js'
 
@@ -22,19 +22,20 @@ export interface FleetOptions {
  * manager sets the pace.
  */
 const joinsAtATime = 8
-const firstRetryMs = 500
-const maxRetryMs = 8000
-const attempts = 8
+
+const ignore = () => Promise.resolve()
+/** The keys of simulated nodes stay in memory. */
+const noWrites = { makeFolder: () => undefined, write: ignore, rename: ignore, syncFolder: ignore }
 
 /** Many workers of one swarm in this process. */
 export class Fleet {
-  readonly #env: Env
+  readonly #env: IoEnv
   readonly #options: FleetOptions
   readonly #nodes = new Map<string, SimNode>()
-  readonly #gate = new DialLimiter()
+  readonly #limiter = new DialLimiter()
 
-  constructor(env: Env, options: FleetOptions) {
-    this.#env = env
+  constructor(env: IoEnv, options: FleetOptions) {
+    this.#env = { ...env, files: { ...env.files, ...noWrites } }
     this.#options = options
   }
 
@@ -48,7 +49,8 @@ export class Fleet {
    */
   async join(signal: AbortSignal, onJoined: () => void): Promise<void> {
     const { names, manager, token } = this.#options
-    const swarm = await this.#insist(signal, () => findSwarm(this.#env, manager, token))
+    const rootPem = await fetchRoot(this.#env, { address: manager, token }, signal)
+    const swarm: JoinTarget = { address: manager, token, rootPem, availability: 'active' }
     const failed = new AbortController()
     const ended = anySignal([signal, failed.signal]).signal
     const waiting = [...names]
@@ -103,39 +105,12 @@ export class Fleet {
     }
   }
 
-  async #joinOne(name: string, swarm: SwarmToJoin, signal: AbortSignal): Promise<void> {
-    const key = generateKey()
-    const csrPem = createCsr(key)
-    const member: JoinedWorker = await this.#insist(signal, () => join(this.#env, swarm, key, csrPem))
+  async #joinOne(name: string, swarm: JoinTarget, signal: AbortSignal): Promise<void> {
+    const member = await joinCluster(this.#env, { certificates: name }, swarm, signal)
     signal.throwIfAborted()
-    const node = new SimNode(this.#env, name, this.#options.shape, member, this.#gate)
+    const node = new SimNode(this.#env, name, this.#options.shape, member, this.#limiter)
     this.#nodes.set(name, node)
     await node.start()
-    await untilAborted(node.registered, signal)
+    await abortable(signal, node.registered)
   }
-
-  /** A manager that does not answer may be busy; what it refuses, it refuses. */
-  async #insist<T>(signal: AbortSignal, call: () => Promise<T>): Promise<T> {
-    let delayMs = firstRetryMs
-    for (let attempt = 1; ; attempt++) {
-      signal.throwIfAborted()
-      try {
-        return await call()
-      } catch (error) {
-        if (!isPassing(error) || attempt === attempts) throw error
-        this.#env.log.info({ err: error.message, attempt }, 'no manager answers; retrying')
-      }
-      await sleep(this.#env, delayMs / 2 + this.#env.randomInt(delayMs / 2), signal)
-      delayMs = Math.min(2 * delayMs, maxRetryMs)
-    }
-  }
-}
-
-function untilAborted(promise: Promise<void>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const onAbort = () => reject(signal.reason as Error)
-    if (signal.aborted) return onAbort()
-    signal.addEventListener('abort', onAbort, { once: true })
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
-  })
 }

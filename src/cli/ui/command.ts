@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { limitRequests } from '../../env/http-limits.js'
+import { systemFiles } from '../../env/system-files.js'
 import { strangerCounter } from '../../node/cluster-port/connection-limits.js'
 import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
 import { findEndpoint } from '../endpoint.js'
@@ -46,7 +47,7 @@ export const uiCommand = {
     const daemon = forwarder(endpoint)
     let deleteCode: (() => void) | undefined
     const files = new DashboardFiles(daemon.download)
-    const strangers = strangerCounter()
+    const strangers = strangerCounter(systemFiles)
     const proxy = new BrowserProxy({
       code,
       forwarder: daemon,

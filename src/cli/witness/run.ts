@@ -1,10 +1,14 @@
+import { arch, platform } from 'node:os'
 import { pino } from 'pino'
-import { certificateIdentity } from '../../ca/index.js'
 import { systemEnv } from '../../env/system.js'
-import { admit } from './admission.js'
+import { withSystemIo } from '../../env/system-io.js'
+import { WitnessRole } from '../../node/roles/witness.js'
+import { admit } from '../../node/roles/witness-admission.js'
+import { WitnessDirectory } from '../../node/roles/witness-directory.js'
 import type { WitnessOptions } from './options.js'
-import { WitnessDirectory } from './witness-directory.js'
-import { Witness } from './witness.js'
+
+/** Machine types as the kernel names them, and as engines report them. */
+const machines: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', arm: 'armv7l' }
 
 interface WitnessEvent {
   readonly event: 'started' | 'session' | 'stopped'
@@ -15,7 +19,9 @@ interface WitnessEvent {
 
 /** Runs a witness until a signal ends it. @throws {Error} when it cannot go on. */
 export async function runWitness(options: WitnessOptions): Promise<number> {
-  const env = systemEnv(pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2)))
+  const env = withSystemIo(
+    systemEnv(pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))),
+  )
   const stopping = new AbortController()
   const ended = new Promise<Error>((resolve) => {
     stopping.signal.addEventListener('abort', () => resolve(stopping.signal.reason as Error), {
@@ -23,28 +29,28 @@ export async function runWitness(options: WitnessOptions): Promise<number> {
     })
   })
   stopOnSignals(stopping)
-  const directory = new WitnessDirectory(options.dataRoot)
-  const admission = await admit(env, directory, options, stopping.signal)
-  const { nodeId } = certificateIdentity(admission.keys.certificate)
+  const directory = new WitnessDirectory(env.files, options.dataRoot)
+  const membership = await admit(env, directory, options, stopping.signal)
+  const { nodeId } = membership
   const tell = (event: WitnessEvent['event'], addr: string) => {
     const told = { event, nodeId, addr, memoryBytes: process.memoryUsage.rss() }
     console.log(options.format === 'json' ? JSON.stringify(told) : eventLine(told))
   }
-  const witness = await Witness.start(
-    env,
-    {
-      hostname: options.hostname,
-      onSession: () => tell('session', witness.state.advertiseAddr),
-      onEnded: (error) => stopping.abort(error),
-    },
+  const witness = new WitnessRole(env, membership, {
     directory,
-    admission,
-  )
-  tell('started', witness.state.listenAddr)
+    description: {
+      Hostname: options.hostname,
+      Platform: { Architecture: machines[arch()] ?? arch(), OS: platform() },
+    },
+    onSession: () => tell('session', membership.state.advertiseAddr),
+    onEnded: (error) => stopping.abort(error),
+  })
+  await witness.start()
+  tell('started', membership.state.listenAddr)
   const reason = await ended
   await witness.stop()
   if (reason !== bySignal) throw reason
-  tell('stopped', witness.state.advertiseAddr)
+  tell('stopped', membership.state.advertiseAddr)
   return 0
 }
 

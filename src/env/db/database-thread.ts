@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 import {
   encodeGroup,
@@ -6,7 +7,7 @@ import {
   type SqlFailure,
   type Write,
 } from './messages.js'
-import { DatabaseError, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
+import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
 import type { Logger } from '../log.js'
 import { silentLog } from '../log.js'
 import { stackTrace } from '../stack-trace.js'
@@ -38,7 +39,7 @@ export interface DatabaseOptions {
  * works, becomes one transaction with one fsync. So never wait for one write before starting the next
  * unless the order of the *acknowledgements* matters: writes are always stored in the order of their calls.
  */
-export class DatabaseThread {
+export class DatabaseThread implements Database {
   readonly path: string
   readonly #worker: Worker
   readonly #log: Logger
@@ -84,14 +85,6 @@ export class DatabaseThread {
     this.#keepAlive()
   }
 
-  /**
-   * Runs `ops` as one atomic unit and resolves once they are on disk (fsynced).
-   * The arrays and blobs must not change until then.
-   * @param options.chain for a writer whose later writes rest on its earlier ones: after one of the chain
-   * failed, all later ones of the chain fail too, until the database is opened again.
-   * @throws {DatabaseError} (as a rejection) naming the file: nothing of this call was stored. Others in
-   * the same group are not affected, unless the disk itself failed.
-   */
   write(ops: readonly SqlOp[], options: { readonly chain?: string } = {}): Promise<void> {
     const refusal = this.#refusal()
     if (refusal !== undefined) return Promise.reject(refusal)
@@ -102,11 +95,6 @@ export class DatabaseThread {
     })
   }
 
-  /**
-   * Rows of a query, as objects by column name. Sees every write that resolved before the call.
-   * Reads share the thread with the writes: fetch large tables in pages.
-   * @throws {DatabaseError} as a rejection.
-   */
   read(sql: string, params: readonly SqlValue[] = []): Promise<readonly SqlRow[]> {
     const refusal = this.#refusal()
     if (refusal !== undefined) return Promise.reject(refusal)
@@ -118,7 +106,14 @@ export class DatabaseThread {
     })
   }
 
-  /** Waits for what was asked before, then closes the file and ends the thread. May be called twice. */
+  async copyTo(into: string): Promise<void> {
+    const { path } = this
+    const worker = new Worker(new URL('./copy-worker.js', import.meta.url), { workerData: { path, into } })
+    const [{ failure }] = (await once(worker, 'message')) as [{ readonly failure?: SqlFailure }]
+    if (failure === undefined) return
+    throw new DatabaseError(path, failure.code, `cannot copy ${path} to ${into}: ${failure.message}`)
+  }
+
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
       if (this.#failure !== undefined) {

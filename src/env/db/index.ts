@@ -1,5 +1,3 @@
-export { copyDatabase } from './copy.js'
-export { DatabaseThread, type DatabaseOptions } from './database-thread.js'
 export { manifestSchema, putManifest, readManifest, sealedManifests, type Manifest } from './manifest.js'
 export { reseal, type SealedColumn } from './reseal.js'
 export { Sealer, SealError, sealOverheadBytes } from './seal.js'
@@ -8,6 +6,7 @@ export {
   DatabaseError,
   numberColumn,
   textColumn,
+  type Database,
   type SqlOp,
   type SqlRow,
   type SqlValue,

@@ -1,7 +1,6 @@
-import type { DatabaseThread } from './database-thread.js'
 import type { SealedColumn } from './reseal.js'
 import type { Sealer } from './seal.js'
-import { blobColumn, textColumn, type SqlOp } from './sql.js'
+import { blobColumn, textColumn, type SqlOp, type Database } from './sql.js'
 
 /**
  * A sealed summary of some tables, which changes in the same transaction as they do. The seal of a row proves only that
@@ -37,7 +36,7 @@ export function putManifest(sealer: Sealer, { name, summary }: Manifest): SqlOp 
  * @throws {SealError} if it is damaged.
  */
 export async function readManifest(
-  db: Pick<DatabaseThread, 'read'>,
+  db: Pick<Database, 'read'>,
   sealer: Sealer,
   name: string,
 ): Promise<unknown> {

@@ -1,6 +1,5 @@
-import type { DatabaseThread } from './database-thread.js'
 import type { Sealer } from './seal.js'
-import { blobColumn, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
+import { blobColumn, type SqlOp, type SqlRow, type SqlValue, type Database } from './sql.js'
 
 /** Where sealed payloads are: one column of a table. */
 export interface SealedColumn {
@@ -21,7 +20,7 @@ const pageRows = 50
  * @throws {SealError} when a row does not open; {DatabaseError}; the reason of `signal`.
  */
 export async function reseal(
-  db: Pick<DatabaseThread, 'read' | 'write'>,
+  db: Pick<Database, 'read' | 'write'>,
   sealer: Sealer,
   { table, column, key, context }: SealedColumn,
   signal: AbortSignal,

@@ -1,27 +1,26 @@
 import type { Env } from '../env.js'
-import type { DatabaseThread } from './database-thread.js'
-import { DatabaseError, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
+import { DatabaseError, type Database, type SqlOp, type SqlRow, type SqlValue } from './sql.js'
 
-type Database = Pick<DatabaseThread, 'path' | 'read' | 'write' | 'close'>
+type Awake = Omit<Database, 'copyTo'>
 
 const restAfterMs = 5000
 
 /**
  * A database whose thread ends while nobody uses it, because a thread takes 10 MB. The next call opens the file again,
- * and waits for that. Calls keep their order, and work as those of `DatabaseThread`.
+ * and waits for that. Calls keep their order, and work as those of `Database`.
  */
 export class RestingDatabase {
   readonly #env: Pick<Env, 'after'>
-  readonly #open: () => Promise<Database>
+  readonly #open: () => Promise<Awake>
   readonly #path: string
-  #awake: Promise<Database> | undefined
+  #awake: Promise<Awake> | undefined
   /** Resolves when the previous thread has closed the file. */
   #resting: Promise<void> = Promise.resolve()
   #calls = 0
   #cancelRest: () => void = () => undefined
   #isClosed = false
 
-  private constructor(env: Pick<Env, 'after'>, open: () => Promise<Database>, first: Database) {
+  private constructor(env: Pick<Env, 'after'>, open: () => Promise<Awake>, first: Awake) {
     this.#env = env
     this.#open = open
     this.#path = first.path
@@ -30,7 +29,7 @@ export class RestingDatabase {
   }
 
   /** @throws what `open` throws. Later, the calls that wait for `open` fail, and the next call tries again. */
-  static async open(env: Pick<Env, 'after'>, open: () => Promise<Database>): Promise<RestingDatabase> {
+  static async open(env: Pick<Env, 'after'>, open: () => Promise<Awake>): Promise<RestingDatabase> {
     return new RestingDatabase(env, open, await open())
   }
 
@@ -49,7 +48,7 @@ export class RestingDatabase {
     return this.#resting
   }
 
-  async #use<T>(call: (db: Database) => Promise<T>): Promise<T> {
+  async #use<T>(call: (db: Awake) => Promise<T>): Promise<T> {
     if (this.#isClosed) throw new DatabaseError(this.#path, 'CLOSED', `${this.#path} is closed`)
     this.#cancelRest()
     this.#calls++
@@ -60,7 +59,7 @@ export class RestingDatabase {
     }
   }
 
-  async #wake(): Promise<Database> {
+  async #wake(): Promise<Awake> {
     try {
       await this.#resting
       return await this.#open()

@@ -42,3 +42,20 @@ export function blobColumn(row: SqlRow, column: string): Uint8Array {
   if (!(value instanceof Uint8Array)) throw new TypeError(`column ${column}: blob expected`)
   return value
 }
+
+/** One SQLite file. All methods reject with a `DatabaseError` that names the file. */
+export interface Database {
+  readonly path: string
+  /**
+   * Runs `ops` atomically, and resolves when they are synced. The arrays and blobs must not change until then. Writes
+   * are stored in the order of their calls. A failed write stores nothing, and affects no other unless the disk failed.
+   * @param options.chain after a write of the chain has failed, all later ones fail too, until the file is opened again.
+   */
+  write(ops: readonly SqlOp[], options?: { readonly chain?: string }): Promise<void>
+  /** Sees every write that resolved before the call. Reads delay writes, so fetch large tables in pages. */
+  read(sql: string, params?: readonly SqlValue[]): Promise<readonly SqlRow[]>
+  /** Copies all committed data into a new file, as of one moment. Commits continue meanwhile. */
+  copyTo(path: string): Promise<void>
+  /** Waits for earlier calls, then closes the file. May be called twice. */
+  close(): Promise<void>
+}

@@ -60,7 +60,7 @@ export class PushQueue {
   }
 
   async #pushAll(): Promise<void> {
-    await ownTurn()
+    await ownTurn(this.#env)
     const sessions = [...this.#toPush]
     this.#toPush.clear()
     await inSlices(this.#env, sessions, (session) => {

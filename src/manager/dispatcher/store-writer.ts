@@ -56,7 +56,7 @@ export class StoreWriter {
   }
 
   async #flush(): Promise<void> {
-    await ownTurn()
+    await ownTurn(this.#env)
     await inSlices(this.#env, this.#groups(), (group) => this.#run(group))
   }
 

@@ -5,7 +5,7 @@ import {
   numberColumn,
   putManifest,
   textColumn,
-  type DatabaseThread,
+  type Database,
   type Manifest,
   type SealedColumn,
   type Sealer,
@@ -80,7 +80,7 @@ interface NewRow extends KeptRow {
 export class EventLog implements Companion {
   readonly sealed = sealedEvents
   readonly #env: Env
-  readonly #db: Pick<DatabaseThread, 'read'>
+  readonly #db: Pick<Database, 'read'>
   readonly #sealer: Sealer
   readonly #kept: Readonly<Record<Kind, KeptRow[]>>
   readonly #listeners = new Set<EventListener>()
@@ -92,7 +92,7 @@ export class EventLog implements Companion {
   /** @param rows those on disk, in order; `open` reads them. */
   constructor(
     env: Env,
-    db: Pick<DatabaseThread, 'read'>,
+    db: Pick<Database, 'read'>,
     sealer: Sealer,
     rows: readonly (KeptRow & { readonly kind: string })[] = [],
   ) {
@@ -111,7 +111,7 @@ export class EventLog implements Companion {
    * @param db with `eventSchema`.
    * @throws {SealError} if a row is damaged.
    */
-  static async open(env: Env, db: Pick<DatabaseThread, 'read'>, sealer: Sealer): Promise<EventLog> {
+  static async open(env: Env, db: Pick<Database, 'read'>, sealer: Sealer): Promise<EventLog> {
     const rows = (await db.read('SELECT * FROM events ORDER BY seq')).map((row) => {
       const number = (column: string) => numberColumn(row, column)
       const kind = textColumn(row, 'kind')

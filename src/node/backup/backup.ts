@@ -1,6 +1,5 @@
-import { readFile, rm } from 'node:fs/promises'
 import { certificateIdentity, formatKeyFile, parseKeyFile, type KeyReadWriter } from '../../ca/index.js'
-import type { Env } from '../../env/env.js'
+import type { Files, IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import { dataFormat } from '../../model/data-format.js'
 import { SwarmError } from '../../model/errors.js'
@@ -31,7 +30,7 @@ export interface Backup {
  * @throws {SwarmError} InvalidArgument where a key is needed and there is none.
  */
 export async function createBackup(
-  env: Env,
+  env: IoEnv,
   source: BackupSource,
   backupKey: Buffer | undefined,
 ): Promise<Backup> {
@@ -45,7 +44,7 @@ export async function createBackup(
   const { nodeId, clusterId } = certificateIdentity(keys.certificate)
   const copy = directory.backupCopy(newId(env))
   try {
-    const certificates = await copyTogether(source, copy, backupKey)
+    const certificates = await copyTogether(env.files, source, copy, backupKey)
     const manifest: BackupManifest = {
       format: 'skep-backup',
       version: dataFormat,
@@ -59,33 +58,41 @@ export async function createBackup(
     const files: readonly BackupFile[] = [
       { name: 'node-state.json', content: Buffer.from(JSON.stringify({ ...state, newCluster: true })) },
       ...certificates,
-      { name: 'raft/manager.db', content: { path: copy } },
+      {
+        name: 'raft/manager.db',
+        content: { sizeBytes: env.files.size(copy) ?? 0, pieces: env.files.stream(copy) },
+      },
     ]
-    return { manifest, content: withoutCopy(copy, writeBackup(manifest, files, env.nowMs())) }
+    return { manifest, content: withoutCopy(env.files, copy, writeBackup(manifest, files, env.nowMs())) }
   } catch (error) {
-    await rm(copy, { force: true })
+    await env.files.remove(copy)
     throw error
   }
 }
 
-async function* withoutCopy(copy: string, content: AsyncGenerator<Buffer>): AsyncGenerator<Buffer> {
+async function* withoutCopy(
+  files: Files,
+  copy: string,
+  content: AsyncGenerator<Buffer>,
+): AsyncGenerator<Buffer> {
   try {
     yield* content
   } finally {
-    await rm(copy, { force: true })
+    await files.remove(copy)
   }
 }
 
 /** Database and keys that fit: a data key may be replaced while the database is copied. */
 async function copyTogether(
+  files: Files,
   { keys, directory, copyDatabase }: BackupSource,
   copy: string,
   backupKey: Buffer | undefined,
 ): Promise<readonly BackupFile[]> {
   for (;;) {
-    const before = await certificateFiles(directory, keys, backupKey)
+    const before = certificateFiles(files.read(directory.keyFile) ?? '', keys, backupKey)
     const dataKeys = dataKeyIds(keys)
-    await rm(copy, { force: true })
+    await files.remove(copy)
     await copyDatabase(copy)
     if (dataKeys === dataKeyIds(keys)) return before
   }
@@ -95,13 +102,12 @@ function dataKeyIds({ dataKey, pendingDataKey }: KeyReadWriter): string {
   return `${dataKey?.id} ${pendingDataKey?.id}`
 }
 
-async function certificateFiles(
-  directory: SwarmDirectory,
+function certificateFiles(
+  keyText: string,
   keys: KeyReadWriter,
   backupKey: Buffer | undefined,
-): Promise<readonly BackupFile[]> {
+): readonly BackupFile[] {
   const { credentials, unlockKey } = keys
-  const keyText = await readFile(directory.keyFile, 'utf8')
   return [
     { name: 'certificates/swarm-root-ca.crt', content: Buffer.from(credentials.rootPem) },
     { name: 'certificates/swarm-node.crt', content: Buffer.from(credentials.certificatePem) },

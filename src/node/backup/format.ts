@@ -1,6 +1,4 @@
 import { createHash, type Hash } from 'node:crypto'
-import { createReadStream } from 'node:fs'
-import { stat } from 'node:fs/promises'
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
 import { formatProblem } from '../../model/data-format.js'
@@ -32,10 +30,10 @@ const sumsName = 'SHA256SUMS'
 /** Beyond this a small file is something else. */
 const maxSmallBytes = 1024 * 1024
 
-/** Part of a backup: its path below `swarm/`, and its content or where that is. */
+/** Part of a backup: its path below `swarm/`, and its content. */
 export interface BackupFile {
   readonly name: string
-  readonly content: Buffer | { readonly path: string }
+  readonly content: Buffer | { readonly sizeBytes: number; readonly pieces: AsyncIterable<Buffer> }
 }
 
 /** The archive, piece by piece. */
@@ -56,10 +54,10 @@ export async function* writeBackup(
 }
 
 async function* writeFile({ name, content }: BackupFile, nowMs: number, hash: Hash): AsyncGenerator<Buffer> {
-  const isInMemory = Buffer.isBuffer(content)
-  const sizeBytes = isInMemory ? content.length : (await stat(content.path)).size
+  const { sizeBytes, pieces } = Buffer.isBuffer(content)
+    ? { sizeBytes: content.length, pieces: [content] }
+    : content
   yield tarHeader(name, sizeBytes, 0o600, nowMs)
-  const pieces = isInMemory ? [content] : (createReadStream(content.path) as AsyncIterable<Buffer>)
   for await (const piece of pieces) {
     hash.update(piece)
     yield piece

@@ -1,8 +1,7 @@
-import { createWriteStream } from 'node:fs'
-import { join } from 'node:path'
-import { pipeline } from 'node:stream/promises'
+import { dirname, join } from 'node:path'
+import type { Files } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
-import { syncFile, type SwarmDirectory } from '../state-file.js'
+import type { SwarmDirectory } from '../state-file.js'
 import { readBackup, type BackupManifest } from './format.js'
 
 const fileNames: readonly string[] = [
@@ -18,6 +17,7 @@ const fileNames: readonly string[] = [
  * @throws {SwarmError} InvalidArgument when it is no backup, or not whole.
  */
 export async function unpackBackup(
+  files: Files,
   directory: SwarmDirectory,
   archive: AsyncIterable<Uint8Array>,
 ): Promise<BackupManifest> {
@@ -28,8 +28,8 @@ export async function unpackBackup(
     async (name, content) => {
       if (!missing.delete(name)) throw notIn(name)
       const path = join(directory.path, name)
-      await pipeline(content, createWriteStream(path, { mode: name.endsWith('.crt') ? 0o644 : 0o600 }))
-      syncFile(path)
+      await files.write(path, content, name.endsWith('.crt') ? 0o644 : 0o600)
+      await files.syncFolder(dirname(path))
     },
   )
   for (const name of missing) throw notIn(name)

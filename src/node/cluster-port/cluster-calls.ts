@@ -1,9 +1,9 @@
-import { request as httpsRequest, type Agent } from 'node:https'
+import { request as httpsRequest, Agent } from 'node:https'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import Type from 'typebox'
 import Value from 'typebox/value'
 import type { NodeIdentity } from '../../ca/index.js'
-import type { Env } from '../../env/env.js'
+import type { IoEnv } from '../../env/io.js'
 import { SwarmError, clusterError, type ErrorCode } from '../../model/errors.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
@@ -63,13 +63,19 @@ export interface CallResponse {
 
 const defaultTimeoutMs = 5000
 
+/** Keeps connections open for further calls, until they have been idle for `idleMs`. */
+export function keepAliveAgent({ network }: IoEnv, idleMs: number): Agent {
+  const createConnection = (options: ConnectionOptions) => network.connect(options)
+  return Object.assign(new Agent({ keepAlive: true, timeout: idleMs }), { createConnection })
+}
+
 /**
  * Makes one call.
  * @throws {SwarmError} what the other side threw; Unavailable where there is no connection to it;
  *   DeadlineExceeded.
  */
 export function callNode(
-  env: Env,
+  env: IoEnv,
   address: HostPort,
   name: string,
   args: unknown,
@@ -83,7 +89,9 @@ export function callNode(
       port: address.port,
       path: `${callPrefix}${name}`,
       method: 'POST',
-      agent: agent ?? false,
+      ...(agent === undefined
+        ? { createConnection: () => env.network.connect({ ...tls, ...address }) }
+        : { agent }),
       headers: {
         'Content-Type': 'application/json',
         'Content-Length': body.length,

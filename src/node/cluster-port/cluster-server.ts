@@ -1,4 +1,3 @@
-import { createServer, type Server } from 'node:https'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
@@ -13,7 +12,8 @@ import {
   type NodeIdentity,
   type NodeRole,
 } from '../../ca/index.js'
-import { sleep, type Env } from '../../env/env.js'
+import { sleep } from '../../env/env.js'
+import type { IoEnv, TlsNetwork } from '../../env/io.js'
 import { limitRequests } from '../../env/http-limits.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import { checkJsonWeight, CloseCode, maxAgentMessageBytes } from '../../wire/index.js'
@@ -102,10 +102,10 @@ const keepAliveTimeoutMs = 60_000
  * joins has no certificate yet.
  */
 export class ClusterServer {
-  readonly #env: Env
+  readonly #env: IoEnv
   readonly #clusterId: string
   readonly #routes: ClusterRoutes
-  readonly #server: Server
+  readonly #server: ReturnType<TlsNetwork['createServer']>
   readonly #connections: ConnectionCounter
   #rootPem: string
   /** By path. */
@@ -118,17 +118,17 @@ export class ClusterServer {
   readonly #timers = new Set<() => void>()
 
   constructor(
-    env: Env,
+    env: IoEnv,
     clusterId: string,
     credentials: NodeCredentials,
     routes: ClusterRoutes,
-    limits: ConnectionLimits = connectionLimits(),
+    limits: ConnectionLimits = connectionLimits(env.files),
   ) {
     this.#env = env
     this.#clusterId = clusterId
     this.#routes = routes
     this.#rootPem = credentials.rootPem
-    this.#server = createServer({
+    this.#server = env.network.createServer({
       ...serverTlsOptions(credentials),
       handshakeTimeout: waitTimeoutMs,
       headersTimeout: waitTimeoutMs,
@@ -143,13 +143,13 @@ export class ClusterServer {
     this.#shares = new FairShares(env)
     this.#webSockets = new Map([...routes.sockets].map(([path, route]) => [path, webSocketServers(route)]))
     this.#server.on('connection', (socket: Socket) => this.#connections.arrived(socket))
-    this.#server.on('secureConnection', (socket) => this.#greet(socket))
+    this.#server.on('secureConnection', (socket: TLSSocket) => this.#greet(socket))
     this.#server.on('request', (request, response) => this.#call(request, response))
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       this.#upgrade(request, socket, head)
     })
     limitRequests(this.#server)
-    this.#server.on('tlsClientError', (error) =>
+    this.#server.on('tlsClientError', (error: Error) =>
       env.log.debug({ err: error.message }, 'TLS handshake failed'),
     )
   }

@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import type { NodeIdentity } from '../../ca/index.js'
+import type { Files } from '../../env/io.js'
 
 /**
  * How many connections the cluster port takes. Each costs a file descriptor, and without one the API cannot take a
@@ -20,18 +20,18 @@ const fewStrangers = 256
 const maxPerNode = 256
 
 /** The limits for this process: a quarter of its descriptors stays for everything else. */
-export function connectionLimits(): ConnectionLimits {
-  const files = openFilesLimit()
+export function connectionLimits(files: Files): ConnectionLimits {
+  const descriptors = openFilesLimit(files)
   return {
-    all: Math.floor((3 * files) / 4),
-    strangers: Math.min(Math.floor(files / 8), mostStrangers),
+    all: Math.floor((3 * descriptors) / 4),
+    strangers: Math.min(Math.floor(descriptors / 8), mostStrangers),
     perNode: maxPerNode,
   }
 }
 
 /** Limits the connections of unknown clients on a port that has few clients, such as that of the metrics. */
-export function strangerCounter(): ConnectionCounter {
-  const limits = connectionLimits()
+export function strangerCounter(files: Files): ConnectionCounter {
+  const limits = connectionLimits(files)
   return new ConnectionCounter({
     ...limits,
     strangers: Math.min(Math.ceil(limits.strangers / 4), fewStrangers),
@@ -39,13 +39,9 @@ export function strangerCounter(): ConnectionCounter {
 }
 
 /** Node.js raises the soft limit to the hard one when it starts. Without procfs: macOS's default. */
-function openFilesLimit(): number {
-  try {
-    const found = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]
-    return found === undefined ? Number.MAX_SAFE_INTEGER : Number(found)
-  } catch {
-    return 10_240
-  }
+function openFilesLimit(files: Files): number {
+  const limits = files.read('/proc/self/limits') ?? 'Max open files 10240'
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.MAX_SAFE_INTEGER)
 }
 
 /**

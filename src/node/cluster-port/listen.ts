@@ -1,4 +1,5 @@
-import { createServer, type Server } from 'node:net'
+import type { Server } from 'node:net'
+import type { TlsNetwork } from '../../env/io.js'
 import { SwarmError } from '../../model/errors.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
@@ -22,8 +23,8 @@ export function listen(server: Server, address: HostPort): Promise<HostPort> {
 }
 
 /** Finds out whether a server could listen there now. @throws {SwarmError} as `listen`. */
-export async function tryToListen(address: HostPort): Promise<void> {
-  const server = createServer()
+export async function tryToListen(network: TlsNetwork, address: HostPort): Promise<void> {
+  const server = network.createServer({})
   await listen(server, address)
   await new Promise((resolve) => server.close(resolve))
 }

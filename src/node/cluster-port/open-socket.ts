@@ -1,41 +1,62 @@
-import type { ConnectionOptions } from 'node:tls'
-import { WebSocket } from 'ws'
+import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import { WebSocket, type ClientOptions } from 'ws'
+import type { IoEnv } from '../../env/io.js'
+import { formatHostPort, type HostPort } from '../addresses.js'
 
 /**
- * After so long without traffic the kernel asks whether the machine at the other end is still there, and gives the
- * connection up after ten seconds without an answer. So a machine that lost its power is found however rarely
- * heartbeats come.
+ * After this time without traffic, the kernel probes the other machine, and closes the connection after ten seconds
+ * without a response. So a node notices a power loss even if heartbeats are rare.
  */
 export const keepAliveMs = 5000
 
-/**
- * A mask of zeros changes nothing, and costs nothing. Masks keep browsers from speaking to old proxies in other protocols;
- * here all is inside TLS, and there is no browser.
- */
-const leaveUnmasked = (): void => undefined
+export interface SocketOptions {
+  readonly tls: ConnectionOptions
+  readonly timeoutMs: number
+  /** Checks the other end after the handshake. If it throws, the connection fails. */
+  readonly verify?: (socket: TLSSocket) => void
+  /** Limits for the messages that arrive. */
+  readonly limits?: ClientOptions
+}
 
 /**
- * Opens a WebSocket to a manager. Errors of the open socket are followed by its `close`, and are for whoever
- * listens there.
- * @throws {Error} when nobody answers, or the manager refuses.
+ * Opens a WebSocket to another node's cluster port. Later errors of the socket are followed by its `close`.
+ * @throws {Error} if the node does not respond in time, or refuses.
  */
 export function openSocket(
-  url: string,
-  { tls, timeoutMs }: { readonly tls: ConnectionOptions; readonly timeoutMs: number },
+  env: IoEnv,
+  address: HostPort,
+  path: string,
+  { tls, timeoutMs, verify, limits }: SocketOptions,
 ): Promise<WebSocket> {
-  const socket = new WebSocket(url, {
-    ...tls,
-    perMessageDeflate: false,
-    handshakeTimeout: timeoutMs,
-    generateMask: leaveUnmasked,
-  })
-  socket.once('upgrade', (response) => response.socket.setKeepAlive(true, keepAliveMs))
   return new Promise((resolve, reject) => {
-    socket.once('open', () => resolve(socket))
-    socket.on('error', reject)
-    socket.once('unexpected-response', (request, response) => {
-      reject(new Error(`the manager refuses this node: ${response.statusCode}`))
-      request.destroy()
+    const socket = new WebSocket(`wss://${formatHostPort(address)}${path}`, {
+      ...limits,
+      createConnection: () => env.network.connect({ ...tls, ...address }) as TLSSocket,
+      perMessageDeflate: false,
+      // A mask of zeros costs nothing. Masks protect proxies from browsers, and this connection has neither.
+      generateMask: () => undefined,
+    })
+    const fail = (error: unknown) => {
+      cancelTimer()
+      reject(error)
+      if (socket.readyState === socket.CONNECTING) socket.terminate()
+    }
+    const cancelTimer = env.after(timeoutMs, () => fail(new Error('the handshake has timed out')))
+    socket.on('error', fail)
+    socket.once('unexpected-response', (_request, response) =>
+      fail(new Error(`the manager refuses this node: ${response.statusCode}`)),
+    )
+    socket.once('upgrade', (response) => {
+      response.socket.setKeepAlive(true, keepAliveMs)
+      try {
+        verify?.(response.socket as TLSSocket)
+      } catch (error) {
+        fail(error)
+      }
+    })
+    socket.once('open', () => {
+      cancelTimer()
+      resolve(socket)
     })
   })
 }

@@ -6,7 +6,7 @@ import {
   reseal,
   sealedManifests,
   textColumn,
-  type DatabaseThread,
+  type Database,
   type Manifest,
   type SealedColumn,
   type Sealer,
@@ -16,7 +16,7 @@ import {
 import type { Entry, EntryKind, HardState, Membership, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 
-/** Statements for `DatabaseThread.open`. */
+/** Statements for `openDatabase`. */
 export const raftLogSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS raft_entries (
     entry_index INTEGER PRIMARY KEY, term INTEGER NOT NULL, kind INTEGER NOT NULL, data BLOB NOT NULL)`,
@@ -51,7 +51,7 @@ const kinds: readonly EntryKind[] = ['data', 'membership', 'noop']
  * that neither a read nor an exchange of rows gives anything away.
  */
 export class SqliteLog implements LogStorage {
-  readonly #db: DatabaseThread
+  readonly #db: Database
   readonly #sealer: Sealer
   /** Last index written or about to be; entries above are replaced, not added. */
   #lastIndex = 0
@@ -63,7 +63,7 @@ export class SqliteLog implements LogStorage {
   /** The few entries that hold no data. The seal of an entry does not cover its kind. */
   #otherKinds: readonly IndexedKind[] = []
 
-  constructor(db: DatabaseThread, sealer: Sealer) {
+  constructor(db: Database, sealer: Sealer) {
     this.#db = db
     this.#sealer = sealer
   }

@@ -23,17 +23,15 @@ import { boundedDescription, NetworkTablesKeeper, type NetworkConsumer } from '.
 import { Reporter } from './reporter.js'
 import { SessionClient } from './session-client.js'
 import { StopNotice } from './stop-notice.js'
-import { TaskDatabase, type TaskStorage } from './task-database.js'
+import type { TaskStorage } from './task-database.js'
 import { Worker } from './worker.js'
 
 export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
-  /** Where the agent remembers its tasks: a SQLite file in a directory that exists. */
-  readonly dbPath: string
-  /** Something else than that file. */
-  readonly storage?: TaskStorage
+  /** Opens the place where the agent remembers its tasks. */
+  readonly openStorage: () => Promise<TaskStorage>
   /** The data path of its containers. Absent if the node has none. */
   readonly network?: NetworkConsumer
   /** A new connection to any manager, within so long. */
@@ -211,10 +209,10 @@ export class Agent {
   }
 
   async #start(): Promise<void> {
-    const { nodeId, hostname, executor, dbPath, storage, network, dial } = this.#options
+    const { nodeId, hostname, executor, openStorage, network, dial } = this.#options
     this.#facts = await this.#describe()
     if (this.#isAbandoned) return
-    const db = storage ?? (await TaskDatabase.open(this.#env, dbPath))
+    const db = await openStorage()
     if (network && this.#driverProblem === untriedDriver && (await db.loadTables())?.nodes.has(nodeId)) {
       // The driver worked before the restart. Reporting a problem now would cut off the running containers.
       this.#driverProblem = undefined

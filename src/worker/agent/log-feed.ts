@@ -134,7 +134,7 @@ export class LogFeed {
     }
     const waitMs = this.#flushedMs + frameEveryMs - this.#env.monotonicMs()
     if (waitMs > 0) this.#env.after(waitMs, flush)
-    else setImmediate(flush)
+    else this.#env.defer(flush)
   }
 
   #flush(): void {

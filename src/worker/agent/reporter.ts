@@ -133,7 +133,7 @@ export class Reporter {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    setImmediate(() => {
+    this.#env.defer(() => {
       this.#scheduled = false
       this.#flush()
     })

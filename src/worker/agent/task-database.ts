@@ -1,5 +1,5 @@
-import { DatabaseThread, RestingDatabase, textColumn, numberColumn, type SqlOp } from '../../env/db/index.js'
-import type { Env } from '../../env/env.js'
+import { RestingDatabase, textColumn, numberColumn, type SqlOp } from '../../env/db/index.js'
+import type { IoEnv } from '../../env/io.js'
 import type { AssignedTask } from '../executor/interface.js'
 import type { NetworkTables } from '../../model/data-path.js'
 import type { TaskStatus } from '../../model/objects.js'
@@ -56,8 +56,8 @@ export class TaskDatabase implements TaskStorage {
   }
 
   /** @throws {DatabaseError} when the file cannot be opened. */
-  static async open(env: Env, path: string): Promise<TaskDatabase> {
-    const open = () => DatabaseThread.open(path, { schema, log: env.log })
+  static async open(env: IoEnv, path: string): Promise<TaskDatabase> {
+    const open = () => env.openDatabase(path, schema)
     return new TaskDatabase(await RestingDatabase.open(env, open))
   }
 

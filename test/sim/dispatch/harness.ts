@@ -118,8 +118,7 @@ export class DispatchHarness {
       nodeId: node.id,
       hostname: node.id,
       executor: new FakeExecutor(process.env, node.engine),
-      dbPath: '',
-      storage: diskOf(process, node.disk),
+      openStorage: () => Promise.resolve(diskOf(process, node.disk)),
       network: {
         description: { addr: '' },
         setTables: async (tables) => {

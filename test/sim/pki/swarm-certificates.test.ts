@@ -24,6 +24,7 @@ import { CertificateRenewer } from '../../../src/node/certificate-renewer.js'
 import type { Store } from '../../../src/store/store.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const hourMs = 60 * 60 * 1000
 const dayMs = 24 * hourMs
@@ -142,7 +143,7 @@ async function newSwarm(seed: number, count: number) {
     })
   })
   const credentialsOf = (nodeId: string): NodeCredentials => {
-    const key = generateKey()
+    const key = generateKey(realEnv)
     const identity = { nodeId, role: 'worker', clusterId } as const
     const expiryMs = 90 * dayMs
     const wish = { ...identity, publicKeyDer: publicKeyDer(key), expiryMs }

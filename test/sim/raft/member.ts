@@ -153,14 +153,17 @@ export class SimulatedMember {
   #startDriver(rate: number, log: DiskLog, alive: () => boolean): Promise<RaftDriver> {
     const sim = this.#sim
     const { options, world, clock, chance } = sim
-    const env = clock.env((bound) => chance.below(bound), rate)
+    const env = clock.env(
+      (bound) => chance.below(bound),
+      rate,
+      (fn) => void sim.deferred.push(fn),
+    )
     const rules = this.isWitness ? (options.witnessRules ?? options.rules) : options.rules
     const common = {
       id: this.id,
       storage: log,
       transport: this.#transport(log, alive),
       onFatal: (error: Error) => this.#failed(error),
-      defer: (fn: () => void) => void sim.deferred.push(fn),
       ...(options.deadlyLeadership === true ? { maxMessageBytes: 1 } : {}),
       ...(rules === undefined ? {} : { rules: this.#deadlyRules(rules) }),
     }

@@ -42,11 +42,12 @@ export class SimulatedClock {
   }
 
   /** A member's view of time. @param rate of its clock: 1.1 runs ten per cent fast. */
-  env(random: (bound: number) => number, rate: number): Env {
+  env(random: (bound: number) => number, rate: number, defer: Env['defer']): Env {
     return {
       nowMs: () => this.#nowMs * rate,
       monotonicMs: () => this.#nowMs * rate,
       after: (delayMs, fn) => this.after(delayMs / rate, fn),
+      defer,
       randomInt: random,
       randomBytes: (length) => Buffer.from(Array.from({ length }, () => random(256))),
       log: silentLog,

@@ -6,14 +6,15 @@ import { createCsr, parseCsr } from '../../../src/ca/csr.js'
 import { generateKey, privateKeyPem, publicKeyDer } from '../../../src/ca/keys.js'
 import { formatPem, parsePem } from '../../../src/ca/pem.js'
 import { ecKey, openssl, rsaKey, temporaryFolder, withoutOpenssl } from './helpers.js'
+import { realEnv } from '../../lib/real-env.js'
 
 test('a request carries the key and nothing else', () => {
-  const key = generateKey()
+  const key = generateKey(realEnv)
   assert.deepEqual(parseCsr(createCsr(key)), publicKeyDer(key))
 })
 
 test('a request is refused unless its own key signed it', () => {
-  const [block] = parsePem(createCsr(generateKey()))
+  const [block] = parsePem(createCsr(generateKey(realEnv)))
   assert.ok(block)
   const label = 'CERTIFICATE REQUEST'
   const forged = Buffer.from(block.der)
@@ -31,9 +32,9 @@ test('a request is refused unless its own key signed it', () => {
 test('openssl verifies our requests, and we verify those of openssl', { skip: withoutOpenssl }, (t) => {
   const folder = temporaryFolder(t)
   const ours = join(folder, 'ours.csr')
-  writeFileSync(ours, createCsr(generateKey()))
+  writeFileSync(ours, createCsr(generateKey(realEnv)))
   assert.match(openssl('req', '-in', ours, '-noout', '-verify').output, /verify OK/)
-  const keys = { rsa: rsaKey(2048), p384: ecKey('P-384'), p256: generateKey() }
+  const keys = { rsa: rsaKey(2048), p384: ecKey('P-384'), p256: generateKey(realEnv) }
   for (const [name, key] of Object.entries(keys)) {
     const keyPath = join(folder, `${name}.key`)
     writeFileSync(keyPath, privateKeyPem(key))

@@ -10,6 +10,7 @@ import { createRootCa, defaultNodeExpiryMs, issueNodeCertificate } from '../../.
 import type { NodeIdentity } from '../../../src/ca/identity.js'
 import { generateKey, publicKeyDer } from '../../../src/ca/keys.js'
 import type { NodeCredentials } from '../../../src/ca/key-read-writer.js'
+import { realEnv } from '../../lib/real-env.js'
 
 export function newRoot(env: Env, expiryMs?: number): Signer {
   const { certPem, keyPem } = createRootCa(env, expiryMs === undefined ? {} : { expiryMs })
@@ -24,7 +25,7 @@ export function newNode(
   signer: Signer,
   options: Partial<NodeIdentity> & { expiryMs?: number } = {},
 ): NodeCredentials {
-  const key = generateKey()
+  const key = generateKey(realEnv)
   const certificatePem = issueNodeCertificate(env, signer, {
     ...aManager,
     expiryMs: defaultNodeExpiryMs,

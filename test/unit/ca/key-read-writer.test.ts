@@ -7,25 +7,26 @@ import { publicKeyDer } from '../../../src/ca/keys.js'
 import { createUnlockKey, formatUnlockKey } from '../../../src/ca/unlock-key.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot, openssl, temporaryFolder, withoutOpenssl } from './helpers.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const env = new SimulatedEnv(21)
 
 async function loaded(folder: string, unlockKey?: Buffer): Promise<KeyReadWriter> {
-  const outcome = await KeyReadWriter.load(folder, unlockKey)
+  const outcome = await KeyReadWriter.load(realEnv.files, folder, unlockKey)
   assert.equal(outcome.state, 'loaded')
   if (outcome.state !== 'loaded') throw new Error('unreachable')
   return outcome.keys
 }
 
 async function stateOf(folder: string, unlockKey?: Buffer): Promise<string> {
-  return (await KeyReadWriter.load(folder, unlockKey)).state
+  return (await KeyReadWriter.load(realEnv.files, folder, unlockKey)).state
 }
 
 test('created files can be loaded again, and have the modes of Docker', async (t) => {
   const folder = join(temporaryFolder(t), 'certificates')
   assert.equal(await stateOf(folder), 'missing')
   const node = newNode(env, newRoot(env))
-  const keys = await KeyReadWriter.create(folder, node)
+  const keys = await KeyReadWriter.create(realEnv.files, folder, node)
   const dataKey = await keys.createDataKey(env)
   const again = await loaded(folder)
   assert.equal(again.credentials.certificatePem, node.certificatePem)
@@ -43,7 +44,7 @@ test('a locked file shows neither key nor data key, and opens with the unlock ke
   const folder = temporaryFolder(t)
   const unlockKey = createUnlockKey(env)
   const node = newNode(env, newRoot(env))
-  const keys = await KeyReadWriter.create(folder, node, { unlockKey, kekVersion: 7 })
+  const keys = await KeyReadWriter.create(realEnv.files, folder, node, { unlockKey, kekVersion: 7 })
   const { key } = await keys.createDataKey(env)
   const text = readFileSync(join(folder, 'swarm-node.key'), 'utf8')
   assert.match(text, /^-----BEGIN ENCRYPTED PRIVATE KEY-----\nkek-version: 7\nraft-dek: 1 /)
@@ -61,7 +62,7 @@ test('a locked file shows neither key nor data key, and opens with the unlock ke
 test('openssl opens a locked key with the text of the unlock key', { skip: withoutOpenssl }, async (t) => {
   const folder = temporaryFolder(t)
   const unlockKey = createUnlockKey(env)
-  const keys = await KeyReadWriter.create(folder, newNode(env, newRoot(env)), { unlockKey })
+  const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)), { unlockKey })
   assert.equal(keys.dataKey, undefined)
   const path = join(folder, 'swarm-node.key')
   // OpenSSL knows no headers but its own.
@@ -74,7 +75,7 @@ test('openssl opens a locked key with the text of the unlock key', { skip: witho
 test('the lock follows the newest setting of the cluster, and never goes back', async (t) => {
   const folder = temporaryFolder(t)
   const [first, second] = [createUnlockKey(env), createUnlockKey(env)]
-  const keys = await KeyReadWriter.create(folder, newNode(env, newRoot(env)))
+  const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)))
   const dataKey = await keys.createDataKey(env)
   assert.equal(await keys.setUnlockKey(undefined, 3), 'unchanged')
   assert.equal(await keys.setUnlockKey(first, 5), 'locked')
@@ -90,7 +91,7 @@ test('the lock follows the newest setting of the cluster, and never goes back', 
 test('a data key is rotated in two steps, and survives a restart between them', async (t) => {
   const folder = temporaryFolder(t)
   const unlockKey = createUnlockKey(env)
-  const keys = await KeyReadWriter.create(folder, newNode(env, newRoot(env)), { unlockKey })
+  const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)), { unlockKey })
   await assert.rejects(keys.rotateDataKey(env), /no data key/)
   await assert.rejects(keys.promoteDataKey(), /no rotation/)
   const first = await keys.createDataKey(env)
@@ -109,7 +110,7 @@ test('a data key is rotated in two steps, and survives a restart between them', 
 })
 
 test('key ids stay within a byte over many rotations', async (t) => {
-  const keys = await KeyReadWriter.create(temporaryFolder(t), newNode(env, newRoot(env)))
+  const keys = await KeyReadWriter.create(realEnv.files, temporaryFolder(t), newNode(env, newRoot(env)))
   await keys.createDataKey(env)
   const ids = new Set<number>()
   for (let round = 0; round < 260; round++) {
@@ -124,7 +125,7 @@ test('overlapping writes are all on disk in the end', async (t) => {
   const root = newRoot(env)
   const unlockKey = createUnlockKey(env)
   const renewed = newNode(env, root)
-  const keys = await KeyReadWriter.create(folder, newNode(env, root))
+  const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, root))
   await Promise.all([
     keys.createDataKey(env),
     keys.setUnlockKey(unlockKey, 4),
@@ -142,7 +143,7 @@ test('a renewal that was interrupted is finished at the next start', async (t) =
   const before = newNode(env, root)
   const after = newNode(env, root)
   const file = (name: string) => join(folder, name)
-  const keys = await KeyReadWriter.create(folder, before)
+  const keys = await KeyReadWriter.create(realEnv.files, folder, before)
   const oldKey = readFileSync(file('swarm-node.key'))
   await keys.saveCertificate(after.key, after.certificatePem)
   const newKey = readFileSync(file('swarm-node.key'))
@@ -163,23 +164,23 @@ test('a renewal that was interrupted is finished at the next start', async (t) =
   assert.equal((await loaded(folder)).credentials.certificatePem, after.certificatePem)
   // Nothing fits: no guess.
   writeFileSync(file('swarm-node.crt'), before.certificatePem)
-  await assert.rejects(KeyReadWriter.load(folder), /do not belong together/)
+  await assert.rejects(KeyReadWriter.load(realEnv.files, folder), /do not belong together/)
 })
 
 test('a certificate for another key is not written', async (t) => {
   const folder = temporaryFolder(t)
   const root = newRoot(env)
   const node = newNode(env, root)
-  const keys = await KeyReadWriter.create(folder, node)
+  const keys = await KeyReadWriter.create(realEnv.files, folder, node)
   await assert.rejects(keys.saveCertificate(newNode(env, root).key, node.certificatePem), /do not belong/)
   assert.equal((await loaded(folder)).credentials.certificatePem, node.certificatePem)
 })
 
 test('damaged files are an error, not a node without a swarm', async (t) => {
   const folder = temporaryFolder(t)
-  await KeyReadWriter.create(folder, newNode(env, newRoot(env)))
+  await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)))
   writeFileSync(join(folder, 'swarm-node.key'), 'nonsense')
-  await assert.rejects(KeyReadWriter.load(folder), /no private key/)
+  await assert.rejects(KeyReadWriter.load(realEnv.files, folder), /no private key/)
   rmSync(join(folder, 'swarm-node.key'))
   assert.equal(await stateOf(folder), 'missing')
 })
@@ -187,7 +188,7 @@ test('damaged files are an error, not a node without a swarm', async (t) => {
 test('a demoted manager keeps its certificate but no data keys and no lock', async (t) => {
   const folder = temporaryFolder(t)
   const unlockKey = createUnlockKey(env)
-  const keys = await KeyReadWriter.create(folder, newNode(env, newRoot(env)), { unlockKey })
+  const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)), { unlockKey })
   await keys.createDataKey(env)
   await keys.dropDataKeys()
   const again = await loaded(folder)

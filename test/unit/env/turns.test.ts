@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inSlices, ownTurn } from '../../../src/env/turns.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
 test('each caller gets its own turn of the event loop', async () => {
   let turn = 0
@@ -9,7 +10,7 @@ test('each caller gets its own turn of the event loop', async () => {
     if (++turn < 20) setImmediate(count)
   }
   count()
-  const turns = await Promise.all(Array.from({ length: 5 }, () => ownTurn().then(() => turn)))
+  const turns = await Promise.all(Array.from({ length: 5 }, () => ownTurn(realEnv).then(() => turn)))
   assert.equal(new Set(turns).size, 5)
   assert.deepEqual(
     turns,

@@ -20,6 +20,7 @@ import { newImportedRoot, signCertificate } from '../../lib/certificates.js'
 import { CfsslServer } from '../../lib/cfssl-server.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { newNode } from '../ca/helpers.js'
+import { realEnv } from '../../lib/real-env.js'
 
 // External CAs are real servers, and OpenSSL compares dates with the machine's clock.
 const env = systemEnv(silentLog)
@@ -58,7 +59,7 @@ async function newSwarm(root = createRootCa(env), fields: Partial<Cluster> = {})
 }
 
 const newRequest = (fields: Partial<CertificateRequest> = {}): CertificateRequest => ({
-  csrPem: createCsr(generateKey()),
+  csrPem: createCsr(generateKey(realEnv)),
   ...fields,
 })
 
@@ -66,7 +67,7 @@ test('the token decides the role of a node, and a repeated request gets the same
   const { store, ca, cluster } = await newSwarm()
   const { worker, manager } = cluster().joinTokens
   for (const [role, token] of [['worker', worker] as const, ['manager', manager] as const]) {
-    const key = generateKey()
+    const key = generateKey(realEnv)
     const request = { csrPem: createCsr(key), token, availability: 'drain' as const }
     const issued = await ca.issue(request, undefined)
     const certificate = parseCertificate(issued.certificatePem)
@@ -181,7 +182,7 @@ test('an external CA that refuses or cannot be reached leaves nothing behind', a
   server.refusal = { status: 200, body: 'no JSON' }
   await assert.rejects(join(), { code: 'Unavailable', message: /unable to parse JSON response/ })
   const certificate = signCertificate(
-    { subject: { commonName: 'somebody' }, publicKeyDer: publicKeyDer(generateKey()) },
+    { subject: { commonName: 'somebody' }, publicKeyDer: publicKeyDer(generateKey(realEnv)) },
     root,
   )
   server.refusal = { status: 200, body: JSON.stringify({ success: true, result: { certificate } }) }

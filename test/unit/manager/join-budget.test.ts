@@ -3,10 +3,9 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { test } from 'node:test'
 import { Fleet } from '../../../src/cli/sim/fleet.js'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
 import { PortCluster } from '../../lib/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
+import { realEnv } from '../../lib/real-env.js'
 
 // How many nodes can join in a second depends mostly on how often each of them connects, and on what the leader logs.
 // These ceilings are what a join costs now. Unlike times, the counts are the same on every machine.
@@ -16,7 +15,7 @@ const nodeCount = 4
 
 test('a join, from the request for the root to the first session, stays within its budget', async (t) => {
   // OpenSSL compares dates with the machine's clock.
-  const env = systemEnv(silentLog)
+  const env = realEnv
   const cluster = await PortCluster.found(env)
   const fleets: Fleet[] = []
   t.after(async () => {

@@ -7,8 +7,8 @@ import {
   parseHostPort,
   presentAddresses,
   resolveAddresses,
-  type NetworkInterface,
 } from '../../../src/node/addresses.js'
+import type { NetworkInterface } from '../../../src/env/io.js'
 
 const lo: NetworkInterface = { name: 'lo', addresses: ['127.0.0.1'], isLoopback: true, isDevice: false }
 const eth0: NetworkInterface = {

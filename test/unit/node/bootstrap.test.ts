@@ -16,6 +16,7 @@ import { SwarmDirectory } from '../../../src/node/state-file.js'
 import type { CAConfig } from '../../../src/model/spec/index.js'
 import { newImportedRoot } from '../../lib/certificates.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const env = new SimulatedEnv(9)
 const nowMs = env.nowMs()
@@ -23,7 +24,7 @@ const nowMs = env.nowMs()
 async function found(t: TestContext, CAConfig: CAConfig) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-founding-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const directory = new SwarmDirectory(folder)
+  const directory = new SwarmDirectory(realEnv.files, folder)
   directory.create()
   const plan = planInit({ ListenAddr: '0.0.0.0:2377', Spec: { CAConfig } })
   const { keys, newCluster } = await bootstrapCluster(env, directory, plan)

@@ -6,14 +6,11 @@ import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { clientTlsOptions } from '../../../src/ca/index.js'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
 import { callNode } from '../../../src/node/cluster-port/cluster-calls.js'
 import { ClusterServer } from '../../../src/node/cluster-port/cluster-server.js'
 import { eventually } from '../../lib/eventually.js'
 import { aManager, newNode, newRoot } from '../ca/helpers.js'
-
-const env = systemEnv(silentLog)
+import { realEnv as env } from '../../lib/real-env.js'
 
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void

@@ -2,21 +2,19 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { certificateIdentity, createCsr, generateKey, parseCertificate } from '../../../src/ca/index.js'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { readIssued } from '../../../src/node/certificates.js'
 import { callPrefix } from '../../../src/node/cluster-port/cluster-calls.js'
-import type { ManagerRun } from '../../../src/node/manager-run.js'
+import type { ManagerServer } from '../../../src/node/manager-server.js'
 import { encodeMemberContext } from '../../../src/raft/index.js'
 import { helloFrame, messagesFrame, transportVersion } from '../../../src/raft/transport/frames.js'
 import { CloseCode, protocolVersion } from '../../../src/wire/index.js'
 import { agentMessageSchemas } from '../../../src/wire/messages.js'
 import { PortCluster, type ClusterPeer } from '../../lib/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
+import { realEnv as env } from '../../lib/real-env.js'
 
 // OpenSSL compares dates with the machine's clock.
-const env = systemEnv(silentLog)
 
 const lines = readFileSync('docs/security.md', 'utf8').split('\n')
 
@@ -41,7 +39,7 @@ async function outcome(peer: ClusterPeer, route: string): Promise<string> {
 
 async function called(peer: ClusterPeer, name: string): Promise<string> {
   try {
-    await peer.call(name, { csrPem: createCsr(generateKey()) })
+    await peer.call(name, { csrPem: createCsr(generateKey(env)) })
   } catch (error) {
     if (!(error instanceof SwarmError)) throw error
     if (error.code === 'PermissionDenied') return 'no'
@@ -85,7 +83,7 @@ test('docs/security.md says what each message of a session can do', () => {
 
 describe('the cluster port', () => {
   let cluster: PortCluster
-  let follower: ManagerRun
+  let follower: ManagerServer
   /** By the roles of the table: programs with the certificates of such nodes. */
   const peers = new Map<string, readonly ClusterPeer[]>()
 
@@ -111,7 +109,7 @@ describe('the cluster port', () => {
     await leaderControl.updateNode({ id, version, spec: { ...spec, Role: 'worker' } })
     for (const gone of [removedWorker, removedManager])
       await leaderControl.removeNode({ id: nodeOf(gone).id, force: true })
-    const isKnown = (run: ManagerRun) =>
+    const isKnown = (run: ManagerServer) =>
       run.manager.roleOf(removedManager.identity) === undefined &&
       run.manager.roleOf(demoted.identity) === 'worker'
     await eventually('both managers to know the roles', () => isKnown(cluster.run) && isKnown(follower))
@@ -135,7 +133,7 @@ describe('the cluster port', () => {
     const table = readTable()
     assert.deepEqual([...table.keys()].sort(), [...cluster.run.paths].sort())
     const wrong: string[] = []
-    const tryAll = async (run: ManagerRun, role: string, client: ClusterPeer) => {
+    const tryAll = async (run: ManagerServer, role: string, client: ClusterPeer) => {
       const where = run === follower ? 'follower' : 'leader'
       const there = client.at(run)
       for (const [route, cells] of table) {
@@ -150,7 +148,9 @@ describe('the cluster port', () => {
   })
 
   test('a demoted manager gets a certificate of a worker for its old one', async () => {
-    const response = await peerOf('demoted manager').call('certificate', { csrPem: createCsr(generateKey()) })
+    const response = await peerOf('demoted manager').call('certificate', {
+      csrPem: createCsr(generateKey(env)),
+    })
     const { certificatePem } = readIssued(response)
     assert.equal(certificateIdentity(parseCertificate(certificatePem)).role, 'worker')
   })
@@ -158,9 +158,9 @@ describe('the cluster port', () => {
   test('a new certificate comes with a list of managers, so that the first session can avoid the leader', async () => {
     const response = await peerOf('worker')
       .at(follower)
-      .call('certificate', { csrPem: createCsr(generateKey()) })
+      .call('certificate', { csrPem: createCsr(generateKey(env)) })
     const { managers = [] } = readIssued(response)
-    const weightOf = (run: ManagerRun) =>
+    const weightOf = (run: ManagerServer) =>
       managers.find(({ addr }) => addr === run.state.advertiseAddr)?.weight ?? 0
     assert.ok(weightOf(cluster.run) > 0)
     assert.ok(weightOf(follower) > weightOf(cluster.run))

@@ -13,9 +13,7 @@ import {
   type NodeIdentity,
   type NodeRole,
 } from '../../../src/ca/index.js'
-import type { Env } from '../../../src/env/env.js'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
+import type { IoEnv } from '../../../src/env/io.js'
 import { callNode, type Caller } from '../../../src/node/cluster-port/cluster-calls.js'
 import {
   ClusterServer,
@@ -29,9 +27,9 @@ import { Attacker, closed } from '../../lib/attacker.js'
 import { eventually } from '../../lib/eventually.js'
 import { findProgram } from '../../lib/needs.js'
 import { aManager, newNode, newRoot } from '../ca/helpers.js'
+import { realEnv as env } from '../../lib/real-env.js'
 
 // OpenSSL compares dates with the machine's clock.
-const env = systemEnv(silentLog)
 const root = newRoot(env)
 const node = (fields: Partial<NodeIdentity> & { readonly expiryMs?: number }) => newNode(env, root, fields)
 const expired = { expiryMs: -60_000 }
@@ -41,7 +39,7 @@ async function listen(
   t: TestContext,
   own: NodeCredentials = node(aManager),
   limits?: ConnectionLimits,
-  clock: Env = env,
+  clock: IoEnv = env,
 ) {
   const route = (fields: Partial<SocketRoute>): SocketRoute => ({
     roles: ['manager'],
@@ -67,8 +65,10 @@ async function listen(
   t.after(() => server.close())
   const address = await server.listen({ host: '127.0.0.1', port: 0 })
   const open = async (path: string, credentials: NodeCredentials) => {
-    const url = `wss://127.0.0.1:${address.port}${path}`
-    const socket = await openSocket(url, { tls: clientTlsOptions(credentials), timeoutMs: 5000 })
+    const socket = await openSocket(env, address, path, {
+      tls: clientTlsOptions(credentials),
+      timeoutMs: 5000,
+    })
     socket.terminate()
     return 'open'
   }
@@ -103,7 +103,7 @@ test('an expired certificate opens only what is needed to renew it', async (t) =
 
 test('a demoted manager keeps its connections for a moment, and loses those that a worker may not have', async (t) => {
   const timers: (() => void)[] = []
-  const slowEnv: Env = {
+  const slowEnv: IoEnv = {
     ...env,
     after: (delayMs, fn) => {
       if (delayMs < 5000) return env.after(delayMs, fn)
@@ -124,7 +124,7 @@ test('a demoted manager keeps its connections for a moment, and loses those that
   t.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const tls = clientTlsOptions(node({ nodeId: 'demoted' }))
-  const open = (path: string) => openSocket(`wss://127.0.0.1:${port}${path}`, { tls, timeoutMs: 5000 })
+  const open = (path: string) => openSocket(env, { host: '127.0.0.1', port }, path, { tls, timeoutMs: 5000 })
   const [session, relay] = await Promise.all([open('/session'), open('/relay')])
   t.after(() => session.terminate())
   const ended = new Promise((resolve) => relay.once('close', resolve))
@@ -153,8 +153,10 @@ test(
   { skip: findProgram('ss') === undefined && 'skipped: needs ss' },
   async (t) => {
     const { address } = await listen(t)
-    const url = `wss://127.0.0.1:${address.port}/session`
-    const socket = await openSocket(url, { tls: clientTlsOptions(node({})), timeoutMs: 5000 })
+    const socket = await openSocket(env, address, '/session', {
+      tls: clientTlsOptions(node({})),
+      timeoutMs: 5000,
+    })
     t.after(() => socket.terminate())
     const filter = `( sport = :${address.port} or dport = :${address.port} )`
     await eventually('both ends to be watched', () => {
@@ -220,9 +222,11 @@ test('a refused client cannot keep its connection', { timeout: 60_000 }, async (
 
 test('when anonymous clients hold too many connections, the oldest are closed, and nodes notice nothing', async (t) => {
   const { address, call } = await listen(t, node(aManager), { all: 100, strangers: 5, perNode: 2 })
-  const url = `wss://127.0.0.1:${address.port}/session`
   const openSession = (nodeId: string) =>
-    openSocket(url, { tls: clientTlsOptions(node({ nodeId, role: 'worker' })), timeoutMs: 5000 })
+    openSocket(env, address, '/session', {
+      tls: clientTlsOptions(node({ nodeId, role: 'worker' })),
+      timeoutMs: 5000,
+    })
   const session = await openSession('worker1')
   t.after(() => session.terminate())
 
@@ -279,7 +283,7 @@ test('pipelined and chunked calls get no response', async (t) => {
 
 test('only managers may make heavy calls, and a worker waits after many calls', async (t) => {
   const waits: number[] = []
-  const frozen: Env = {
+  const frozen: IoEnv = {
     ...env,
     monotonicMs: () => 0,
     after: (ms, fn) => {

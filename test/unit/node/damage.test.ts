@@ -9,6 +9,7 @@ import { Replica } from '../../../src/node/replica.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newLocalNode } from './fixture.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const env = new SimulatedEnv(7)
 const state = {
@@ -23,12 +24,12 @@ let root: string
 /** The data of a manager, up to its first start. */
 before(async () => {
   root = mkdtempSync(join(tmpdir(), 'skep-damage-'))
-  const directory = new SwarmDirectory(join(root, 'whole'))
+  const directory = new SwarmDirectory(realEnv.files, join(root, 'whole'))
   directory.create()
   const { keys } = await bootstrapCluster(env, directory, planInit({ ListenAddr: '127.0.0.1:0' }))
   if (keys.dataKey === undefined) await keys.createDataKey(env)
   await Replica.create(env, directory, keys)
-  directory.writeState(state)
+  await directory.writeState(state)
 })
 
 after(() => rmSync(root, { recursive: true }))
@@ -57,7 +58,7 @@ for (const [what, path, content, text] of damages) {
   test(`a node says that it has ${what}, and keeps the rest`, async (t) => {
     const dataRoot = mkdtempSync(join(root, 'damaged-'))
     cpSync(join(root, 'whole'), dataRoot, { recursive: true })
-    const directory = new SwarmDirectory(dataRoot)
+    const directory = new SwarmDirectory(realEnv.files, dataRoot)
     if (content === undefined) rmSync(join(directory.path, path))
     else writeFileSync(join(directory.path, path), content)
     const files = filesIn(directory)

@@ -4,11 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { createUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
-import { blobColumn, DatabaseThread, reseal, Sealer, type SealedColumn } from '../../../src/env/db/index.js'
+import { DatabaseThread } from '../../../src/env/db/database-thread.js'
+import { blobColumn, reseal, Sealer, type SealedColumn } from '../../../src/env/db/index.js'
 import { DataKeyRotation, dataSealer } from '../../../src/node/data-key-rotation.js'
 import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { newNode, newRoot } from '../ca/helpers.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const env = new SimulatedEnv(5)
 const notes: SealedColumn = {
@@ -54,7 +56,11 @@ async function keyIds(db: DatabaseThread, sealer: Sealer): Promise<readonly numb
 async function newFolder(t: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-data-key-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
-  const keys = await KeyReadWriter.create(join(folder, 'certificates'), newNode(env, newRoot(env)))
+  const keys = await KeyReadWriter.create(
+    realEnv.files,
+    join(folder, 'certificates'),
+    newNode(env, newRoot(env)),
+  )
   const dataKey = await keys.createDataKey(env)
   return { folder, keys, dataKey, sealer: dataSealer(dataKey, undefined), db: await open(t, folder) }
 }

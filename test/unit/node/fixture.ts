@@ -1,14 +1,15 @@
+import { dirname } from 'node:path'
 import { simulatedNetwork } from '../../../src/worker/agent/index.js'
-import type { Env } from '../../../src/env/env.js'
-import { LocalNode } from '../../../src/node/local-node.js'
+import type { IoEnv } from '../../../src/env/io.js'
+import { Node } from '../../../src/node/node.js'
 import type { SwarmDirectory } from '../../../src/node/state-file.js'
 import { FakeExecutor } from '../../lib/fake-executor.js'
 import { FakeEngine } from '../routes/fake-backend.js'
 
 /** A node whose engine does nothing. */
-export function newLocalNode(env: Env, directory: SwarmDirectory): LocalNode {
-  return new LocalNode(env, {
-    directory,
+export function newLocalNode(env: IoEnv, directory: SwarmDirectory): Node {
+  return new Node(env, {
+    dataRoot: dirname(directory.path),
     host: {
       hostname: 'here',
       executor: new FakeExecutor(env),
@@ -17,7 +18,6 @@ export function newLocalNode(env: Env, directory: SwarmDirectory): LocalNode {
       network: { ...simulatedNetwork, remove: () => Promise.resolve() },
       examine: () => Promise.resolve([]),
     },
-    interfaces: () => [],
     defaultAdvertiseAddr: undefined,
   })
 }

@@ -1,6 +1,7 @@
 // A process that writes to a raft log as fast as it can and says what was acknowledged, until it is killed.
 import { writeSync } from 'node:fs'
-import { DatabaseThread, Sealer } from '../../../src/env/db/index.js'
+import { DatabaseThread } from '../../../src/env/db/database-thread.js'
+import { Sealer } from '../../../src/env/db/index.js'
 import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { noTransport, RaftDriver, raftLogSchema, SqliteLog } from '../../../src/raft/index.js'

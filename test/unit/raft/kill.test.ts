@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { DatabaseThread, Sealer } from '../../../src/env/db/index.js'
+import { DatabaseThread } from '../../../src/env/db/database-thread.js'
+import { Sealer } from '../../../src/env/db/index.js'
 import { raftLogSchema, SqliteLog } from '../../../src/raft/index.js'
 
 const rounds = 4

@@ -20,17 +20,12 @@ import { EventLog } from '../../../src/manager/events/event-log.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import type { BackupManifest } from '../../../src/node/backup/format.js'
 import type { LogBatch, LogOptions, LogSelector } from '../../../src/model/logs.js'
-import type {
-  Backend,
-  ManagerBackend,
-  NetworkDiff,
-  SwarmBackend,
-  SwarmStatus,
-} from '../../../src/routes/backend.js'
+import type { Backend, ManagerBackend, NetworkDiff, SwarmBackend } from '../../../src/routes/backend.js'
 import type { BrowserGuard } from '../../../src/routes/http/browsers.js'
 import { Store } from '../../../src/store/store.js'
 import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import type { NodeStatus } from '../../../src/node/status.js'
 
 /** A store whose log is only this process: what is proposed is applied in the next turn. */
 function soloStore(env: Env): Store {
@@ -110,7 +105,7 @@ export class FakeEngine implements HostEngine {
 }
 
 export interface FakeSwarm extends SwarmBackend {
-  state: SwarmStatus
+  state: NodeStatus
   /** Thrown by `manager()` if set. */
   refusal: SwarmError | undefined
   logMessages: (selector: LogSelector, options: LogOptions, signal: AbortSignal) => AsyncIterable<LogBatch>
@@ -135,7 +130,7 @@ export const tlsInfo = {
     'MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE9RHtUszxcXGAzmgtSb7PPB/xdH2tNPnldjszriIEHjRfQzQRmjjd90Lj7vquGWqZlKiMq+2wdeSdHAJSyyaGoA==',
 }
 
-export const activeManager: SwarmStatus = {
+export const activeManager: NodeStatus = {
   state: 'active',
   nodeId: '4sw12oa9y4j3rpem6rthv2a6w',
   nodeAddr: '10.99.0.2',
@@ -145,7 +140,7 @@ export const activeManager: SwarmStatus = {
   warnings: [],
 }
 
-export const inactive: SwarmStatus = {
+export const inactive: NodeStatus = {
   state: 'inactive',
   nodeId: '',
   nodeAddr: '',

@@ -3,7 +3,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { DatabaseThread, Sealer } from '../../../src/env/db/index.js'
+import { DatabaseThread } from '../../../src/env/db/database-thread.js'
+import { Sealer } from '../../../src/env/db/index.js'
 import { readSegmentState, type ObjectDatabase } from '../../../src/store/segments.js'
 import {
   encodeSnapshot,
@@ -18,6 +19,7 @@ import { aService, aTask, newObject } from '../../lib/builders.js'
 import { eventually } from '../../lib/eventually.js'
 import { memoryStore, type MemoryLog } from '../../lib/memory-log.js'
 import { seededRandom, SimulatedEnv } from '../../lib/simulated-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
 const sealer = Sealer.of(new Uint8Array(32).fill(7))
 
@@ -222,7 +224,7 @@ test('a staged snapshot counts once it is installed: in memory, on disk, and aft
   await createServices(laggard.store, 's1', 'gone')
   await laggard.persistence.flush()
   await createServices(laggard.store, 'unwritten')
-  const staged = await laggard.persistence.stage(50, encodeSnapshot(leader.store.view))
+  const staged = await laggard.persistence.stage(50, encodeSnapshot(realEnv, leader.store.view))
   assert.equal(laggard.store.view.services.size, 3)
   assert.equal((await readSegmentState(thread, sealer)).appliedIndex, 1)
   await staged.install()
@@ -244,7 +246,7 @@ test('a discarded snapshot leaves nothing, and what was changed meanwhile is wri
   await createServices(leader.store, 'theirs')
   const { store, persistence } = await openMember(db)
   await createServices(store, 'mine')
-  const staged = await persistence.stage(50, encodeSnapshot(leader.store.view))
+  const staged = await persistence.stage(50, encodeSnapshot(realEnv, leader.store.view))
   const flushed = persistence.flush()
   staged.discard()
   staged.discard()
@@ -261,7 +263,7 @@ test('a snapshot that is cut off, or whose sender hangs while the manager stops,
   const { store, persistence } = await openMember(db)
   await createServices(store, 'mine')
   const pieces: Uint8Array[] = []
-  for await (const piece of encodeSnapshot(leader.store.view)) pieces.push(piece)
+  for await (const piece of encodeSnapshot(realEnv, leader.store.view)) pieces.push(piece)
   async function* cutOff() {
     yield* pieces.slice(0, -1)
   }

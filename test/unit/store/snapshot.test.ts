@@ -6,6 +6,7 @@ import { stateHash } from '../../../src/store/state-hash.js'
 import { aNode, aService, aTask, newObject } from '../../lib/builders.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
+import { realEnv } from '../../lib/real-env.js'
 
 async function filled() {
   const { store } = memoryStore(new SimulatedEnv())
@@ -38,7 +39,7 @@ const restored = (objects: readonly StoredObject[]) => {
 
 test('a snapshot can be read again, wherever the stream is cut into pieces', async () => {
   const store = await filled()
-  const bytes = Buffer.concat(await collect(encodeSnapshot(store.view)))
+  const bytes = Buffer.concat(await collect(encodeSnapshot(realEnv, store.view)))
   for (const pieceBytes of [1, 7, 4096, bytes.length]) {
     const objects = await collect(decodeSnapshot(cut(bytes, pieceBytes)))
     assert.equal(stateHash(restored(objects).view), stateHash(store.view), `pieces of ${pieceBytes}`)
@@ -47,7 +48,7 @@ test('a snapshot can be read again, wherever the stream is cut into pieces', asy
 
 test('tasks of one service carry their spec once, and share it afterwards', async () => {
   const store = await filled()
-  const text = Buffer.concat(await collect(encodeSnapshot(store.view))).toString()
+  const text = Buffer.concat(await collect(encodeSnapshot(realEnv, store.view))).toString()
   assert.equal(text.match(/ContainerSpec/g)?.length, 2, 'once for the service, once for all tasks')
   const { view } = restored(await collect(decodeSnapshot(cut(Buffer.from(text), 1000))))
   assert.equal(view.tasks.get('t1')?.spec, view.tasks.get('t2')?.spec)
@@ -56,7 +57,7 @@ test('tasks of one service carry their spec once, and share it afterwards', asyn
 test('a snapshot does not contain later writes', async () => {
   const store = await filled()
   const before = stateHash(store.view)
-  const snapshot = encodeSnapshot(store.view)
+  const snapshot = encodeSnapshot(realEnv, store.view)
   await store.update((tx) => {
     tx.remove('tasks', 'other')
     tx.update('services', 's', { specVersion: 9 })
@@ -66,7 +67,7 @@ test('a snapshot does not contain later writes', async () => {
 })
 
 test('an incomplete stream is refused', async () => {
-  const bytes = Buffer.concat(await collect(encodeSnapshot((await filled()).view)))
+  const bytes = Buffer.concat(await collect(encodeSnapshot(realEnv, (await filled()).view)))
   const lines = bytes.toString().split('\n')
   const broken = {
     'cut within a line': bytes.subarray(0, bytes.length - 20),

@@ -38,7 +38,7 @@ async function open(target: string): Promise<ForwardingSocket> {
   const to = { host, port: Number(port) }
   if (!isIPv4(host) || !Number.isInteger(to.port) || to.port < 1 || to.port > 65_535)
     throw new Error(`invalid target ${target}: it must be PROTOCOL/ADDRESS/PORT`)
-  await ownTurn()
+  await ownTurn(env)
   return openForwarding(env, {
     protocol: protocol === 'udp' ? 'udp' : 'tcp',
     address: gatewayAddress6,

@@ -96,7 +96,7 @@ export class ContainerListeners {
     let isChanged = false
     for (const batch of chunksOf(due, batchSize)) {
       if ((await Promise.all(batch.map((watched) => this.#check(watched)))).includes(true)) isChanged = true
-      if (batch.length === batchSize) await ownTurn()
+      if (batch.length === batchSize) await ownTurn(this.#env)
     }
     return isChanged
   }

@@ -158,7 +158,7 @@ export class SimJournal {
         bytes += text.length
         const isFull = !file.write(text)
         if (isFull) await once(file, 'drain')
-        else if (++count % sliceLength === 0) await ownTurn()
+        else if (++count % sliceLength === 0) await ownTurn(this.#env)
       }
       // From here to the change of files nothing is awaited but the rename: what comes goes to both.
       for (const text of this.#meanwhile.splice(0)) file.write(text)

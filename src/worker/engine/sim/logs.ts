@@ -40,7 +40,7 @@ export async function* simLogs(
   for (let index = skip; index < past.count && !signal.aborted; index += linesAtOnce) {
     yield messages(past, index)
     // A long log must not keep the process from everything else.
-    await new Promise((resolve) => setImmediate(resolve))
+    await new Promise<void>((resolve) => env.defer(resolve))
   }
   while (options.follow && !signal.aborted) {
     const running = container.state === 'running'

@@ -5,7 +5,7 @@ import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import type { PortConfig } from '../../../model/spec/index.js'
 import { expandContainerSpec } from '../../../model/template.js'
-import { abortable } from '../abort.js'
+import { abortable } from '../../../env/abortable.js'
 import {
   containerConfig,
   containerSpecOf,

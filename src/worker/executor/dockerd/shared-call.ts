@@ -1,6 +1,6 @@
 import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
-import { abortable } from '../abort.js'
+import { abortable } from '../../../env/abortable.js'
 
 /** A call may hang forever, as a pull from a stalled registry does. The next one waits only this long for it. */
 const waitTimeoutMs = 10_000

@@ -7,7 +7,7 @@ import type { LogMessage, LogOptions } from '../../../model/logs.js'
 import { taskName, type ContainerStatus } from '../../../model/objects.js'
 import { defaultSimBehaviour, parseSimLabels } from '../../../model/sim-labels.js'
 import type { PortConfig } from '../../../model/spec/index.js'
-import { abortable } from '../abort.js'
+import { abortable } from '../../../env/abortable.js'
 import { awaitCopy } from '../await-copy.js'
 import {
   containerConfig,

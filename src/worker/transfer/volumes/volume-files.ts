@@ -1,7 +1,7 @@
 import { chmod, mkdir, opendir, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Readable } from 'node:stream'
-import { syncFolder } from '../../../ca/durable-file.js'
+import { systemFiles } from '../../../env/system-files.js'
 import { reservedBytes } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
 
@@ -48,7 +48,7 @@ export const hostFiles: VolumeFiles = {
     await rm(join(staging, verifiedMarker), { recursive: true, force: true })
     await unpackDirectory(archive, join(staging, copyName), signal)
     await mkdir(join(staging, verifiedMarker))
-    await syncFolder(staging)
+    await systemFiles.syncFolder(staging)
   },
   async stateOf(staging) {
     const names = await readdir(staging)
@@ -74,6 +74,6 @@ export const simulatedFiles: VolumeFiles = {
 /** The kernel refuses to replace a directory that has files, so this cannot destroy data. */
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to)
-  await syncFolder(dirname(to))
-  await syncFolder(dirname(from))
+  await systemFiles.syncFolder(dirname(to))
+  await systemFiles.syncFolder(dirname(from))
 }

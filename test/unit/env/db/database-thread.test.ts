@@ -3,7 +3,8 @@ import { closeSync, mkdtempSync, openSync, rmSync, statSync, writeFileSync, writ
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { DatabaseError, DatabaseThread } from '../../../../src/env/db/index.js'
+import { DatabaseThread } from '../../../../src/env/db/database-thread.js'
+import { DatabaseError } from '../../../../src/env/db/index.js'
 
 const table = 'CREATE table IF NOT EXISTS t (id INTEGER PRIMARY KEY, body BLOB, name TEXT)'
 const insert = 'INSERT INTO t (id, body, name) VALUES (?, ?, ?)'

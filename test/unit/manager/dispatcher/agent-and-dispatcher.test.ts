@@ -24,8 +24,7 @@ test('a task runs, is stopped, and its container goes with its object', async ()
     nodeId: 'n1',
     hostname: 'host-1',
     executor,
-    dbPath: '',
-    storage: new MemoryTaskStorage(),
+    openStorage: () => Promise.resolve(new MemoryTaskStorage()),
     dial: () => {
       const { ends } = new MemoryLink()
       dispatcher.accept(ends[1], { nodeId: 'n1' }, '10.0.0.1')

@@ -17,8 +17,7 @@ async function setup(logs: readonly NonNullable<Behaviour['log']>[]) {
       nodeId,
       hostname: nodeId,
       executor,
-      dbPath: '',
-      storage: new MemoryTaskStorage(),
+      openStorage: () => Promise.resolve(new MemoryTaskStorage()),
       dial: () => {
         const { ends } = new MemoryLink()
         cluster.dispatcher.accept(ends[1], { nodeId }, '10.0.0.1')

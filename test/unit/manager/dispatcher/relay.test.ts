@@ -177,8 +177,7 @@ test('a change of leader leaves the tasks of an agent as they are, and loses no 
     nodeId: 'n1',
     hostname: 'host-1',
     executor,
-    dbPath: '',
-    storage: new MemoryTaskStorage(),
+    openStorage: () => Promise.resolve(new MemoryTaskStorage()),
     dial: () => {
       const { ends } = new MemoryLink()
       managers.at(1).accept(ends[1], { nodeId: 'n1' }, '10.0.0.1')

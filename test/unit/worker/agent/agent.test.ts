@@ -421,7 +421,10 @@ test('an agent stops and leaves while its engine hangs, and does nothing when th
       const before = new Fixture()
       await before.open([assignment('t')])
       await before.stop()
-      const node = new Fixture({ executor: before.engine, storage: before.disk }, before.env)
+      const node = new Fixture(
+        { executor: before.engine, openStorage: () => Promise.resolve(before.disk) },
+        before.env,
+      )
       let answer: () => void = () => undefined
       before.engine[call] = () => new Promise<never>((resolve) => (answer = resolve as () => void))
       void node.agent.startInTime(false)

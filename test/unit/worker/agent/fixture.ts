@@ -167,8 +167,7 @@ export class Fixture {
       nodeId: 'n1',
       hostname: 'host',
       executor: this.engine,
-      dbPath: '',
-      storage: this.disk,
+      openStorage: () => Promise.resolve(this.disk),
       dial: () => {
         const manager = new FakeManager()
         this.managers.push(manager)

@@ -7,11 +7,12 @@ import { managerLink } from '../../../../src/worker/doctor/measure/managers.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
 import { signCertificate } from '../../../lib/certificates.js'
+import { realEnv } from '../../../lib/real-env.js'
 
 const env = systemEnv(silentLog)
 
 test('the clock of a manager is measured even if its certificate is not valid', async () => {
-  const key = generateKey()
+  const key = generateKey(realEnv)
   const wish = {
     subject: { commonName: 'other' },
     publicKeyDer: publicKeyDer(key),

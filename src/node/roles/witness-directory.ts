@@ -1,9 +1,7 @@
-import { mkdirSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import Type, { type Static } from 'typebox'
 import Value from 'typebox/value'
-import { readIfPresent, replaceFile, syncFolder } from '../../ca/durable-file.js'
+import { replaceFile, type Files } from '../../env/io.js'
 import { errorText } from '../../model/errors.js'
 import type { WholeFile } from '../../raft/index.js'
 
@@ -20,8 +18,10 @@ export type WitnessState = Readonly<Static<typeof StateSchema>>
 /** The files of a witness: `DATA_ROOT/witness`. */
 export class WitnessDirectory {
   readonly path: string
+  readonly #files: Files
 
-  constructor(dataRoot: string) {
+  constructor(files: Files, dataRoot: string) {
+    this.#files = files
     this.path = join(dataRoot, 'witness')
   }
 
@@ -32,22 +32,25 @@ export class WitnessDirectory {
   /** Term, vote, and where the log ends. */
   get vote(): WholeFile {
     const path = this.#votePath
-    return { read: () => readIfPresent(path), replace: (text) => replaceFile(path, text, 0o600) }
+    return {
+      read: () => Promise.resolve(this.#files.read(path)),
+      replace: (text) => replaceFile(this.#files, path, text, 0o600),
+    }
   }
 
   /** Deletes the vote of a member that was removed. */
   async forgetVote(): Promise<void> {
-    await rm(this.#votePath, { force: true })
-    await syncFolder(this.path)
+    await this.#files.remove(this.#votePath)
+    await this.#files.syncFolder(this.path)
   }
 
   create(): void {
-    mkdirSync(this.certificates, { recursive: true, mode: 0o700 })
+    this.#files.makeFolder(this.certificates)
   }
 
   /** @throws {Error} when the file is damaged. */
-  async readState(): Promise<WitnessState | undefined> {
-    const text = await readIfPresent(this.#statePath)
+  readState(): WitnessState | undefined {
+    const text = this.#files.read(this.#statePath)
     if (text === undefined) return undefined
     try {
       const state: unknown = JSON.parse(text)
@@ -59,7 +62,7 @@ export class WitnessDirectory {
   }
 
   writeState(state: WitnessState): Promise<void> {
-    return replaceFile(this.#statePath, `${JSON.stringify(state, undefined, 2)}\n`, 0o600)
+    return replaceFile(this.#files, this.#statePath, `${JSON.stringify(state, undefined, 2)}\n`, 0o600)
   }
 
   get #votePath(): string {

@@ -1,8 +1,8 @@
 import type { KeyReadWriter, NodeIdentity } from '../../ca/index.js'
-import type { Env } from '../../env/env.js'
+import type { IoEnv } from '../../env/io.js'
 import { newId } from '../../env/id.js'
 import { errorText } from '../../model/errors.js'
-import { dialMember } from '../../node/raft-dial.js'
+import { dialMember } from '../raft-dial.js'
 import {
   decodeMemberContext,
   encodeMemberContext,
@@ -39,7 +39,7 @@ export class WitnessMember {
   }
 
   /** @throws {Error} when the file with the vote is damaged or cannot be written. */
-  static async start(env: Env, options: MemberOptions): Promise<WitnessMember> {
+  static async start(env: IoEnv, options: MemberOptions): Promise<WitnessMember> {
     const { keys, nodeId, addr, onRemoved, onFatal } = options
     const log = await openLog(env, options.directory)
     const id = log.memberId
@@ -71,7 +71,7 @@ export class WitnessMember {
   }
 }
 
-async function openLog(env: Env, directory: WitnessDirectory): Promise<WitnessLog> {
+async function openLog(env: IoEnv, directory: WitnessDirectory): Promise<WitnessLog> {
   try {
     return await WitnessLog.open(directory.vote, () => newId(env))
   } catch (error) {

@@ -1,5 +1,5 @@
 import type { KeyReadWriter, NodeIdentity } from '../ca/index.js'
-import type { Env } from '../env/env.js'
+import type { IoEnv } from '../env/io.js'
 import { Manager, noLeaderText } from '../manager/manager.js'
 import { clusterError, errorText } from '../model/errors.js'
 import type { Cluster } from '../model/objects.js'
@@ -18,7 +18,7 @@ import { Replica, type ReplicaOptions } from './replica.js'
 import type { SavedNodeState, SwarmDirectory } from './state-file.js'
 import { Tunnels } from './tunnels.js'
 
-export interface ManagerRunOptions {
+export interface ManagerServerOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
@@ -26,6 +26,8 @@ export interface ManagerRunOptions {
   readonly bootstrap?: Bootstrap
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
+  /** Saves the addresses, with the real port if the user asked for any. */
+  readonly onBound: (state: SavedNodeState) => Promise<void>
   /** The other members removed this one. May be called again. */
   readonly onRemoved: () => void
   readonly onUnsupported: ReplicaOptions['onUnsupported']
@@ -33,8 +35,8 @@ export interface ManagerRunOptions {
   readonly isAgentAlive: () => boolean
 }
 
-/** One run of this node as a manager: the cluster port, the copy of the swarm's state, and the manager that works on it. */
-export class ManagerRun {
+/** The running parts of a manager: the cluster port, the replica of the swarm's state, and the `Manager` that works on it. */
+export class ManagerServer {
   readonly manager: Manager
   readonly replica: Replica
   readonly tunnels: Tunnels
@@ -70,28 +72,32 @@ export class ManagerRun {
    * Opens the port, then the manager.
    * @throws {SwarmError} if the port is taken or the state is damaged.
    */
-  static async start(env: Env, directory: SwarmDirectory, options: ManagerRunOptions): Promise<ManagerRun> {
+  static async start(
+    env: IoEnv,
+    directory: SwarmDirectory,
+    options: ManagerServerOptions,
+  ): Promise<ManagerServer> {
     const { keys, identity, bootstrap } = options
-    let started: ManagerRun | undefined
-    const run = () => started
-    const leader = new LeaderCalls(env, keys, () => run()?.replica.leader)
+    let started: ManagerServer | undefined
+    const running = () => started
+    const leader = new LeaderCalls(env, keys, () => running()?.replica.leader)
     const tunnels = new Tunnels(env, async (request) => {
-      const here = run()
+      const here = running()
       if (here?.leads === true) here.manager.openTunnel(request, identity.nodeId)
       else await leader.call(tunnelCall, request)
     })
     const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
-      sockets: managerSockets(env, run, tunnels),
+      sockets: managerSockets(env, running, tunnels),
       expiredMayCall: new Set([certificateCall]),
-      calls: managerCalls(env, { keys, identity, leader, run }),
+      calls: managerCalls(env, { keys, identity, leader, running }),
       roleOf: (node, certificate) => {
-        const here = run()
+        const here = running()
         return here === undefined ? node.role : here.manager.roleOf(node, certificate)
       },
     })
     const { listen, state } = await bind(server, options.state)
-    directory.writeState(state)
     try {
+      await options.onBound(state)
       const isBootstrapping = bootstrap !== undefined
       const replica = await Replica.open(env, directory, { ...options, state, isBootstrapping })
       const manager = newManager(env, replica, { leader, tunnels }, { ...options, state })
@@ -100,7 +106,7 @@ export class ManagerRun {
       replica.raft.onLeadershipChange(({ isLeader }) => manager.onLeadership(isLeader))
       if (replica.raft.leadership.isLeader) manager.onLeadership(true)
       manager.onRolesChanged((nodeIds) => server.recheck(nodeIds))
-      started = new ManagerRun(manager, replica, { server, leader, tunnels, state, listen })
+      started = new ManagerServer(manager, replica, { server, leader, tunnels, state, listen })
       return started
     } catch (error) {
       await server.close()
@@ -153,10 +159,10 @@ export class ManagerRun {
 }
 
 function newManager(
-  env: Env,
+  env: IoEnv,
   replica: Replica,
   { leader, tunnels }: { readonly leader: LeaderCalls; readonly tunnels: Tunnels },
-  { keys, identity, state, bootstrap, findLocalNetwork, images, isAgentAlive }: ManagerRunOptions,
+  { keys, identity, state, bootstrap, findLocalNetwork, images, isAgentAlive }: ManagerServerOptions,
 ): Manager {
   return new Manager(env, replica.store, {
     raft: replica.raft,
@@ -183,7 +189,7 @@ function newManager(
 }
 
 /** Locks the key file with the cluster's unlock key, now and after each change. */
-function followUnlockKey(env: Env, store: Store, keys: KeyReadWriter): void {
+function followUnlockKey(env: IoEnv, store: Store, keys: KeyReadWriter): void {
   const follow = ({ unlockKey, version }: Cluster) => {
     keys
       .setUnlockKey(unlockKey === undefined ? undefined : Buffer.from(unlockKey, 'base64'), version)

@@ -1,32 +1,41 @@
-import { certificateIdentity, KeyReadWriter } from '../../ca/index.js'
-import type { Env } from '../../env/env.js'
-import { defaultClusterPort, formatHostPort, parseHostPort } from '../../node/addresses.js'
-import { joinCluster } from '../../node/certificates.js'
-import { systemInterfaces } from '../../node/interfaces.js'
-import { planJoin } from '../../node/join-request.js'
-import type { WitnessOptions } from './options.js'
+import { certificateIdentity, KeyReadWriter, type LoadOutcome } from '../../ca/index.js'
+import type { IoEnv } from '../../env/io.js'
+import { defaultClusterPort, formatHostPort, parseHostPort } from '../addresses.js'
+import { joinCluster } from '../certificates.js'
+import { planJoin } from '../join-request.js'
+import { Membership } from '../membership.js'
 import type { WitnessDirectory, WitnessState } from './witness-directory.js'
 
-/** What makes a witness one of its swarm. */
-export interface Admission {
-  readonly keys: KeyReadWriter
-  readonly state: WitnessState
-}
+/** The flags of `skep witness`. Token and manager are needed only at the first start. */
+export type AdmissionOptions = Readonly<
+  Record<'joinToken' | 'manager' | 'listenAddr' | 'advertiseAddr', string | undefined>
+>
+
+type Admission = Pick<Membership<WitnessState>, 'keys' | 'state'>
 
 /**
- * Certificate and addresses of this witness: those that it has, or, at the first start, new ones.
+ * Loads the witness's membership from its folder or, at the first start, joins the swarm.
  * @throws {Error} when the flags do not suffice, the files are damaged, or the managers refuse.
  */
 export async function admit(
-  env: Env,
+  env: IoEnv,
   directory: WitnessDirectory,
-  options: WitnessOptions,
+  options: AdmissionOptions,
   signal: AbortSignal,
-): Promise<Admission> {
-  directory.create()
-  const state = await directory.readState()
-  const loaded = await KeyReadWriter.load(directory.certificates)
-  if (state === undefined || loaded.state === 'missing') return join(env, directory, options, signal)
+): Promise<Membership<WitnessState>> {
+  const { keys, state } =
+    load(directory, await KeyReadWriter.load(env.files, directory.certificates), options) ??
+    (await join(env, directory, options, signal))
+  return new Membership(env, keys, state, (next) => directory.writeState(next))
+}
+
+function load(
+  directory: WitnessDirectory,
+  loaded: LoadOutcome,
+  options: AdmissionOptions,
+): Admission | undefined {
+  const state = directory.readState()
+  if (state === undefined || loaded.state === 'missing') return undefined
   if (loaded.state !== 'loaded') throw new Error(`the key in ${directory.certificates} is locked`)
   if (certificateIdentity(loaded.keys.certificate).role !== 'witness') {
     throw new Error(`${directory.certificates} holds the certificate of a node that is not a witness`)
@@ -42,9 +51,9 @@ export async function admit(
 }
 
 async function join(
-  env: Env,
+  env: IoEnv,
   directory: WitnessDirectory,
-  { joinToken, manager, listenAddr, advertiseAddr }: WitnessOptions,
+  { joinToken, manager, listenAddr, advertiseAddr }: AdmissionOptions,
   signal: AbortSignal,
 ): Promise<Admission> {
   if (joinToken === undefined || manager === undefined) {
@@ -56,13 +65,14 @@ async function join(
     RemoteAddrs: [manager],
     JoinToken: joinToken,
   }
-  const plan = planJoin(request, undefined, systemInterfaces())
+  const plan = planJoin(request, undefined, env.network.interfaces())
   const state = {
     listenAddr: plan.state.listenAddr,
     advertiseAddr: plan.state.advertiseAddr,
     managers: [{ nodeId: '', addr: formatHostPort(plan.address) }],
   }
   // The certificate comes last: with it this witness is complete.
+  directory.create()
   await directory.writeState(state)
   const { keys } = await joinCluster(env, directory, { ...plan, witness: true }, signal)
   return { keys, state }

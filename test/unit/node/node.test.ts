@@ -5,25 +5,23 @@ import { join } from 'node:path'
 import { after, test, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
-import { silentLog } from '../../../src/env/log.js'
-import { systemEnv } from '../../../src/env/system.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { errorText } from '../../../src/model/errors.js'
-import type { LocalNode } from '../../../src/node/local-node.js'
+import type { Node } from '../../../src/node/node.js'
 import { noManagerText } from '../../../src/node/refusals.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
 import { eventually } from '../../lib/eventually.js'
 import { newLocalNode } from './fixture.js'
+import { realEnv as env } from '../../lib/real-env.js'
 
-const env = systemEnv(silentLog)
 const anyPort = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1:0' }
 
 const root = mkdtempSync(join(tmpdir(), 'skep-node-'))
 after(() => rmSync(root, { recursive: true }))
 
-const newDirectory = () => new SwarmDirectory(mkdtempSync(join(root, 'node-')))
+const newDirectory = () => new SwarmDirectory(env.files, mkdtempSync(join(root, 'node-')))
 
-function newNode(t: TestContext, directory = newDirectory()): LocalNode {
+function newNode(t: TestContext, directory = newDirectory()): Node {
   const node = newLocalNode(env, directory)
   t.after(() => node.stop())
   return node
@@ -36,7 +34,7 @@ test('a node is active when unlock returns', { timeout: 60_000 }, async (t) => {
   const [cluster] = (await before.manager()).view.clusters.list()
   const key = formatUnlockKey(Buffer.from(cluster?.unlockKey ?? '', 'base64'))
   await eventually('the key file to be locked', async () => {
-    return (await KeyReadWriter.load(directory.certificates)).state === 'locked'
+    return (await KeyReadWriter.load(env.files, directory.certificates)).state === 'locked'
   })
   await before.stop()
 

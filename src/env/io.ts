@@ -1,0 +1,68 @@
+import type { Server } from 'node:http'
+import type { ServerOptions } from 'node:https'
+import { basename, dirname, join } from 'node:path'
+import type { Duplex } from 'node:stream'
+import type { ConnectionOptions, Server as TlsServer } from 'node:tls'
+import type { Database } from './db/sql.js'
+import type { Env } from './env.js'
+
+/** An `Env` with the I/O of a node. `withSystemIo` is the real one; the cluster simulation brings its own. */
+export interface IoEnv extends Env {
+  readonly network: TlsNetwork
+  readonly files: Files
+  /**
+   * Opens a SQLite file, or creates it with mode 0600 in a folder that exists.
+   * @param schema statements that run at every open, so each must be repeatable.
+   * @throws {DatabaseError} if the file cannot be opened or is no database, or if the schema fails.
+   */
+  openDatabase(path: string, schema: readonly string[]): Promise<Database>
+  /** Ends the process, because going on could damage data. */
+  crash(error: Error): void
+}
+
+/** TCP and TLS between nodes. HTTP, WebSockets and all checks of roles run above it. */
+export interface TlsNetwork {
+  /** As `https.createServer`. */
+  createServer(options: ServerOptions): Server & Pick<TlsServer, 'setSecureContext'>
+  /** As `tls.connect`. */
+  connect(options: ConnectionOptions): Duplex
+  /** The interfaces that are up, without those of container engines. */
+  interfaces(): readonly NetworkInterface[]
+  /** Resolves a DNS name to one address. */
+  lookUp(name: string): Promise<string>
+}
+
+export interface NetworkInterface {
+  readonly name: string
+  readonly addresses: readonly string[]
+  readonly isLoopback: boolean
+  /** A real network card, not a bridge or a tunnel. */
+  readonly isDevice: boolean
+}
+
+/** A file system. A new, renamed or removed name survives a power loss only after `syncFolder`. */
+export interface Files {
+  /** The text of a small file, or undefined if it does not exist. */
+  read(path: string): string | undefined
+  stream(path: string): AsyncIterable<Buffer>
+  /** In bytes, or undefined if the file does not exist. */
+  size(path: string): number | undefined
+  /** The names in a folder. Empty if it does not exist. */
+  list(path: string): readonly string[]
+  /** Creates the folder and its parents with mode 0700. */
+  makeFolder(path: string): void
+  /** Writes the content and syncs it. Not atomic: see `replaceFile`. */
+  write(path: string, content: string | AsyncIterable<Uint8Array>, mode: number): Promise<void>
+  rename(from: string, to: string): Promise<void>
+  /** Removes a file or a whole folder, if it exists. */
+  remove(path: string): Promise<void>
+  syncFolder(path: string): Promise<void>
+}
+
+/** Replaces a file atomically. A crash leaves the old content or the new one, and the new one once this resolves. */
+export async function replaceFile(files: Files, path: string, content: string, mode: number): Promise<void> {
+  const temporary = join(dirname(path), `.${basename(path)}.new`)
+  await files.write(temporary, content, mode)
+  await files.rename(temporary, path)
+  await files.syncFolder(dirname(path))
+}

@@ -1,0 +1,39 @@
+import { createReadStream, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { open, rename, rm, writeFile } from 'node:fs/promises'
+import type { Files } from './io.js'
+
+export const systemFiles: Files = {
+  read(path) {
+    try {
+      return readFileSync(path, 'utf8')
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+      throw error
+    }
+  },
+  stream: (path) => createReadStream(path),
+  size: (path) => statSync(path, { throwIfNoEntry: false })?.size,
+  list: (path) => (existsSync(path) ? readdirSync(path) : []),
+  makeFolder: (path) => void mkdirSync(path, { recursive: true, mode: 0o700 }),
+  async write(path, content, mode) {
+    const file = await open(path, 'w', mode)
+    try {
+      // `open` sets the mode only for a new file.
+      await file.chmod(mode)
+      await writeFile(file, content)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+  },
+  rename,
+  remove: (path) => rm(path, { recursive: true, force: true }),
+  async syncFolder(path) {
+    const folder = await open(path, 'r')
+    try {
+      await folder.sync()
+    } finally {
+      await folder.close()
+    }
+  },
+}

@@ -1,0 +1,41 @@
+import { lookup } from 'node:dns/promises'
+import { existsSync } from 'node:fs'
+import { createServer } from 'node:https'
+import { networkInterfaces } from 'node:os'
+import { connect } from 'node:tls'
+import { DatabaseThread } from './db/database-thread.js'
+import type { Env } from './env.js'
+import type { IoEnv, TlsNetwork } from './io.js'
+import { systemFiles } from './system-files.js'
+
+/** Other nodes do not reach this one through the bridges and veth pairs of container engines. */
+const engineInterface = /^(docker|br-|veth|podman|cni|sk)/
+
+export const systemNetwork: TlsNetwork = {
+  createServer,
+  connect: (options) => connect(options).setNoDelay(),
+  interfaces: () =>
+    Object.entries(networkInterfaces())
+      .filter(([name]) => !engineInterface.test(name))
+      .map(([name, addresses = []]) => ({
+        name,
+        addresses: addresses.map(({ address }) => address),
+        isLoopback: addresses.some(({ internal }) => internal),
+        isDevice: existsSync(`/sys/class/net/${name}/device`),
+      })),
+  lookUp: async (name) => (await lookup(name)).address,
+}
+
+/** Adds this machine's network and disk to an `Env` that is a plain object. */
+export function withSystemIo(env: Env): IoEnv {
+  return {
+    ...env,
+    network: systemNetwork,
+    files: systemFiles,
+    openDatabase: (path, schema) => DatabaseThread.open(path, { schema, log: env.log }),
+    crash: (error) =>
+      process.nextTick(() => {
+        throw error
+      }),
+  }
+}

@@ -1,0 +1,47 @@
+import type { IoEnv } from '../env/io.js'
+import { errorText } from '../model/errors.js'
+import { formatHostPort, nameIn, resolveAddresses, type HostNames } from './addresses.js'
+import type { NodeAddresses } from './recovery.js'
+
+const lookupTimeoutMs = 3000
+
+/**
+ * Resolves the addresses that a user gave, which may be interfaces, DNS names or empty.
+ * @throws {SwarmError} InvalidArgument with Docker's text.
+ */
+export async function nodeAddresses(
+  env: IoEnv,
+  requested: Pick<NodeAddresses, 'listenAddr' | 'advertiseAddr' | 'dataPathAddr'>,
+  defaultAdvertiseAddr: string | undefined,
+): Promise<NodeAddresses> {
+  const names = await lookUpNames(env, [requested.advertiseAddr, defaultAdvertiseAddr ?? ''])
+  const resolved = resolveAddresses({ ...requested, defaultAdvertiseAddr }, env.network.interfaces(), names)
+  return {
+    advertiseFrom: requested.advertiseAddr,
+    listenAddr: formatHostPort(resolved.listen),
+    advertiseAddr: formatHostPort(resolved.advertise),
+    dataPathAddr: resolved.dataPath,
+    localAddr: resolved.local,
+  }
+}
+
+/** An address of each DNS name in `texts`, which are addresses as users write them; names without one are left out. */
+export async function lookUpNames(env: IoEnv, texts: readonly string[]): Promise<HostNames> {
+  const interfaces = env.network.interfaces()
+  const names = new Set(texts.flatMap((text) => nameIn(text, interfaces) ?? []))
+  const found = await Promise.all([...names].map(async (name) => [name, await lookUp(env, name)] as const))
+  return new Map(found.flatMap(([name, address]) => (address === undefined ? [] : [[name, address]])))
+}
+
+function lookUp(env: IoEnv, name: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const cancel = env.after(lookupTimeoutMs, () => resolve(undefined))
+    env.network
+      .lookUp(name)
+      .then(resolve, (error: unknown) => {
+        env.log.debug({ err: errorText(error), name }, 'DNS does not resolve this name')
+        resolve(undefined)
+      })
+      .finally(cancel)
+  })
+}

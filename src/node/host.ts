@@ -1,0 +1,31 @@
+import { inTime } from '../env/deadline.js'
+import type { Env } from '../env/env.js'
+import { errorText } from '../model/errors.js'
+import type { NetworkConsumer } from '../worker/agent/index.js'
+import type { WorkerRoleOptions } from './roles/worker.js'
+
+/** The engine and the network that a host gives to its swarm. */
+export interface Host extends Pick<WorkerRoleOptions, 'hostname' | 'executor' | 'engine' | 'examine'> {
+  /** Returns the name of the engine's own network with this name or ID, if there is one. */
+  readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
+  readonly network: HostNetwork
+}
+
+/** Carries the traffic between the containers of the nodes. */
+export interface HostNetwork extends NetworkConsumer {
+  /** Removes the swarm's networks from the kernel. */
+  remove(): Promise<void>
+}
+
+const engineTimeoutMs = 10_000
+
+/** Removes the swarm's networks from the host. An engine that is down or hangs only causes a warning. */
+export async function removeNetworks(env: Env, { executor, network }: Host): Promise<void> {
+  const removed = Promise.resolve(executor.removeNetworks?.()).then(() => true)
+  const outcome = await inTime(env, engineTimeoutMs, removed).catch(errorText)
+  if (outcome !== true) {
+    const err = outcome ?? 'the engine is slow to answer'
+    env.log.warn({ err }, 'could not remove the networks of the swarm from the engine')
+  }
+  await network.remove()
+}

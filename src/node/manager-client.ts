@@ -1,0 +1,136 @@
+import type { WebSocket } from 'ws'
+import {
+  certificateIdentity,
+  clientTlsOptions,
+  lenientTlsOptions,
+  peerIdentity,
+  type KeyReadWriter,
+} from '../ca/index.js'
+import type { IoEnv } from '../env/io.js'
+import { webSocketConnection, type Connection, type IssuedCertificate } from '../wire/index.js'
+import { formatHostPort, type HostPort } from './addresses.js'
+import { askForRoot, certificateCall, certificateTimeoutMs, readIssued } from './certificates.js'
+import { callNode, type CallOptions } from './cluster-port/cluster-calls.js'
+import { openSocket } from './cluster-port/open-socket.js'
+import { Remotes, type WeightedManager } from './remotes.js'
+
+export const sessionPath = '/session'
+
+/** The manager that runs on this node. */
+export interface OwnManager {
+  /** The address at which this node reaches it. */
+  readonly address: HostPort
+  readonly advertiseAddr: () => string
+  /** Issues this node's next certificate if the manager leads. A leader needs no valid certificate for that. */
+  readonly issue: (csrPem: string) => Promise<IssuedCertificate> | undefined
+}
+
+/** Chooses a manager, and reaches it with this node's credentials. */
+export class ManagerClient {
+  readonly remotes: Remotes
+  own: OwnManager | undefined
+  readonly #env: IoEnv
+  readonly #keys: KeyReadWriter
+  readonly #nodeId: string
+  readonly #onForeignRoot: (rootPem: string) => void
+
+  /** @param onForeignRoot gets the unverified root of a manager whose certificate this node cannot verify. */
+  constructor(
+    env: IoEnv,
+    keys: KeyReadWriter,
+    managers: readonly WeightedManager[],
+    onForeignRoot: (rootPem: string) => void,
+  ) {
+    this.#env = env
+    this.#keys = keys
+    this.#nodeId = certificateIdentity(keys.certificate).nodeId
+    this.remotes = new Remotes(env, managers)
+    this.#onForeignRoot = onForeignRoot
+  }
+
+  /**
+   * Calls one manager after another until one responds. Each forwards the call to the leader.
+   * @throws {SwarmError} the error in the response, or Unavailable if no manager responded.
+   */
+  call(
+    name: string,
+    args: unknown,
+    { othersOnly = false, ...options }: Partial<CallOptions> & { readonly othersOnly?: boolean } = {},
+  ): Promise<unknown> {
+    return this.remotes.ask(
+      async (address) => {
+        const tls = clientTlsOptions(this.#keys.credentials)
+        return (await callNode(this.#env, this.#reachable(address), name, args, { tls, ...options })).result
+      },
+      () => (othersOnly ? this.remotes.pick(this.#nodeId) : this.#pick()),
+    )
+  }
+
+  /** Also accepts a known manager whose own certificate has expired. @throws {SwarmError} as `call`. */
+  async requestCertificate(csrPem: string): Promise<IssuedCertificate> {
+    const own = this.own?.issue(csrPem)
+    if (own !== undefined) return own
+    const { credentials } = this.#keys
+    const options: CallOptions = {
+      timeoutMs: certificateTimeoutMs,
+      tls: lenientTlsOptions(clientTlsOptions(credentials)),
+      verify: (socket) => {
+        if (socket.authorized) return
+        const peer = peerIdentity(socket, { rootPem: credentials.rootPem, nowMs: this.#env.nowMs() })
+        const isKnown = this.remotes.managers.some(({ nodeId }) => nodeId === peer?.nodeId)
+        if (peer?.role !== 'manager' || !isKnown) throw new Error('this node does not know it as a manager')
+      },
+    }
+    return readIssued(await this.call(certificateCall, { csrPem }, options))
+  }
+
+  /** Opens the connection for a session. @throws {Error} if the manager does not respond, or refuses. */
+  async dialSession(timeoutMs: number): Promise<Connection> {
+    const address = this.#pick()
+    if (address === undefined) throw new Error('no manager is known')
+    const addr = formatHostPort(address)
+    try {
+      const socket = await this.open(address, sessionPath, timeoutMs)
+      this.remotes.succeeded(addr)
+      // Prefers another manager for the next session, whatever ends this one.
+      socket.once('close', () => this.remotes.failed(addr))
+      return webSocketConnection(socket)
+    } catch (error) {
+      this.remotes.failed(addr)
+      // The root may have been replaced while this node was away.
+      if (isForeignRoot(error)) this.#onForeignRoot(await askForRoot(this.#env, this.#reachable(address)))
+      throw error
+    }
+  }
+
+  /** Opens a WebSocket to one path of the given manager. */
+  open(address: HostPort, path: string, timeoutMs: number): Promise<WebSocket> {
+    const tls = clientTlsOptions(this.#keys.credentials)
+    return openSocket(this.#env, this.#reachable(address), path, { tls, timeoutMs })
+  }
+
+  /** A manager asks itself first, because it knows the leader and runs as long as this node does. */
+  #pick(): HostPort | undefined {
+    const { own, remotes } = this
+    return own === undefined ? remotes.pick(this.#nodeId) : remotes.pickOwnFirst(own.address, this.#nodeId)
+  }
+
+  /** A node may not reach itself at the address that it advertises. */
+  #reachable(address: HostPort): HostPort {
+    const { own } = this
+    return formatHostPort(address) === own?.advertiseAddr() ? own.address : address
+  }
+}
+
+/** OpenSSL's codes for a certificate from an unknown root. */
+const foreignRootCodes: readonly string[] = [
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_GET_ISSUER_CERT',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+  'CERT_SIGNATURE_FAILURE',
+]
+
+function isForeignRoot(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && foreignRootCodes.includes(String(error.code))
+}

@@ -1,0 +1,505 @@
+import type { Duplex } from 'node:stream'
+import { certificateIdentity, parseUnlockKey, type KeyReadWriter } from '../ca/index.js'
+import { abortable } from '../env/abortable.js'
+import { backoffMs } from '../env/backoff.js'
+import { inTime } from '../env/deadline.js'
+import { sleep } from '../env/env.js'
+import { newId } from '../env/id.js'
+import type { IoEnv } from '../env/io.js'
+import { SerialQueue } from '../env/serial-queue.js'
+import type { Manager } from '../manager/manager.js'
+import { SwarmError, errorText, hasCode } from '../model/errors.js'
+import type { StopScope } from '../model/node-absence.js'
+import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
+import { presentAddresses } from './addresses.js'
+import type { ContainerAttachments } from './attachments/container-attachments.js'
+import type { Backup } from './backup/backup.js'
+import type { BackupManifest } from './backup/format.js'
+import type { Bootstrap } from './bootstrap.js'
+import { joinCluster } from './certificates.js'
+import { removeNetworks, type Host } from './host.js'
+import { lookUpNames, nodeAddresses } from './host-names.js'
+import type { InitPlan } from './init-request.js'
+import { planJoin, type JoinPlan } from './join-request.js'
+import type { ManagerServer } from './manager-server.js'
+import {
+  mergeSettings,
+  recovered,
+  refuseIfLed,
+  restoredAddresses,
+  type BackupRequest,
+  type NodeAddresses,
+  type Recovered,
+  type RecoverRequest,
+  type RestoreRequest,
+} from './recovery.js'
+import { alreadyInSwarmText, joinTimeoutText, leaveRefusal, lockedText, noManagerText } from './refusals.js'
+import { leaveRoles, startRoles, stopRoles, type Roles } from './roles/index.js'
+import { restartBackoff } from './roles/manager.js'
+import { SwarmDirectory, type SavedNodeState } from './state-file.js'
+import { statusOf, type LocalNodeState, type NodeStatus } from './status.js'
+
+export interface NodeOptions {
+  readonly dataRoot: string
+  readonly host: Host
+  readonly defaultAdvertiseAddr: string | undefined
+}
+
+/** Behaviour: moby daemon/cluster, swarmConnectTimeout. */
+const joinTimeoutMs = 20_000
+/** Enough for a few elections. */
+const settleTimeoutMs = 8000
+const pollMs = 20
+
+/**
+ * The life cycle of this host in a swarm, from `docker swarm init` or `join` to `docker swarm leave`. Operations that
+ * change the state run one at a time. They throw a `SwarmError` with Docker's text if the state does not allow them.
+ * Behaviour: moby daemon/cluster.
+ */
+export class Node {
+  readonly #env: IoEnv
+  readonly #options: NodeOptions
+  readonly #directory: SwarmDirectory
+  readonly #changes = new SerialQueue()
+  #state: LocalNodeState = 'inactive'
+  /** The reason for the state `error` or `locked`. */
+  #error = ''
+  #roles: Roles | undefined
+  /** A join continues in the background after its call has timed out. */
+  #joining: { readonly abort: AbortController; readonly ended: Promise<unknown> } | undefined
+  #cancelRetry: () => void = () => undefined
+  #settleByMs = 0
+
+  constructor(env: IoEnv, options: NodeOptions) {
+    this.#env = env
+    this.#options = options
+    this.#directory = new SwarmDirectory(env.files, options.dataRoot)
+  }
+
+  status(): NodeStatus {
+    return statusOf(this.#state, this.#error, this.#roles)
+  }
+
+  /** Undefined outside of a swarm. */
+  get membership(): Roles['membership'] | undefined {
+    return this.#roles?.membership
+  }
+
+  get attachments(): ContainerAttachments | undefined {
+    return this.#roles?.attachments
+  }
+
+  /** For the state dump. */
+  get diagnosis(): Readonly<Record<string, object>> {
+    const node = { ...this.status(), role: this.membership?.identity.role ?? '' }
+    const agent = this.#roles?.worker.agent.diagnosis
+    return { node, ...(agent && { agent }), ...this.localManager()?.diagnosis }
+  }
+
+  /** The manager on this node. Its store may be behind the leader's. */
+  localManager(): Manager | undefined {
+    return this.#roles?.manager.server?.manager
+  }
+
+  /**
+   * The manager on this node, once its store shows everything that was committed before the call.
+   * @throws {SwarmError} Unavailable if this node is no manager; Unknown if the swarm has no leader.
+   */
+  async manager(): Promise<Manager> {
+    const { manager } = this.#server()
+    if (manager.canRespondNow) return manager
+    try {
+      await manager.ready()
+      await Promise.all([manager.readBarrier(), this.#roles?.manager.refreshReachability()])
+    } catch (error) {
+      // This node may have been demoted meanwhile, or may have left the swarm.
+      throw this.localManager() === manager ? error : this.#noManager({ cause: error })
+    }
+    return manager
+  }
+
+  /** Connects to another node's engine. @throws {SwarmError} Unavailable. */
+  async connectToEngine(nodeId: string, purpose: string): Promise<Duplex> {
+    return this.#server().tunnels.open(nodeId, purpose)
+  }
+
+  /**
+   * Waits while a node that has just started is `pending` and may soon be `active`. dockerd serves no API in that time,
+   * so scripts that see `pending` conclude that the node has lost its swarm.
+   */
+  async settled(): Promise<void> {
+    const maySettle = () => !this.#roles?.worker.agent.awaits && this.#env.monotonicMs() < this.#settleByMs
+    while (this.#state === 'pending' && maySettle()) await sleep(this.#env, pollMs)
+  }
+
+  /** Resumes the membership that is on disk, if any. Never throws: a failure appears in `status`, and is retried. */
+  start(): Promise<void> {
+    return this.#changes.run(() => this.#resume().catch((error: unknown) => this.#retryLater(error)))
+  }
+
+  /** Stops the node. Its containers keep running. */
+  stop(scope?: StopScope): Promise<void> {
+    return this.#changes.run(() => this.#stop(scope))
+  }
+
+  /** Creates a swarm or, with `ForceNewCluster`, recovers this manager's. @returns this node's ID. */
+  init(request: SwarmInitRequest): Promise<string> {
+    return this.#changes.run(async () => {
+      const isForced = request.ForceNewCluster === true && this.#directory.holdsCertificate
+      if (!isForced) this.#requireInactive()
+      const keys = isForced ? await this.#managerKeys() : undefined
+      const plan = (await import('./manager-code.js')).planInit(request)
+      const {
+        ListenAddr: listenAddr = '',
+        AdvertiseAddr: advertiseAddr = '',
+        DataPathAddr: dataPathAddr = '',
+      } = request
+      const addresses = await this.#resolve({ listenAddr, advertiseAddr, dataPathAddr })
+      const { membership } = await (keys === undefined
+        ? this.#bootstrap(plan, addresses)
+        : this.#leadAlone(keys, addresses))
+      if (keys !== undefined) await mergeSettings(this.#server().manager, request, plan)
+      return membership.nodeId
+    })
+  }
+
+  /** Resolves when this node is a ready member. After a timeout, it throws, but the attempt continues. */
+  join(request: SwarmJoinRequest): Promise<void> {
+    return this.#changes.run(async () => {
+      this.#requireInactive()
+      const { defaultAdvertiseAddr } = this.#options
+      const names = await lookUpNames(this.#env, [request.AdvertiseAddr ?? '', defaultAdvertiseAddr ?? ''])
+      const plan = planJoin(request, defaultAdvertiseAddr, this.#env.network.interfaces(), names)
+      await this.#directory.begin()
+      const abort = new AbortController()
+      this.#enter('pending')
+      const joined = this.#join(plan, abort.signal).then(() => true)
+      this.#joining = { abort, ended: joined.catch(() => undefined) }
+      const isInTime = await inTime(this.#env, joinTimeoutMs, joined).catch(async (error: unknown) => {
+        await this.#forget()
+        throw error
+      })
+      if (isInTime === true) return
+      joined.catch((error: unknown) => abort.signal.aborted || this.#fail(error))
+      throw new SwarmError('Unavailable', joinTimeoutText)
+    })
+  }
+
+  /** Removes the swarm's containers, networks and files from this host. A manager needs `force`. */
+  leave(force: boolean): Promise<void> {
+    return this.#changes.run(async () => {
+      const [state, roles] = [this.#state, this.#roles]
+      if (state === 'inactive') throw new SwarmError('Unavailable', 'This node is not part of a swarm')
+      // A manager with damaged files may still be repaired.
+      const hasDatabase =
+        roles === undefined && this.#env.files.size(this.#directory.managerDatabase) !== undefined
+      if (!force && (state === 'locked' || roles?.membership.identity.role === 'manager' || hasDatabase)) {
+        const counts = state === 'active' ? await roles?.manager.countManagers() : undefined
+        throw new SwarmError('Unavailable', leaveRefusal(state, counts))
+      }
+      await this.#forget()
+    })
+  }
+
+  /** Resolves when this node is active, or after a timeout, because most managers may still be locked. */
+  async unlock(key: string): Promise<void> {
+    await this.#changes.run(async () => {
+      if (this.#state !== 'locked') {
+        this.#server()
+        throw new SwarmError('AlreadyExists', 'swarm is not locked')
+      }
+      const unlockKey = parseUnlockKey(key)
+      await this.#resume(unlockKey).catch((error: unknown) => {
+        if (hasCode(error, 'Unauthenticated')) throw error
+        this.#retryLater(error, unlockKey)
+        throw new SwarmError('Unknown', `swarm component could not be started: ${errorText(error)}`, {
+          cause: error,
+        })
+      })
+    })
+    // Outside of the queue, so that the node can stop or leave meanwhile.
+    await this.#awaitSession()
+  }
+
+  /**
+   * Makes this manager the only one, after the others are lost. The CA, all IDs and all objects stay.
+   * @throws {SwarmError} FailedPrecondition while the swarm has a leader, unless forced.
+   */
+  recover({ force, listenAddr, advertiseAddr }: RecoverRequest): Promise<Recovered> {
+    return this.#changes.run(async () => {
+      const keys = await this.#managerKeys()
+      if (!force) await refuseIfLed(this.#env, this.localManager())
+      const listen = listenAddr || (this.#savedState()?.listenAddr ?? '')
+      const isMoved = listenAddr !== '' || advertiseAddr !== ''
+      const moved = isMoved
+        ? await this.#resolve({ listenAddr: listen, advertiseAddr, dataPathAddr: '' })
+        : undefined
+      const { membership } = await this.#leadAlone(keys, moved)
+      return recovered(this.#server().manager, membership)
+    })
+  }
+
+  /** @throws {SwarmError} Unknown without a leader, unless `stale` is set; InvalidArgument for a bad or missing key. */
+  async backup({ unlockKey, stale }: BackupRequest): Promise<Backup> {
+    const key = unlockKey === '' ? undefined : parseUnlockKey(unlockKey)
+    if (!stale) await this.manager()
+    const { createBackup } = await import('./manager-code.js')
+    const [{ replica }, { membership }] = [this.#server(), this]
+    if (membership === undefined) throw this.#noManager()
+    const { keys, state } = membership
+    const { hostname } = this.#options.host
+    const copyDatabase = (path: string) => replica.copyDatabase(path)
+    return createBackup(this.#env, { directory: this.#directory, keys, state, hostname, copyDatabase }, key)
+  }
+
+  /**
+   * Unpacks a backup. Once it is unlocked, this node is the only manager of its swarm.
+   * @throws {SwarmError} InvalidArgument if the backup is damaged, or this machine lacks its addresses.
+   */
+  async restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest> {
+    const manifest = await this.#changes.run(async () => {
+      this.#requireInactive()
+      const { unpackBackup } = await import('./manager-code.js')
+      const directory = this.#directory
+      await directory.begin()
+      try {
+        const unpacked = await unpackBackup(this.#env.files, directory, archive)
+        const state = directory.readState()
+        if (state === undefined) throw new SwarmError('Internal', 'the backup holds no state')
+        const addresses = await this.#resolve(
+          restoredAddresses(state, request, this.#env.network.interfaces()),
+        )
+        await directory.writeState({ ...state, ...addresses })
+        await directory.complete()
+        await this.#resume()
+        return unpacked
+      } catch (error) {
+        await directory.wipe()
+        throw error
+      }
+    })
+    await this.#awaitSession()
+    return manifest
+  }
+
+  /** @throws {SwarmError} Unauthenticated for a wrong key; Internal for damaged files; as `startRoles`. */
+  async #resume(unlockKey?: Buffer): Promise<void> {
+    const directory = this.#directory
+    if (directory.isIncomplete) {
+      this.#env.log.warn(
+        { path: directory.path },
+        'an init, join or leave was interrupted; deleting its unfinished files',
+      )
+      await directory.wipe()
+      return this.#options.host.network.remove()
+    }
+    await directory.removeLeftovers()
+    const saved = directory.readState()
+    if (saved === undefined) {
+      if (directory.holdsCertificate) throw directory.withoutState()
+      return
+    }
+    const keys = await directory.loadKeys(unlockKey)
+    if (keys === undefined) return this.#enter('locked', lockedText)
+    const state = presentAddresses(saved, this.#env.network.interfaces(), this.#options.defaultAdvertiseAddr)
+    if (state !== saved)
+      this.#env.log.info(
+        { from: saved.advertiseAddr, to: state.advertiseAddr },
+        'the address of this node has changed',
+      )
+    this.#settleByMs = this.#env.monotonicMs() + settleTimeoutMs
+    this.#enter('pending')
+    const roles = await this.#startRoles(keys, state)
+    // The managers may be away for long, and the daemon must respond meanwhile.
+    void roles.membership.registered.then(() => this.#activate(roles))
+  }
+
+  /** Creates a swarm completely, or not at all. */
+  async #bootstrap(plan: InitPlan, addresses: NodeAddresses): Promise<Roles> {
+    const { bootstrapCluster } = await import('./manager-code.js')
+    await this.#directory.begin()
+    let roles: Roles
+    try {
+      const bootstrap = await bootstrapCluster(this.#env, this.#directory, plan)
+      roles = await this.#startRoles(
+        bootstrap.keys,
+        { ...addresses, raftMemberId: newId(this.#env) },
+        bootstrap,
+      )
+      await this.#server().manager.ready()
+    } catch (error) {
+      await this.#stop()
+      await this.#directory.wipe()
+      throw error
+    }
+    await this.#directory.complete()
+    this.#enter('active')
+    await this.#awaitSession()
+    return roles
+  }
+
+  /** Restarts this manager as the only one. If that is interrupted, the next start continues it. */
+  async #leadAlone(keys: KeyReadWriter, addresses: NodeAddresses | undefined): Promise<Roles> {
+    const saved = this.#savedState()
+    const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
+    if (known === undefined) {
+      const text = `${this.#directory.path} has no node-state.json: set --advertise-addr and --listen-addr`
+      throw new SwarmError('FailedPrecondition', text)
+    }
+    const { managers: _former, ...state } = { raftMemberId: newId(this.#env), ...known, newCluster: true }
+    await this.#stop()
+    this.#enter('pending')
+    const roles = await this.#startRoles(keys, state).catch((error: unknown) => {
+      this.#retryLater(error, keys.unlockKey)
+      throw error
+    })
+    await this.#server().manager.ready()
+    this.#enter('active')
+    await this.#awaitSession()
+    return roles
+  }
+
+  async #join(plan: JoinPlan, signal: AbortSignal): Promise<void> {
+    const { keys, localAddress, managers } = await joinCluster(this.#env, this.#directory, plan, signal)
+    signal.throwIfAborted()
+    const state = { ...plan.state, localAddr: plan.state.localAddr || localAddress, managers: [...managers] }
+    await this.#directory.writeState(state)
+    await this.#directory.complete()
+    const roles = await this.#startRoles(keys, state)
+    await abortable(signal, roles.membership.registered)
+    await abortable(signal, Promise.resolve(this.localManager()?.ready()))
+    // Users stop another manager as soon as the join returns, so this one must have its vote.
+    while (roles.manager.server?.replica.hasVote === false) await sleep(this.#env, pollMs, signal)
+    this.#activate(roles)
+  }
+
+  async #startRoles(keys: KeyReadWriter, state: SavedNodeState, bootstrap?: Bootstrap): Promise<Roles> {
+    this.#roles = await startRoles(this.#env, this.#options.host, this.#directory, {
+      keys,
+      state,
+      bootstrap,
+      onRemoved: (reason) => this.#onRemoved(reason),
+      onUnsupported: (error) => this.#onUnsupported(error),
+    })
+    return this.#roles
+  }
+
+  async #stop(scope?: StopScope): Promise<void> {
+    await this.#cancelAttempts()
+    if (this.#roles !== undefined) await stopRoles(this.#roles, scope)
+    this.#roles = undefined
+  }
+
+  async #forget(): Promise<void> {
+    await this.#cancelAttempts()
+    await this.#clearHost()
+    this.#roles = undefined
+    await this.#directory.wipe()
+    this.#enter('inactive')
+  }
+
+  async #clearHost(): Promise<void> {
+    if (this.#roles !== undefined) await leaveRoles(this.#roles)
+    await removeNetworks(this.#env, this.#options.host)
+  }
+
+  async #cancelAttempts(): Promise<void> {
+    this.#cancelRetry()
+    this.#joining?.abort.abort(new Error('the node leaves'))
+    await this.#joining?.ended
+    this.#joining = undefined
+  }
+
+  /** As in Docker, an operation ends when the node is a ready member of its swarm. */
+  async #awaitSession(): Promise<void> {
+    const registered = this.membership?.registered.then(() => true)
+    if (registered !== undefined && (await inTime(this.#env, joinTimeoutMs, registered)) !== true)
+      this.#env.log.warn({}, 'this node has no session with a manager yet')
+  }
+
+  /** Other nodes run its tasks now, so its containers go. It stays in the state `error` until it leaves. */
+  #onRemoved(reason: string): void {
+    const roles = this.#roles
+    if (roles === undefined || this.#state === 'error') return
+    this.#fail(new SwarmError('PermissionDenied', reason))
+    this.#changeLater('could not delete the containers and files of the former swarm', roles, () =>
+      this.#clearHost(),
+    )
+  }
+
+  /** Neither a crash nor a retry would help. The node keeps its tasks, and `docker info` shows the reason. */
+  #onUnsupported(error: Error): void {
+    if (this.#error !== error.message) this.#fail(error)
+    this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())
+  }
+
+  /** Retries, because the cause (port in use, address not yet assigned) may be temporary. */
+  #retryLater(error: unknown, unlockKey?: Buffer, failures = 1): void {
+    this.#fail(error)
+    this.#cancelRetry = this.#env.after(backoffMs(restartBackoff, failures), () => {
+      void this.#changes.run(async () => {
+        if (this.#state !== 'error' || this.#roles !== undefined) return
+        await this.#resume(unlockKey).catch((next: unknown) =>
+          this.#retryLater(next, unlockKey, failures + 1),
+        )
+      })
+    })
+  }
+
+  /** @param roles the change is dropped if other roles have replaced these. */
+  #changeLater(failure: string, roles: Roles | undefined, change: () => Promise<void>): void {
+    this.#changes
+      .run(async () => (roles === undefined || roles === this.#roles) && change())
+      .catch((error: unknown) => this.#env.log.error({ err: errorText(error) }, failure))
+  }
+
+  #activate(roles: Roles): void {
+    if (this.#roles === roles && this.#state === 'pending') this.#enter('active')
+  }
+
+  #fail(error: unknown): void {
+    this.#enter('error', errorText(error))
+    this.#env.log.error({ err: this.#error }, 'this node could not start as a member of its swarm')
+  }
+
+  #enter(state: LocalNodeState, error = ''): void {
+    this.#state = state
+    this.#error = error
+  }
+
+  #savedState(): SavedNodeState | undefined {
+    return this.membership?.state ?? this.#directory.readState()
+  }
+
+  #resolve(requested: Parameters<typeof nodeAddresses>[1]): Promise<NodeAddresses> {
+    return nodeAddresses(this.#env, requested, this.#options.defaultAdvertiseAddr)
+  }
+
+  /** The keys of this node's manager, even if it could not start. */
+  async #managerKeys(): Promise<KeyReadWriter> {
+    if (this.#state === 'locked') throw this.#noManager()
+    const { membership } = this
+    if (membership === undefined && !this.#directory.holdsCertificate) throw this.#noManager()
+    const keys = membership?.keys ?? (await this.#directory.loadKeys())
+    if (keys === undefined) throw new SwarmError('Unavailable', lockedText)
+    const { role } = certificateIdentity(keys.certificate)
+    const hasData = membership === undefined || (this.localManager()?.view.clusters.size ?? 0) > 0
+    if (role !== 'manager' || !hasData) throw new SwarmError('Unavailable', noManagerText('active', role))
+    return keys
+  }
+
+  /** @throws {SwarmError} Unavailable if this node runs no manager. */
+  #server(): ManagerServer {
+    const server = this.#roles?.manager.server
+    if (server === undefined) throw this.#noManager()
+    return server
+  }
+
+  #requireInactive(): void {
+    if (this.#state !== 'inactive') throw new SwarmError('Unavailable', alreadyInSwarmText)
+  }
+
+  #noManager(options?: ErrorOptions): SwarmError {
+    return new SwarmError('Unavailable', noManagerText(this.#state, this.membership?.identity.role), options)
+  }
+}

@@ -1,0 +1,102 @@
+import type { KeyReadWriter } from '../../ca/index.js'
+import type { IoEnv } from '../../env/io.js'
+import type { StopScope } from '../../model/node-absence.js'
+import { TaskDatabase } from '../../worker/agent/task-database.js'
+import { attachmentClient } from '../attachments/calls.js'
+import { ContainerAttachments } from '../attachments/container-attachments.js'
+import type { Bootstrap } from '../bootstrap.js'
+import { taskDatabaseFailure } from '../damage.js'
+import { addressedDataPath } from '../data-path.js'
+import type { Host } from '../host.js'
+import { Membership } from '../membership.js'
+import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
+import { ManagerRole } from './manager.js'
+import { WorkerRole } from './worker.js'
+
+/** The parts of a daemon's node that exist only while it is in a swarm. */
+export interface Roles {
+  readonly membership: Membership
+  readonly worker: WorkerRole
+  readonly manager: ManagerRole
+  readonly attachments: ContainerAttachments
+}
+
+interface StartOptions {
+  readonly keys: KeyReadWriter
+  readonly state: SavedNodeState
+  readonly bootstrap: Bootstrap | undefined
+  /** The managers have removed this node from the swarm. */
+  readonly onRemoved: (reason: string) => void
+  /** The manager needs an upgrade before it can continue. */
+  readonly onUnsupported: (error: Error) => void
+}
+
+/** Longer than the leader waits for the addresses. */
+const attachTimeoutMs = 15_000
+
+/**
+ * Starts all roles, or none.
+ * @throws {SwarmError} if the cluster port is taken or a database is damaged.
+ */
+export async function startRoles(
+  env: IoEnv,
+  host: Host,
+  directory: SwarmDirectory,
+  { keys, state, bootstrap, onRemoved, onUnsupported }: StartOptions,
+): Promise<Roles> {
+  const membership = new Membership(env, keys, state, (next) => directory.writeState(next))
+  const worker = new WorkerRole(env, membership, {
+    ...host,
+    network: addressedDataPath(host.network, state.dataPathAddr, () => env.network.interfaces()),
+    openStorage: () => TaskDatabase.open(env, directory.workerDatabase),
+    onRemoved,
+  })
+  const manager = new ManagerRole(env, membership, {
+    directory,
+    images: worker.images,
+    findLocalNetwork: host.findLocalNetwork,
+    isAgentAlive: () => worker.agent.isAtWork,
+    onUnsupported,
+  })
+  const attachments = new ContainerAttachments(env, {
+    executor: host.executor,
+    engine: host.engine,
+    managers: attachmentClient((name, args) =>
+      membership.managers.call(name, args, { timeoutMs: attachTimeoutMs }),
+    ),
+  })
+  void membership.registered.then(() => attachments.sweep())
+  directory.create()
+  await membership.save(state)
+  try {
+    await manager.start(bootstrap)
+    // A new swarm needs its engine. Later, the manager does not wait for it.
+    await worker.agent.startInTime(bootstrap !== undefined)
+  } catch (error) {
+    await membership.stop()
+    await manager.stop()
+    throw taskDatabaseFailure(directory.workerDatabase, error)
+  }
+  membership.renewer.start()
+  return { membership, worker, manager, attachments }
+}
+
+/** Containers keep running. */
+export async function stopRoles(
+  { membership, worker, manager, attachments }: Roles,
+  scope?: StopScope,
+): Promise<void> {
+  attachments.stop()
+  await membership.stop()
+  await worker.agent.stop(scope)
+  await manager.stop()
+}
+
+/** Also leaves Raft, and removes the containers of the swarm's tasks. */
+export async function leaveRoles({ membership, worker, manager, attachments }: Roles): Promise<void> {
+  await attachments.leave()
+  await membership.stop()
+  await manager.resign()
+  await worker.agent.leave()
+  await manager.stop()
+}

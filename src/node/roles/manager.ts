@@ -1,0 +1,226 @@
+import { anySignal } from '../../env/any-signal.js'
+import { backoffMs } from '../../env/backoff.js'
+import { inTime } from '../../env/deadline.js'
+import { sleep } from '../../env/env.js'
+import { newId } from '../../env/id.js'
+import type { IoEnv } from '../../env/io.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import { errorText } from '../../model/errors.js'
+import type { Bootstrap } from '../bootstrap.js'
+import type { ManagerServer, ManagerServerOptions } from '../manager-server.js'
+import type { Membership } from '../membership.js'
+import { joinRaft, leaveRaft } from '../raft-membership.js'
+import type { ManagerCounts } from '../refusals.js'
+import type { SwarmDirectory } from '../state-file.js'
+
+export interface ManagerRoleOptions extends Pick<
+  ManagerServerOptions,
+  'images' | 'findLocalNetwork' | 'onUnsupported' | 'isAgentAlive'
+> {
+  readonly directory: SwarmDirectory
+}
+
+/** Behaviour: moby/swarmkit node/node.go, and moby daemon/cluster/noderunner.go. */
+export const restartBackoff = { firstMs: 200, maxMs: 30_000 }
+/** Time to read an existing log, which may show that this manager is a member already. */
+const logReadMs = 300
+/** A follower asks the leader at most this often which managers it can reach. */
+const reachabilityAgeMs = 1000
+const reachabilityTimeoutMs = 1000
+
+/** Runs a manager while the node's certificate has that role, and keeps it a member of Raft. */
+export class ManagerRole {
+  readonly #env: IoEnv
+  readonly #membership: Membership
+  readonly #options: ManagerRoleOptions
+  readonly #changes = new SerialQueue()
+  #server: ManagerServer | undefined
+  #joining: Promise<void> | undefined
+  /** Raft has removed this node's member. */
+  #isEvicted = false
+  #reachabilityAtMs = -Infinity
+
+  constructor(env: IoEnv, membership: Membership, options: ManagerRoleOptions) {
+    this.#env = env
+    this.#membership = membership
+    this.#options = options
+    membership.listen({
+      onSession: ({ node }) => membership.renewer.roleIs(node.role),
+      onCredentials: () => this.#server?.useCredentials(membership.keys),
+      onRenewed: () => this.#changes.run(() => this.#followCertificate()),
+    })
+    // The old key was on disk unencrypted, so it must be replaced.
+    membership.keys.onLocked(() => {
+      if (this.#server !== undefined) membership.renewer.renewNow()
+    })
+  }
+
+  /** Undefined while this node runs no manager. */
+  get server(): ManagerServer | undefined {
+    return this.#server
+  }
+
+  /**
+   * Starts the manager if the certificate has that role.
+   * @param bootstrap makes it the first manager of a new swarm.
+   * @throws {SwarmError} if the cluster port is taken or the state is damaged.
+   */
+  async start(bootstrap?: Bootstrap): Promise<void> {
+    if (this.#membership.identity.role === 'manager') await this.#startServer(bootstrap)
+  }
+
+  /** Stops the manager. The worker continues with the other managers. */
+  stop(): Promise<void> {
+    return this.#changes.run(() => this.#stopServer())
+  }
+
+  /** Leaves Raft, so that the other managers need no majority with this one. Only logs a failure. */
+  async resign(): Promise<void> {
+    const manager = this.#server?.manager
+    const { nodeId, managers } = this.#membership
+    if (manager === undefined || manager.members.list().every((member) => member.nodeId === nodeId)) return
+    try {
+      await leaveRaft(
+        this.#env,
+        () => manager.ready(),
+        (name, timeoutMs) => managers.call(name, {}, { timeoutMs }),
+      )
+    } catch (error) {
+      this.#env.log.warn({ err: errorText(error) }, 'could not resign from raft; leaving the swarm anyway')
+    }
+  }
+
+  /** Asks the leader which managers it can reach. Gives up soon, because reads wait for this. */
+  async refreshReachability(): Promise<void> {
+    const server = this.#server
+    const nowMs = this.#env.monotonicMs()
+    if (server === undefined || server.leads || nowMs - this.#reachabilityAtMs < reachabilityAgeMs) return
+    this.#reachabilityAtMs = nowMs
+    try {
+      await inTime(this.#env, reachabilityTimeoutMs, server.learnReachabilities())
+    } catch (error) {
+      this.#env.log.debug({ err: errorText(error) }, 'could not ask the leader which managers it can reach')
+    }
+  }
+
+  async countManagers(): Promise<ManagerCounts | undefined> {
+    await this.refreshReachability()
+    const members = this.#server?.manager.members
+    const all = members?.list().map(({ nodeId }) => members.statusOf(nodeId))
+    const unreachable = all?.filter((status) => status?.reachability === 'unreachable').length ?? 0
+    return all && { reachable: all.length - unreachable, unreachable }
+  }
+
+  /** Can be repeated after a failure. */
+  async #followCertificate(): Promise<void> {
+    const { identity, state } = this.#membership
+    if (identity.role !== 'worker') {
+      if (this.#isEvicted) await this.#forgetMember()
+      await this.#keepStarting()
+    } else if (this.#server !== undefined || state.raftMemberId !== undefined) {
+      await this.#forgetMember()
+      await this.#membership.keys.dropDataKeys()
+      this.#env.log.info({ node: identity.nodeId }, 'this node is a worker now')
+    }
+  }
+
+  /** Retries, because the cause (such as a port in use) may be temporary. */
+  async #keepStarting(): Promise<void> {
+    const { stopping } = this.#membership
+    for (let failures = 1; this.#server === undefined && !stopping.aborted; failures++) {
+      try {
+        await this.#startServer()
+      } catch (error) {
+        const delayMs = backoffMs(restartBackoff, failures)
+        this.#env.log.error({ err: errorText(error), delayMs }, 'the manager could not start; retrying')
+        await sleep(this.#env, delayMs, stopping).catch(() => undefined)
+      }
+    }
+  }
+
+  /** Deletes this node's member of Raft. A later manager starts as a new member, with an empty log. */
+  async #forgetMember(): Promise<void> {
+    await this.#stopServer()
+    await this.#options.directory.removeManagerFiles()
+    const { raftMemberId: _forgotten, ...state } = this.#membership.state
+    await this.#membership.save(state)
+    this.#isEvicted = false
+  }
+
+  async #startServer(bootstrap?: Bootstrap): Promise<void> {
+    const { ManagerServer, Replica } = await import('../manager-code.js')
+    const [env, membership, { directory }] = [this.#env, this.#membership, this.#options]
+    const { keys, nodeId, managers } = membership
+    directory.create()
+    if (keys.dataKey === undefined) await keys.createDataKey(env)
+    if (membership.state.raftMemberId === undefined) {
+      await Replica.create(env, directory, keys)
+      await membership.save({ ...membership.state, raftMemberId: newId(env) })
+    }
+    const { raftMemberId = '' } = membership.state
+    const server = await ManagerServer.start(env, directory, {
+      ...this.#options,
+      keys,
+      identity: membership.identity,
+      state: membership.state,
+      onBound: ({ listenAddr, advertiseAddr }) =>
+        membership.save({ ...membership.state, listenAddr, advertiseAddr }),
+      onRemoved: () => this.#onEvicted(raftMemberId),
+      ...(bootstrap !== undefined && { bootstrap }),
+    })
+    this.#server = server
+    managers.own = {
+      address: server.ownAddress,
+      advertiseAddr: () => membership.state.advertiseAddr,
+      issue: (csrPem) =>
+        server.leads ? server.manager.caServer.issue({ csrPem }, membership.identity) : undefined,
+    }
+    // The recovery is done. It must not run again, because other managers may join now.
+    const { newCluster, ...state } = membership.state
+    if (newCluster === true) await membership.save(state)
+    const others = managers.remotes.managers.filter((other) => other.nodeId !== nodeId)
+    managers.remotes.learn([...others, { nodeId, addr: state.advertiseAddr }])
+    if (bootstrap === undefined) this.#joining = this.#joinRaft(server, raftMemberId)
+  }
+
+  async #stopServer(): Promise<void> {
+    const server = this.#server
+    this.#server = undefined
+    this.#membership.managers.own = undefined
+    await server?.stop()
+    await this.#joining
+  }
+
+  /** Tells the leader about this member, or about its new address. This may take long. */
+  async #joinRaft(server: ManagerServer, memberId: string): Promise<void> {
+    const { managers, stopping, state } = this.#membership
+    const addr = state.advertiseAddr
+    const response = await joinRaft(
+      this.#env,
+      {
+        memberId,
+        addr,
+        isMember: () => server.isMemberAt(addr),
+        firstDelayMs: server.replica.hasLog ? logReadMs : 0,
+        callManagers: (name, args) => managers.call(name, args, { othersOnly: !server.leads }),
+      },
+      anySignal([stopping, server.stopped]).signal,
+    )
+    if (response === 'removed') this.#onEvicted(memberId)
+    else if (response !== 'stopped' && response.addr !== addr)
+      await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
+  }
+
+  /** The next certificate says whether the node becomes a worker, or joins Raft again as a new member. */
+  #onEvicted(memberId: string): void {
+    const { state, stopping, renewer, nodeId } = this.#membership
+    // A message about a former member must not end its successor.
+    if (memberId !== state.raftMemberId || this.#isEvicted || stopping.aborted) return
+    this.#isEvicted = true
+    this.#env.log.warn(
+      { node: nodeId },
+      'this manager was removed from the raft cluster; renewing its certificate',
+    )
+    renewer.renewNow()
+  }
+}

@@ -1,0 +1,175 @@
+import type { NodeIdentity } from '../../ca/index.js'
+import { asError } from '../../env/as-error.js'
+import type { IoEnv } from '../../env/io.js'
+import { SerialQueue } from '../../env/serial-queue.js'
+import type { NodeDescription } from '../../model/spec/index.js'
+import { PeerClose } from '../../raft/transport/index.js'
+import { SessionClient } from '../../worker/agent/session-client.js'
+import { bind } from '../cluster-port/bind.js'
+import { ClusterServer, type SocketRoute } from '../cluster-port/cluster-server.js'
+import { peerConnection } from '../cluster-port/peer-socket.js'
+import type { Membership } from '../membership.js'
+import { raftPath } from '../raft-dial.js'
+import { joinRaft, probeCall } from '../raft-membership.js'
+import type { WitnessDirectory, WitnessState } from './witness-directory.js'
+import { WitnessMember } from './witness-member.js'
+
+export interface WitnessRoleOptions {
+  readonly directory: WitnessDirectory
+  readonly description: Pick<NodeDescription, 'Hostname' | 'Platform'>
+  /** A manager has opened a session. Called again after each interruption. */
+  readonly onSession: () => void
+  /** The witness cannot vote any longer: it was removed, or could not write. */
+  readonly onEnded: (error: Error) => void
+}
+
+/** Votes in Raft without storing the swarm's data. Its session only shows that it is alive, and brings no tasks. */
+export class WitnessRole {
+  readonly #env: IoEnv
+  readonly #membership: Membership<WitnessState>
+  readonly #options: WitnessRoleOptions
+  readonly #server: ClusterServer
+  readonly #session: SessionClient
+  /** Announcements of the member, and its replacement. */
+  readonly #changes = new SerialQueue()
+  #member: WitnessMember | undefined
+  #isAnnouncing = false
+
+  constructor(env: IoEnv, membership: Membership<WitnessState>, options: WitnessRoleOptions) {
+    this.#env = env
+    this.#membership = membership
+    this.#options = options
+    const { keys, managers, nodeId, identity } = membership
+    const raft: SocketRoute = {
+      roles: ['manager'],
+      takesExpired: true,
+      accept: (socket, peer) => {
+        if (this.#member === undefined) socket.close(PeerClose.NotReady, 'the witness is starting')
+        else this.#member.accept(peerConnection(socket), peer)
+      },
+    }
+    this.#server = new ClusterServer(env, identity.clusterId, keys.credentials, {
+      sockets: new Map([[raftPath, raft]]),
+      calls: new Map([[probeCall, () => Promise.resolve({ nodeId })]]),
+      roleOf: (peer) => (this.#isManager(peer) ? peer.role : undefined),
+    })
+    const facts = () => ({
+      description: membership.describe({
+        ...options.description,
+        Resources: {},
+        Engine: { EngineVersion: 'witness' },
+      }),
+    })
+    this.#session = new SessionClient(env, (timeoutMs) => managers.dialSession(timeoutMs), facts(), {
+      onSession: (session) => {
+        const before = managers.remotes.managers
+        membership.onSession(session)
+        if (before !== managers.remotes.managers)
+          this.#server.recheck(new Set(before.map((one) => one.nodeId)))
+      },
+      onOpen: () => {
+        options.onSession()
+        this.#announce()
+      },
+      onAssignments: () => undefined,
+      onMessage: () => undefined,
+      onLost: () => undefined,
+      onRemoved: () => {
+        const text = `this witness was removed from the swarm; to join again, empty ${options.directory.path}`
+        if (!membership.stopping.aborted) options.onEnded(new Error(text))
+      },
+    })
+    membership.listen({
+      onCredentials: () => {
+        this.#server.setCredentials(keys.credentials)
+        this.#session.describe(facts())
+      },
+    })
+  }
+
+  /** @throws {Error} if the port is taken, or the file with the vote is damaged. */
+  async start(): Promise<void> {
+    const { state } = await bind(this.#server, this.#membership.state)
+    try {
+      await this.#membership.save(state)
+      await this.#startMember()
+    } catch (error) {
+      await this.#server.close()
+      throw error
+    }
+    this.#session.start()
+    this.#membership.renewer.start()
+  }
+
+  /** Also stops the membership, because a witness has no other role. */
+  async stop(): Promise<void> {
+    await this.#membership.stop()
+    await this.#session.stop()
+    await this.#changes.idle()
+    await this.#member?.stop()
+    await this.#server.close()
+  }
+
+  async #startMember(): Promise<void> {
+    const member = await WitnessMember.start(this.#env, {
+      directory: this.#options.directory,
+      keys: this.#membership.keys,
+      nodeId: this.#membership.nodeId,
+      addr: () => this.#membership.state.advertiseAddr,
+      onRemoved: () => this.#onEvicted(member),
+      onFatal: this.#options.onEnded,
+    })
+    this.#member = member
+    this.#announce()
+  }
+
+  /** Tells the leader about this member. Only the response reveals a removal, because nobody calls a removed member. */
+  #announce(): void {
+    const member = this.#member
+    if (member === undefined || this.#isAnnouncing) return
+    this.#isAnnouncing = true
+    this.#change(() => this.#joinRaft(member).finally(() => (this.#isAnnouncing = false)))
+  }
+
+  async #joinRaft(member: WitnessMember): Promise<void> {
+    const { managers, stopping, state } = this.#membership
+    const response = await joinRaft(
+      this.#env,
+      {
+        memberId: member.id,
+        addr: state.advertiseAddr,
+        isMember: () => false,
+        firstDelayMs: 0,
+        callManagers: (name, args) => managers.call(name, args),
+      },
+      stopping,
+    )
+    if (response === 'removed') this.#onEvicted(member)
+    else if (response !== 'stopped' && response.addr !== state.advertiseAddr)
+      await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
+  }
+
+  /** Raft has removed the member, for example in a recovery. The witness joins again as a new member. */
+  #onEvicted(member: WitnessMember): void {
+    const { stopping, nodeId } = this.#membership
+    if (this.#member !== member || stopping.aborted) return
+    this.#member = undefined
+    this.#env.log.warn({ node: nodeId }, 'witness was removed from the raft cluster; rejoining')
+    this.#change(async () => {
+      await member.stop()
+      await this.#options.directory.forgetVote()
+      if (!stopping.aborted) await this.#startMember()
+    })
+  }
+
+  #change(change: () => Promise<void>): void {
+    this.#changes.run(change).catch((error: unknown) => this.#options.onEnded(asError(error)))
+  }
+
+  /** A witness has no store, so it knows the managers only from Raft and from its session. */
+  #isManager({ nodeId }: NodeIdentity): boolean {
+    const members = this.#member?.nodeIds ?? []
+    const isListed = this.#membership.managers.remotes.managers.some((manager) => manager.nodeId === nodeId)
+    return members.length === 0 || members.includes(nodeId) || isListed
+  }
+}

@@ -1,0 +1,73 @@
+import type { IoEnv } from '../../env/io.js'
+import { errorText } from '../../model/errors.js'
+import type { TunnelMessage } from '../../wire/index.js'
+import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
+import type { Finding } from '../../worker/doctor/index.js'
+import type { HostEngine } from '../../worker/engine/interface.js'
+import { NodeImages } from '../../worker/transfer/index.js'
+import { defaultClusterPort, parseHostPort } from '../addresses.js'
+import type { Membership } from '../membership.js'
+import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../tunnels.js'
+
+export interface WorkerRoleOptions
+  extends
+    Pick<AgentOptions, 'hostname' | 'executor' | 'network' | 'openStorage' | 'onRemoved'>,
+    Partial<Pick<AgentOptions, 'dial'>> {
+  readonly engine: HostEngine
+  /** Checks this host for faults, when a manager asks. */
+  readonly examine: () => Promise<readonly Finding[]>
+}
+
+/** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
+export class WorkerRole {
+  readonly agent: Agent
+  readonly images: NodeImages
+  readonly #env: IoEnv
+  readonly #membership: Membership
+  readonly #options: WorkerRoleOptions
+  /** Created on first use, because most nodes of `skep sim` never get a tunnel. */
+  #proxy: EngineProxy | undefined
+
+  constructor(env: IoEnv, membership: Membership, options: WorkerRoleOptions) {
+    this.#env = env
+    this.#membership = membership
+    this.#options = options
+    this.images = new NodeImages(env, options.engine)
+    this.agent = new Agent(env, {
+      nodeId: membership.nodeId,
+      dial: (timeoutMs) => membership.managers.dialSession(timeoutMs),
+      describe: (description) => membership.describe(description),
+      onSession: (session) => membership.onSession(session),
+      onTunnel: (message) => void this.#openTunnel(message),
+      ...options,
+    })
+    membership.listen({ onCredentials: () => this.agent.redescribe() })
+  }
+
+  /** Problems of the node's data path, for `docker info`. */
+  get warnings(): readonly string[] {
+    const { problem, warnings = [] } = this.agent.dataPath ?? {}
+    const isolated = `containers of this node do not reach those of other nodes: ${problem}`
+    return [...(problem === undefined ? [] : [isolated]), ...warnings].map((text) => `WARNING: ${text}`)
+  }
+
+  /** Only logs a failure, because the manager has its own timeout for the tunnel. */
+  async #openTunnel({ tunnelId, addr, purpose }: TunnelMessage): Promise<void> {
+    const address = parseHostPort(addr, defaultClusterPort)
+    if (address === undefined) return
+    if (purpose !== '')
+      this.#env.log.info({ manager: addr, purpose }, 'a manager opens a tunnel to the engine')
+    try {
+      const socket = await this.#membership.managers.open(address, tunnelPath, tunnelTimeoutMs)
+      const { engine, examine } = this.#options
+      const taskOf = (containerId: string) => this.agent.taskOfContainer(containerId)
+      serveTunnel(
+        socket,
+        tunnelId,
+        (this.#proxy ??= new EngineProxy(this.#env, engine, taskOf, examine, this.images)),
+      )
+    } catch (error) {
+      this.#env.log.warn({ manager: addr, err: errorText(error) }, 'could not open the tunnel to the manager')
+    }
+  }
+}

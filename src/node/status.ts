@@ -1,0 +1,53 @@
+import { defaultClusterPort, parseHostPort } from './addresses.js'
+import type { Membership } from './membership.js'
+import type { RemoteManager } from './remotes.js'
+import type { Roles } from './roles/index.js'
+
+export type LocalNodeState = 'inactive' | 'pending' | 'active' | 'error' | 'locked'
+
+/** The facts for the field `Swarm` of `docker info`. */
+export interface NodeStatus {
+  readonly state: LocalNodeState
+  readonly nodeId: string
+  readonly nodeAddr: string
+  readonly error: string
+  /** This node serves the API of managers. */
+  readonly controlAvailable: boolean
+  readonly remoteManagers: readonly RemoteManager[]
+  readonly warnings: readonly string[]
+  /** Unix milliseconds. */
+  readonly certificateExpiresMs?: number
+}
+
+export function statusOf(state: LocalNodeState, error: string, roles: Roles | undefined): NodeStatus {
+  if (roles === undefined)
+    return {
+      state,
+      nodeId: '',
+      nodeAddr: '',
+      error,
+      controlAvailable: false,
+      remoteManagers: [],
+      warnings: [],
+    }
+  const { membership, worker, manager } = roles
+  return {
+    state,
+    nodeId: membership.nodeId,
+    nodeAddr: nodeAddr(membership),
+    error: error || worker.agent.awaits,
+    // Also while the manager starts. Calls wait for it, but `docker stack deploy` would not even try.
+    controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
+    remoteManagers: membership.managers.remotes.managers,
+    warnings: [...(manager.server?.manager.warnings ?? []), ...worker.warnings],
+    certificateExpiresMs: membership.keys.certificate.notAfterMs,
+  }
+}
+
+/** A manager's advertised address, or else the address that the node found by itself. */
+function nodeAddr({ state, identity }: Membership): string {
+  const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)?.host ?? ''
+  return identity.role === 'manager' && advertised !== '' && advertised !== '0.0.0.0'
+    ? advertised
+    : state.localAddr
+}
