@@ -195,7 +195,7 @@ export class CheckpointConnection {
 }
 
 function createPrivate(path: string): void {
-  if (existsSync(path)) return
+  if (path === ':memory:' || existsSync(path)) return
   closeSync(openSync(path, 'a', 0o600))
   // The name itself must survive power loss too.
   const directory = openSync(dirname(path), 'r')

@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { playSeeds } from '../../lib/seed-workers.js'
+import { firstSeed, isSoak, seedCount } from '../seeds.js'
+import { faults } from './faults.js'
+import type { Patch } from './builds.js'
+import type { WorkerOptions } from './seed-worker.js'
+import type { Outcome } from './simulation.js'
+
+const script = new URL('seed-worker.js', import.meta.url)
+const seeds = isSoak ? seedCount(80) : 12
+
+async function play(first: number, count: number, options: WorkerOptions = {}): Promise<readonly Outcome[]> {
+  return (await playSeeds(script, first, count, options)) as readonly Outcome[]
+}
+
+test(`${seeds} seeds break no invariant, and every swarm converges`, async (t) => {
+  const outcomes = await play(firstSeed, seeds)
+  const failures = outcomes.flatMap(({ seed, failure }) =>
+    failure === undefined ? [] : `seed ${seed}: ${failure}`,
+  )
+  assert.deepEqual(failures, [], 'to see the trace of a seed, run: npm run simulate -- SEED')
+  const totals: Record<string, number> = {}
+  for (const [name, count] of outcomes.flatMap(({ counts }) => Object.entries(counts)))
+    totals[name] = (totals[name] ?? 0) + count
+  t.diagnostic(JSON.stringify({ firstSeed, ...totals }))
+  // A simulation in which nothing happens finds nothing.
+  const rare = ['volume moves', 'upgrades', 'missed rotations', 'leaders that leave', 'lost file changes']
+  const expected = [
+    'acknowledged writes',
+    'starts of the database',
+    ...(isSoak ? [...Object.keys(faults), ...rare] : []),
+  ]
+  assert.deepEqual(
+    expected.filter((name) => totals[name] === undefined),
+    [],
+  )
+})
+
+test('one seed gives one trace, also in another thread and after other seeds', async () => {
+  const traceOf = (outcomes: readonly Outcome[], seed: number) =>
+    outcomes.find((one) => one.seed === seed)?.traceHash
+  const [alone, together] = [await play(3, 1), await play(1, 3)]
+  assert.equal(traceOf(alone, 3), traceOf(together, 3))
+  assert.notEqual(traceOf(together, 2), traceOf(together, 3))
+})
+
+/**
+ * Faults that Skep once had. The search starts at a seed that found the fault. After a change of the product, other
+ * seeds find it, so the test only takes longer.
+ */
+const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: number }>> = {
+  'a witness that misses the end of a root rotation never returns': {
+    patch: [
+      'node/manager-client.js',
+      'if (isForeignRoot(error))',
+      "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
+    ],
+    until: /does not converge: host\d is down/,
+    from: 1,
+  },
+  'the leader writes a table that an older manager does not know': {
+    patch: [
+      'model/cluster-version.js',
+      'return clusterVersion(view) >= features[feature].since',
+      'return latestClusterVersion >= features[feature].since',
+    ],
+    until: /the swarm uses the table/,
+    from: 1,
+  },
+  'join returns before the manager has its vote': {
+    patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],
+    until: /has joined, but has no vote/,
+    from: 1,
+  },
+  'a leader that leaves stays as a dead voter': {
+    patch: [
+      'node/roles/manager.js',
+      'if (manager === undefined ||',
+      'if (manager === undefined || manager.isLeading ||',
+    ],
+    until: /has left, but stays a voter/,
+    from: 1,
+  },
+}
+
+for (const [name, { patch, until, from }] of Object.entries(pastFaults)) {
+  test(`finds a past fault: ${name}`, async (t) => {
+    const search = { until, found: new Int32Array(new SharedArrayBuffer(4)) }
+    const found = (await play(from, 400, { patches: [patch], search })).find(({ failure = '' }) =>
+      until.test(failure),
+    )
+    assert.ok(found !== undefined, 'no seed finds it')
+    t.diagnostic(`seed ${found.seed}: ${found.failure?.split('\n')[0]}`)
+  })
+}

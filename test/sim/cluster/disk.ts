@@ -1,0 +1,173 @@
+import { dirname } from 'node:path'
+import { DatabaseConnection } from '../../../src/env/db/connection.js'
+import { DatabaseError, type Database } from '../../../src/env/db/index.js'
+import type { Write } from '../../../src/env/db/messages.js'
+import type { IoEnv } from '../../../src/env/io.js'
+import { systemError } from './socket.js'
+import type { Life, World } from './world.js'
+
+/** A folder, a text file or a database. */
+interface Inode {
+  text: string
+  /** The content after a power loss. */
+  synced: string
+  sqlite?: DatabaseConnection
+}
+
+type Names = Map<string, Inode>
+
+const unsupported = (): never => {
+  throw new Error('the simulated disk has no backups')
+}
+
+/**
+ * A machine's disk. Like ext4, it keeps changes of names in order, and `syncFolder` makes all earlier ones durable. A
+ * power loss keeps only a random part of the later ones. Databases are real SQLite in memory, whose commits take time.
+ */
+export class SimulatedDisk {
+  /** Additional time for each operation. */
+  delayMs = 0
+  readonly #world: World
+  #names: Names = new Map()
+  readonly #durable: Names = new Map()
+  #unsynced: ((names: Names) => void)[] = []
+  readonly #databases: DatabaseConnection[] = []
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  losePower(): void {
+    const kept = this.#world.chance.below(this.#unsynced.length + 1)
+    if (kept < this.#unsynced.length) this.#world.count('lost file changes')
+    this.#unsynced = this.#unsynced.slice(0, kept)
+    this.#sync()
+    this.#names = new Map(this.#durable)
+    for (const inode of this.#names.values()) inode.text = inode.synced
+  }
+
+  close(): void {
+    for (const database of this.#databases) database.close()
+  }
+
+  /** The disk as one process sees it. */
+  mount(life: Life): Pick<IoEnv, 'files' | 'openDatabase'> {
+    const io = () =>
+      new Promise<void>((resolve) =>
+        life.after(this.#world.chance.between(1, 30) / 10 + this.delayMs, resolve),
+      )
+    const below = (names: Names, path: string) =>
+      [...names.keys()].filter((name) => name.startsWith(`${path}/`))
+    return {
+      files: {
+        read: (path) => this.#names.get(path)?.text,
+        stream: unsupported,
+        size: (path) => this.#names.get(path)?.text.length,
+        list: (path) =>
+          [...this.#names.keys()].flatMap((name) =>
+            dirname(name) === path ? name.slice(path.length + 1) : [],
+          ),
+        makeFolder: (path) => {
+          const make = (folder: string): unknown =>
+            folder === '/' || (make(dirname(folder)) && this.#inode(folder))
+          if (life.isAlive) make(path)
+        },
+        write: async (path, content) => {
+          await io()
+          const inode = this.#inode(path)
+          inode.synced = ''
+          inode.text = typeof content === 'string' ? content : unsupported()
+          await io()
+          inode.synced = inode.text
+        },
+        rename: async (from, to) => {
+          await io()
+          const inode = this.#names.get(from)
+          if (inode === undefined) throw systemError('ENOENT')
+          this.#change((names) => names.set(to, inode).delete(from))
+        },
+        remove: async (path) => {
+          await io()
+          for (const name of [...below(this.#names, path).reverse(), path])
+            this.#change((names) => names.delete(name))
+        },
+        syncFolder: async () => {
+          await io()
+          this.#sync()
+        },
+      },
+      openDatabase: async (path, schema) => {
+        await io()
+        const inode = this.#inode(path)
+        if (inode.sqlite === undefined) {
+          this.#databases.push((inode.sqlite = new DatabaseConnection(':memory:', [])))
+          inode.text = inode.synced = 'SQLite format 3'
+          this.#sync()
+        }
+        const database = openDatabase(path, inode.sqlite, io)
+        await database.write(schema.map((sql) => ({ sql, params: [] })))
+        return database
+      },
+    }
+  }
+
+  /** Finds or creates the file. */
+  #inode(path: string): Inode {
+    const known = this.#names.get(path)
+    if (known !== undefined) return known
+    if (dirname(path) !== '/' && !this.#names.has(dirname(path))) throw systemError('ENOENT')
+    const inode = { text: '', synced: '' }
+    this.#change((names) => names.set(path, inode))
+    return inode
+  }
+
+  #change(change: (names: Names) => void): void {
+    change(this.#names)
+    this.#unsynced.push(change)
+  }
+
+  #sync(): void {
+    for (const change of this.#unsynced.splice(0)) change(this.#durable)
+  }
+}
+
+/** Commits in groups. A crash loses the waiting writes, and can come between a commit and its acknowledgement. */
+function openDatabase(path: string, sqlite: DatabaseConnection, io: () => Promise<void>): Database {
+  let group:
+    { readonly writes: Write[]; readonly done: Promise<ReturnType<typeof sqlite.commit>> } | undefined
+  let last: Promise<unknown> = Promise.resolve()
+  let isClosed = false
+  const checkOpen = () => {
+    if (isClosed) throw new DatabaseError(path, 'CLOSED', `${path} is closed`)
+  }
+  const commit = async (previous: Promise<unknown>, writes: readonly Write[]) => {
+    await previous
+    await io()
+    group = undefined
+    const failures = sqlite.commit(writes)
+    await io()
+    return failures
+  }
+  return {
+    path,
+    async write(ops, { chain } = {}) {
+      checkOpen()
+      const writes: Write[] = []
+      group ??= { writes, done: commit(last, writes) }
+      last = group.done
+      const position = group.writes.push({ ops, chain }) - 1
+      const failure = (await group.done).get(position)
+      if (failure !== undefined) throw new DatabaseError(path, failure.code, failure.message)
+    },
+    async read(sql, params = []) {
+      checkOpen()
+      await io()
+      return sqlite.read({ sql, params })
+    },
+    copyTo: unsupported,
+    async close() {
+      isClosed = true
+      await last
+    },
+  }
+}

@@ -1,0 +1,112 @@
+import assert from 'node:assert/strict'
+import type { Manager } from '../../../src/manager/manager.js'
+import { TaskState } from '../../../src/model/task-state.js'
+import type { RaftStatus } from '../../../src/raft/index.js'
+import type { View } from '../../../src/store/schema.js'
+import { stateHash } from '../../../src/store/state-hash.js'
+import type { Cluster } from './cluster.js'
+import type { Machine } from './machine.js'
+
+export const databaseName = 'db_main'
+export const volumeName = 'db_data'
+
+export const appliedIndexOf = ({ diagnosis }: Manager): number =>
+  (diagnosis['raft'] as RaftStatus).appliedIndex
+
+/** The rules that must hold at every moment, whatever fails. A broken rule throws. */
+export class Invariants {
+  /** The names of the configs whose creation was acknowledged. */
+  readonly #acknowledged: string[] = []
+  readonly #cluster: Cluster
+  readonly #hashes = new Map<number, string>()
+  readonly #checkedIndexes = new WeakMap<Manager, number>()
+  readonly #finishedMoves = new Set<string>()
+  #dataHost: string | undefined
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
+    cluster.observers.push(() => this.#check())
+  }
+
+  /** The machine with the database's newest data. */
+  get dataHost(): string | undefined {
+    return this.#dataHost
+  }
+
+  noteWrite(name: string): void {
+    this.#acknowledged.push(name)
+  }
+
+  /** Call this before a read. The result checks that the read shows every write that was acknowledged until now. */
+  beginRead(): (view: View) => void {
+    const expected = [...this.#acknowledged]
+    return (view) => {
+      const names = new Set(view.configs.list().map(({ spec }) => spec.Name))
+      const lost = expected.filter((name) => !names.has(name))
+      assert.deepEqual(lost, [], 'a read lacks acknowledged writes')
+    }
+  }
+
+  watchEngine(machine: Machine): void {
+    machine.engine.onStart(({ make }) => {
+      if (!make.name.startsWith(databaseName)) return
+      this.#cluster.observe()
+      this.#cluster.world.count('starts of the database')
+      this.#dataHost ??= machine.name
+      if (this.#dataHost !== machine.name)
+        this.#cluster.world.fail(
+          new Error(`the database starts on ${machine.name}, but its data is on ${this.#dataHost}`),
+        )
+    })
+  }
+
+  #check(): void {
+    for (const { name, node, manager } of this.#cluster.machines) {
+      assert.notEqual(node?.status().state, 'error', `${name} has failed: ${node?.status().error}`)
+      const index = manager && appliedIndexOf(manager)
+      if (manager === undefined || index === undefined || this.#checkedIndexes.get(manager) === index)
+        continue
+      this.#checkedIndexes.set(manager, index)
+      const [hash, known] = [stateHash(manager.view), this.#hashes.get(index)]
+      assert.equal(hash, known ?? hash, `${name} has another state than the other managers at index ${index}`)
+      if (known !== undefined) continue
+      this.#hashes.set(index, hash)
+      checkAllocations(manager.view)
+      this.#followMoves(manager.view)
+    }
+  }
+
+  #followMoves(view: View): void {
+    for (const { id, state, from, to } of view.volumeMoves.list().toSorted((a, b) => a.version - b.version)) {
+      if (state !== 'done' || this.#finishedMoves.has(id)) continue
+      this.#finishedMoves.add(id)
+      this.#cluster.world.count('volume moves')
+      assert.equal(from.hostname, this.#dataHost ?? from.hostname, 'a move has copied old data')
+      const source = this.#cluster.machines.find(({ name }) => name === from.hostname)
+      const users = source?.engine
+        .containers()
+        .filter((one) => one.make.name.startsWith(databaseName) && one.state === 'running')
+      assert.equal(users?.length, 0, `the database still runs on ${from.hostname} after its data has moved`)
+      this.#dataHost = to.hostname
+    }
+  }
+}
+
+/** No subnet, address or published port has two owners. */
+function checkAllocations({ networks, services, tasks }: View): void {
+  const owners = new Map<string, string>()
+  const claim = (what: string, owner: string) => {
+    assert.equal(owners.get(what) ?? owner, owner, `${what} was given twice`)
+    owners.set(what, owner)
+  }
+  for (const { id, ipam } of networks.list())
+    for (const { subnet } of ipam?.configs ?? []) claim(`subnet ${subnet}`, id)
+  for (const { id, endpoint } of services.list()) {
+    for (const { addr } of endpoint?.virtualIPs ?? []) claim(`address ${addr}`, id)
+    for (const { PublishedPort } of endpoint?.ports ?? []) claim(`port ${PublishedPort}`, id)
+  }
+  for (const { id, status, networks: attachments } of tasks.list()) {
+    if (status.state > TaskState.Running) continue
+    for (const address of attachments.flatMap(({ addresses }) => addresses)) claim(`address ${address}`, id)
+  }
+}

@@ -1,0 +1,210 @@
+import type { Env } from '../../../src/env/env.js'
+import type { IoEnv } from '../../../src/env/io.js'
+import type { Logger } from '../../../src/env/log.js'
+import type { Manager } from '../../../src/manager/manager.js'
+import type { Node } from '../../../src/node/node.js'
+import type { Membership } from '../../../src/node/membership.js'
+import { simulatedNetwork } from '../../../src/worker/agent/index.js'
+import { SimulatedEngine } from '../../../src/worker/engine/sim/engine.js'
+import { SimWorld } from '../../../src/worker/engine/sim/world.js'
+import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
+import type { Build } from './builds.js'
+import { SimulatedDisk } from './disk.js'
+import type { SimulatedNetwork } from './network.js'
+import type { Life, World } from './world.js'
+
+const dataRoot = '/data'
+const epochMs = Date.UTC(2026, 0, 1)
+const never = new Promise<never>(() => undefined)
+
+interface Process {
+  readonly life: Life & { isAlive: boolean }
+  /** Undefined on a witness. */
+  readonly node?: Node
+  membership(): Pick<Membership, 'identity' | 'keys'> | undefined
+  stop(): Promise<void>
+}
+
+/** A host with a disk, a clock and a simulated engine. It runs a real node, or a real witness. */
+export class Machine {
+  readonly name: string
+  readonly address: string
+  readonly disk: SimulatedDisk
+  readonly engine: SimWorld
+  /** The release that the next start runs. */
+  build: Build
+  clockErrorMs = 0
+  /** Makes this machine a witness. */
+  witness: { readonly joinToken: string; readonly manager: string } | undefined
+  /** Called just before the process ends. */
+  onEnding: () => void = () => undefined
+  readonly #world: World
+  readonly #network: SimulatedNetwork
+  #process: Process | undefined
+
+  constructor(world: World, network: SimulatedNetwork, number: number, build: Build) {
+    this.name = `host${number}`
+    this.address = `192.168.0.${number}`
+    this.build = build
+    this.#world = world
+    this.#network = network
+    this.disk = new SimulatedDisk(world)
+    this.engine = new SimWorld(this.#env(this.#life()), {
+      hostname: this.name,
+      cpus: 4,
+      memoryBytes: 8e9,
+      eventLimit: 0,
+    })
+  }
+
+  get isRunning(): boolean {
+    return this.#process !== undefined
+  }
+
+  get node(): Node | undefined {
+    return this.#process?.node
+  }
+
+  get manager(): Manager | undefined {
+    return this.node?.localManager()
+  }
+
+  get membership(): ReturnType<Process['membership']> {
+    return this.#process?.membership()
+  }
+
+  /** Resolves when the node has read its disk. */
+  async start(): Promise<void> {
+    if (this.#process !== undefined) return
+    this.#world.trace(this.name, `starts cluster version ${this.build.clusterVersion}`)
+    this.#network.dark.delete(this.address)
+    const life = this.#life()
+    const env: IoEnv = {
+      ...this.#env(life),
+      ...this.disk.mount(life),
+      network: this.#network.attach(this.address, life),
+      crash: (error) => this.#world.fail(error),
+    }
+    await (this.witness === undefined ? this.#startNode(env, life) : this.#startWitness(env, life))
+  }
+
+  /** As `systemctl stop`. */
+  async stop(): Promise<void> {
+    const process = this.#process
+    this.#world.trace(this.name, 'stops')
+    await process?.stop()
+    if (this.#process === process) this.kill()
+  }
+
+  /** As `kill -9`. Containers keep running. */
+  kill(): void {
+    if (this.#process === undefined) return
+    this.onEnding()
+    this.#world.trace(this.name, 'has ended')
+    this.#process.life.isAlive = false
+    this.#process = undefined
+    this.#network.detach(this.address)
+  }
+
+  losePower(): void {
+    this.#world.trace(this.name, 'loses power')
+    this.#network.dark.add(this.address)
+    this.kill()
+    this.disk.losePower()
+    for (const container of this.engine.containers())
+      this.engine.remove(container, { force: true, volumes: false })
+  }
+
+  #startNode(env: IoEnv, life: Process['life']): Promise<void> {
+    const node = new this.build.Node(env, {
+      dataRoot,
+      defaultAdvertiseAddr: undefined,
+      host: {
+        hostname: this.name,
+        executor: whileAlive(life, new SimExecutor(this.engine)),
+        engine: whileAlive(life, new SimulatedEngine(env, this.engine)),
+        findLocalNetwork: () => Promise.resolve(undefined),
+        network: { ...simulatedNetwork, remove: () => Promise.resolve() },
+        examine: () => Promise.resolve([]),
+      },
+    })
+    this.#process = { life, node, membership: () => node.membership, stop: () => node.stop('daemon') }
+    return node.start()
+  }
+
+  async #startWitness(env: IoEnv, life: Process['life']): Promise<void> {
+    const process: Process = { life, membership: () => undefined, stop: () => Promise.resolve() }
+    this.#process = process
+    const directory = new this.build.WitnessDirectory(env.files, dataRoot)
+    const flags = {
+      joinToken: undefined,
+      manager: undefined,
+      listenAddr: undefined,
+      advertiseAddr: undefined,
+    }
+    const membership = await this.build.admit(
+      env,
+      directory,
+      { ...flags, ...this.witness },
+      new AbortController().signal,
+    )
+    const witness = new this.build.WitnessRole(env, membership, {
+      directory,
+      description: { Hostname: this.name },
+      onSession: () => undefined,
+      onEnded: (error) => life.isAlive && this.#world.fail(error),
+    })
+    await witness.start()
+    Object.assign(process, { membership: () => membership, stop: () => witness.stop() })
+  }
+
+  #life(): Process['life'] {
+    const { clock } = this.#world
+    const life = {
+      isAlive: true,
+      after: (delayMs: number, fn: () => void) => clock.after(delayMs, () => life.isAlive && fn()),
+      nowMs: () => epochMs + Math.floor(clock.nowMs) + this.clockErrorMs,
+    }
+    return life
+  }
+
+  #env(life: Life): Env {
+    const { clock, chance } = this.#world
+    const line = (level: string) => (fields: object, message: string) =>
+      life.isAlive && this.#world.trace(this.name, `${level}: ${message}`, fields)
+    const log: Logger = {
+      debug: line('debug'),
+      info: line('info'),
+      warn: line('warn'),
+      error: line('error'),
+      child: () => log,
+    }
+    return {
+      nowMs: () => life.nowMs(),
+      monotonicMs: () => clock.nowMs,
+      after: (delayMs, fn) => life.after(delayMs, fn),
+      defer: (fn) => void life.after(0, fn),
+      randomInt: (bound) => chance.below(bound),
+      randomBytes: (length) => Buffer.from(Array.from({ length }, () => chance.below(256))),
+      log,
+      measure: () => undefined,
+    }
+  }
+}
+
+/** The engine outlives a process. After its end, the process can no longer call the engine, and gets no responses. */
+function whileAlive<T extends object>(life: Life, target: T): T {
+  return new Proxy(target, {
+    get(_, name) {
+      const value: unknown = Reflect.get(target, name)
+      if (typeof value !== 'function') return value
+      return (...args: unknown[]) => {
+        if (!life.isAlive && name !== 'controller') return never
+        const result: unknown = Reflect.apply(value, target, args)
+        if (result instanceof Promise)
+          return Promise.allSettled([result]).then(() => (life.isAlive ? result : never))
+        return name === 'controller' ? whileAlive(life, result as object) : result
+      }
+    },
+  })
+}

@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict'
+import type { StackSpec } from '../../../src/manager/control/interface.js'
+import type { Manager } from '../../../src/manager/manager.js'
+import { clusterOf } from '../../../src/model/cluster-of.js'
+import type { Cluster as ClusterObject } from '../../../src/model/objects.js'
+import type { NodeSpec, ServiceSpec, SwarmSpec } from '../../../src/model/spec/index.js'
+import { stackLabel } from '../../../src/model/stack.js'
+import type { Build } from './builds.js'
+import type { Cluster } from './cluster.js'
+import { databaseName, volumeName, type Invariants } from './invariants.js'
+import type { Machine } from './machine.js'
+
+type Role = 'manager' | 'worker'
+
+const ListenAddr = '0.0.0.0:2377'
+const second = 1e9
+
+/** The things that users do with a swarm. Each may be refused, or may get no response. */
+export class Operator {
+  readonly #cluster: Cluster
+  readonly #invariants: Invariants
+  #serial = 0
+
+  constructor(cluster: Cluster, invariants: Invariants) {
+    this.#cluster = cluster
+    this.#invariants = invariants
+  }
+
+  async init(build: Build): Promise<void> {
+    const { node, address } = await this.#newMachine(build)
+    await node?.init({ ListenAddr, AdvertiseAddr: address })
+  }
+
+  /** @returns whether the node reported success. */
+  async join(build: Build, role: Role | 'witness'): Promise<boolean> {
+    const cluster = this.#cluster
+    const managers = cluster.machines.filter(({ manager }) => manager && clusterOf(manager.view))
+    if (managers.length === 0) return false
+    const { address, manager } = cluster.world.chance.pick(managers)
+    const JoinToken = settingsOf(manager).joinTokens[role === 'worker' ? role : 'manager']
+    const machine = await this.#newMachine(
+      build,
+      role === 'witness' ? { joinToken: JoinToken, manager: address } : undefined,
+    )
+    const { node } = machine
+    if (node === undefined) return role === 'witness'
+    const request = { ListenAddr, RemoteAddrs: [address], JoinToken }
+    if ((await cluster.attempt(`join as ${role}`, () => node.join(request))) === undefined) return false
+    const member = machine.manager?.members.find(node.status().nodeId)
+    if (role === 'manager') assert.equal(member?.kind, 'voter', `${machine.name} has joined, but has no vote`)
+    return true
+  }
+
+  /** Creates a config, after a check that the read before it shows all acknowledged writes. */
+  async write(): Promise<void> {
+    const Name = `write-${++this.#serial}`
+    const checkRead = this.#invariants.beginRead()
+    const outcome = await this.#cluster.call(Name, ({ view, control }) => {
+      checkRead(view)
+      return control.createConfig({ spec: { Name, Data: 'YQ==' } })
+    })
+    if (outcome === undefined) return
+    this.#invariants.noteWrite(Name)
+    this.#cluster.world.count('acknowledged writes')
+  }
+
+  /** Deploys a new revision, with other services, replicas and networks. */
+  deployWeb(): Promise<unknown> {
+    const { chance } = this.#cluster.world
+    const Labels = { [stackLabel]: 'web' }
+    const network = `web_net${chance.below(2)}`
+    const names = ['web_a', 'web_b', 'web_c'].filter(() => chance.perMille(650))
+    const services = names.map((Name) => ({
+      ...this.#service(Name, Labels, chance.between(1, 4), { Networks: [{ Target: network }] }),
+      EndpointSpec: { Ports: [{ TargetPort: 80 }] },
+    }))
+    return this.#deploy('web', { services, networks: [{ Name: network, Driver: 'overlay', Labels }] })
+  }
+
+  deployDatabase(): Promise<unknown> {
+    const Labels = { [stackLabel]: 'db', 'skep.sticky': 'require' }
+    const Mounts = [{ Type: 'volume', Source: volumeName, Target: '/data' }]
+    const service = this.#service(databaseName, Labels, 1, { ContainerSpec: { Mounts } })
+    return this.#deploy('db', {
+      services: [{ ...service, UpdateConfig: { ...service.UpdateConfig, Order: 'stop-first' } }],
+    })
+  }
+
+  moveVolume({ name: to }: Machine): Promise<unknown> {
+    return this.#cluster.call(`move to ${to}`, ({ control }) =>
+      control.moveVolume({ name: volumeName, to, replace: true }),
+    )
+  }
+
+  updateNode(id: string, change: NodeSpec): Promise<unknown> {
+    return this.#cluster.call(`update node ${id} to ${JSON.stringify(change)}`, async ({ view, control }) => {
+      const node = view.nodes.get(id)
+      if (node !== undefined)
+        await control.updateNode({ id, version: node.version, spec: { ...node.spec, ...change } })
+    })
+  }
+
+  rotateRoot(): Promise<unknown> {
+    return this.#updateSwarm('rotate the root', ({ CAConfig }) => ({
+      CAConfig: { ...CAConfig, ForceRotate: ++this.#serial },
+    }))
+  }
+
+  /** Switches autolock on or off, or replaces the unlock key. */
+  changeAutolock(): Promise<unknown> {
+    const AutoLockManagers = this.#cluster.world.chance.perMille(750)
+    return this.#updateSwarm(
+      `autolock ${AutoLockManagers}`,
+      () => ({ EncryptionConfig: { AutoLockManagers } }),
+      AutoLockManagers,
+    )
+  }
+
+  /** Removes the nodes that have left, or whose join has failed, and ends all drains. */
+  async tidy(): Promise<void> {
+    const cluster = this.#cluster
+    const present = new Set(cluster.machines.map(({ membership }) => membership?.identity.nodeId))
+    const isKnown = cluster.machines.every(
+      ({ node, membership }) => membership ?? node?.status().state === 'inactive',
+    )
+    for (const { id, spec, witness } of cluster.leader?.manager?.view.nodes.list() ?? []) {
+      if (present.has(id)) {
+        if (spec.Availability !== 'active' && witness !== true)
+          await this.updateNode(id, { Availability: 'active' })
+      } else if (isKnown && spec.Role === 'manager' && witness !== true)
+        await this.updateNode(id, { Role: 'worker' })
+      else if (isKnown)
+        await cluster.call(`remove node ${id}`, ({ control }) => control.removeNode({ id, force: true }))
+    }
+  }
+
+  async #newMachine(build: Build, witness?: Machine['witness']): Promise<Machine> {
+    const machine = this.#cluster.add(build)
+    machine.witness = witness
+    this.#invariants.watchEngine(machine)
+    await this.#cluster.start(machine)
+    return machine
+  }
+
+  #service(
+    Name: string,
+    Labels: Record<string, string>,
+    Replicas: number,
+    template: ServiceSpec['TaskTemplate'] = {},
+  ): ServiceSpec {
+    const Order = this.#cluster.world.chance.pick(['start-first', 'stop-first'])
+    return {
+      Name,
+      Labels,
+      Mode: { Replicated: { Replicas } },
+      UpdateConfig: { Parallelism: 1, Order, FailureAction: 'continue', Monitor: second },
+      TaskTemplate: {
+        ...template,
+        ContainerSpec: { ...template.ContainerSpec, Image: 'app:1', Env: [`REVISION=${++this.#serial}`] },
+        RestartPolicy: { Condition: 'any', Delay: second },
+      },
+    }
+  }
+
+  #deploy(name: string, objects: Partial<StackSpec>): Promise<unknown> {
+    const stack = { networks: [], configs: [], secrets: [], services: [], dependencies: [], ...objects }
+    return this.#cluster.call(`deploy ${name}`, ({ control }) =>
+      control.deployStack({ name, stack, prune: true, dryRun: false }),
+    )
+  }
+
+  #updateSwarm(
+    name: string,
+    change: (spec: SwarmSpec) => SwarmSpec,
+    rotateManagerUnlockKey = false,
+  ): Promise<unknown> {
+    return this.#cluster.call(name, (manager) => {
+      const { version, spec } = settingsOf(manager)
+      const rotation = { rotateWorkerToken: false, rotateManagerToken: false, rotateManagerUnlockKey }
+      return manager.control.updateSwarm({ version, spec: { ...spec, ...change(spec) }, ...rotation })
+    })
+  }
+}
+
+function settingsOf(manager: Manager | undefined): ClusterObject {
+  const settings = manager && clusterOf(manager.view)
+  assert.ok(settings !== undefined, 'a manager that serves the API has no cluster object')
+  return settings
+}
