@@ -1,3 +1,4 @@
+import { backoffMs } from '../env/backoff.js'
 import { LogCursors, selectedTasks } from './dispatcher/index.js'
 import { anySignal } from '../env/any-signal.js'
 import { sleep, type Env } from '../env/env.js'
@@ -25,8 +26,7 @@ export interface LogReaderHost {
   readonly stopped: AbortSignal
 }
 
-const firstRetryMs = 20
-const maxRetryMs = 500
+const reconnectBackoff = { firstMs: 20, maxMs: 500 }
 /** So long a reader that does not follow waits for a leader. */
 const waitTimeoutMs = 20_000
 
@@ -48,7 +48,7 @@ export async function* readLogs(
   const cursors = new LogCursors({ options, starts }, (taskId) => view.tasks.get(taskId) !== undefined)
   const absences = new Absences()
   let heardMs = env.monotonicMs()
-  let retryMs = firstRetryMs
+  let failures = 0
   while (!signal.aborted) {
     if (stopped.aborted) throw clusterError('Unavailable', 'this node is no longer a manager')
     const leaderChanged = host.leaderChanged()
@@ -60,7 +60,7 @@ export async function* readLogs(
         const absent = absences.news(batch)
         if (batch.messages.length + absent.length > 0) yield { messages: batch.messages, absent }
         heardMs = env.monotonicMs()
-        retryMs = firstRetryMs
+        failures = 0
       }
       if (!stopped.aborted && !leaderChanged.aborted) return
     } catch (error) {
@@ -70,8 +70,7 @@ export async function* readLogs(
     } finally {
       until.release()
     }
-    await sleep(env, retryMs, signal).catch(() => undefined)
-    retryMs = Math.min(2 * retryMs, maxRetryMs)
+    await sleep(env, backoffMs(reconnectBackoff, ++failures), signal).catch(() => undefined)
   }
 }
 

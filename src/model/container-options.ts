@@ -1,4 +1,5 @@
 import { SwarmError } from './errors.js'
+import { parseBytes } from './units.js'
 
 /**
  * Options of `docker run` that a service's spec lacks. Labels of the service carry them, named as the flags. The
@@ -156,12 +157,9 @@ function readSecurityOptions(items: readonly string[]): ContainerOptions | undef
   }
 }
 
-const units = ['', 'k', 'm', 'g', 't']
-
 function readShmSize(value: string): ContainerOptions | undefined {
-  const [found, number = '', unit = ''] = /^(\d+(?:\.\d+)?)([kmgt]?)(?:i?b)?$/i.exec(value) ?? []
-  const bytes = Math.floor(Number(number) * 1024 ** units.indexOf(unit.toLowerCase()))
-  return found !== undefined && bytes > 0 && Number.isSafeInteger(bytes) ? { ShmSize: bytes } : undefined
+  const bytes = parseBytes(value) ?? 0
+  return bytes > 0 ? { ShmSize: bytes } : undefined
 }
 
 /** Reads comma-separated items; one that has commas itself stands in quotes. */

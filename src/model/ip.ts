@@ -111,3 +111,6 @@ function longestZeroRun(groups: readonly string[]): { readonly start: number; re
   }
   return best
 }
+
+/** `10.0.0.5` for `10.0.0.5/24`. */
+export const withoutPrefix = (cidr: string): string => cidr.split('/')[0] ?? ''

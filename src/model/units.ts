@@ -10,3 +10,13 @@ export function byteText(bytes: number): string {
   const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.abs(bytes) || 1) / 10)))
   return `${Math.round((bytes / 2 ** (10 * power)) * 10) / 10} ${units[power]}`
 }
+
+/**
+ * Reads `1024`, `512m` or `1.5GiB` as bytes. Units are powers of 1024. Undefined if the text is not a size.
+ * Behaviour: docker/go-units, RAMInBytes.
+ */
+export function parseBytes(text: string): number | undefined {
+  const [, digits, unit = ''] = /^(-?\d+(?:\.\d+)?)\s*([kmgtp]?)(?:i?b)?$/i.exec(text.trim()) ?? []
+  const bytes = Math.trunc(Number(digits) * 1024 ** ['', 'k', 'm', 'g', 't', 'p'].indexOf(unit.toLowerCase()))
+  return Number.isSafeInteger(bytes) ? bytes : undefined
+}

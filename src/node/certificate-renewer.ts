@@ -6,14 +6,14 @@ import {
   type KeyReadWriter,
   type NodeRole,
 } from '../ca/index.js'
+import { backoffMs } from '../env/backoff.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { IssuedCertificate } from '../wire/index.js'
 import { checkIssued } from './certificates.js'
 
 /** Behaviour: moby/swarmkit ca/config.go, renewal backoff: uniform in [0, 5 s + 5 s * 2^(n-1)), at most 1 h. */
-const backoffStepMs = 5000
-const maxBackoffMs = 60 * 60 * 1000
+const renewalBackoff = { firstMs: 5000, maxMs: 3600_000 - 5000 }
 /** How soon a wall clock that was set forward is noticed. */
 const lookEveryMs = 60 * 60 * 1000
 
@@ -74,8 +74,7 @@ export class CertificateRenewer {
 
   #schedule(): void {
     if (this.#failures > 0) {
-      const bound = Math.min(backoffStepMs + backoffStepMs * 2 ** (this.#failures - 1), maxBackoffMs)
-      this.#after(this.#env.randomInt(bound))
+      this.#after(this.#env.randomInt(renewalBackoff.firstMs + backoffMs(renewalBackoff, this.#failures)))
     } else {
       this.#after(this.#isForced ? 0 : renewalDelayMs(this.#env, this.#options.keys.certificate))
     }

@@ -2,10 +2,17 @@ import { inTime } from '../env/deadline.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { NetworkConsumer } from '../worker/agent/index.js'
-import type { WorkerRoleOptions } from './roles/worker.js'
+import type { Finding } from '../worker/doctor/index.js'
+import type { HostEngine } from '../worker/engine/interface.js'
+import type { Executor } from '../worker/executor/interface.js'
 
 /** The engine and the network that a host gives to its swarm. */
-export interface Host extends Pick<WorkerRoleOptions, 'hostname' | 'executor' | 'engine' | 'examine'> {
+export interface Host {
+  readonly hostname: string
+  readonly executor: Executor
+  readonly engine: HostEngine
+  /** Checks this host for faults, when a manager asks. */
+  readonly examine: () => Promise<readonly Finding[]>
   /** Returns the name of the engine's own network with this name or ID, if there is one. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly network: HostNetwork

@@ -10,7 +10,6 @@ import {
   type HostPort,
 } from './addresses.js'
 import type { JoinTarget } from './certificates.js'
-import type { InitPlan } from './init-request.js'
 import type { SavedNodeState } from './state-file.js'
 
 export interface JoinPlan extends JoinTarget {
@@ -101,7 +100,7 @@ function badRequest(text: string): SwarmError {
 }
 
 /** @throws {SwarmError} Unknown, as dockerd answers it with 500. */
-export function availabilityOf(text: string | undefined): InitPlan['availability'] {
+export function availabilityOf(text: string | undefined): JoinTarget['availability'] {
   const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
   if (value === 'active' || value === 'pause' || value === 'drain') return value
   throw new SwarmError('Unknown', `invalid Availability: "${text}"`)

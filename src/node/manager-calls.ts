@@ -1,6 +1,7 @@
 import { Type } from 'typebox'
 import { nodeTlsOptions, type KeyReadWriter, type NodeIdentity } from '../ca/index.js'
 import type { IoEnv } from '../env/io.js'
+import type { Manager } from '../manager/manager.js'
 import { clusterError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { applyForwarded } from '../manager/forwarding-control.js'
@@ -11,7 +12,6 @@ import { certificateCall, rootCaCall } from './certificates.js'
 import { callNode, type Caller } from './cluster-port/cluster-calls.js'
 import type { CallHandler } from './cluster-port/cluster-server.js'
 import type { LeaderCalls } from './leader-calls.js'
-import type { ManagerServer } from './manager-server.js'
 import { joinRaftCall, leaveRaftCall, probeCall } from './raft-membership.js'
 import { managersOnlyText } from './refusals.js'
 
@@ -31,11 +31,11 @@ interface ManagerCallOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   /** Undefined until the manager has started. */
-  readonly running: () => ManagerServer | undefined
+  readonly running: () => Manager | undefined
   readonly leader: LeaderCalls
 }
 
-type LeaderResponse = (args: unknown, caller: Caller, running: ManagerServer) => Promise<unknown>
+type LeaderResponse = (args: unknown, caller: Caller, manager: Manager) => Promise<unknown>
 
 /** The calls that managers answer. */
 export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
@@ -46,34 +46,34 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyM
   ]
   return new Map<string, CallHandler>([
     [probeCall, () => Promise.resolve({ nodeId: identity.nodeId })],
-    onLeader(rootCaCall, (_args, _caller, { manager }) =>
+    onLeader(rootCaCall, (_args, _caller, manager) =>
       Promise.resolve({ rootPem: manager.caServer.rootPem() }),
     ),
-    onLeader(certificateCall, async (args, caller, { manager }) => ({
+    onLeader(certificateCall, async (args, caller, manager) => ({
       ...(await repeatable(() => manager.caServer.issue(args, caller.identity))),
       managers: manager.dispatcher.managers,
     })),
-    onLeader(joinRaftCall, (args, caller, { manager }) =>
+    onLeader(joinRaftCall, (args, caller, manager) =>
       repeatable(() =>
         manager.members.join(args, voterOf(caller), (addr, nodeId) => probe(env, keys, addr, nodeId)),
       ),
     ),
-    onLeader(leaveRaftCall, (_args, caller, { manager }) =>
+    onLeader(leaveRaftCall, (_args, caller, manager) =>
       repeatable(() => manager.resign(managerOf(caller).identity.nodeId)),
     ),
-    onLeader(writeCall, (args, caller, { manager }) => {
+    onLeader(writeCall, (args, caller, manager) => {
       managerOf(caller)
       return applyForwarded(manager.controlFor, args)
     }),
-    onLeader(tunnelCall, (args, caller, { manager }) => {
+    onLeader(tunnelCall, (args, caller, manager) => {
       const { nodeId } = managerOf(caller).identity
       if (!tunnelShape.validate(args)) throw clusterError('InvalidArgument', 'malformed request for a tunnel')
       return Promise.resolve(manager.openTunnel(args, nodeId))
     }),
     ...Object.entries(attachmentResponses).map(([name, answer]) =>
-      onLeader(name, (args, caller, { manager }) => answer(manager, memberOf(caller).nodeId, args)),
+      onLeader(name, (args, caller, manager) => answer(manager, memberOf(caller).nodeId, args)),
     ),
-    onLeader(reachabilityCall, (_args, caller, { manager }) => {
+    onLeader(reachabilityCall, (_args, caller, manager) => {
       managerOf(caller)
       return Promise.resolve(manager.members.reachabilities())
     }),
@@ -88,7 +88,7 @@ function leaderOnly(
 ): CallHandler {
   return async (args, caller) => {
     const here = running()
-    if (here?.leads === true) return answer(args, caller, here)
+    if (here?.isLeading === true) return answer(args, caller, here)
     if (caller.isForwarded) {
       throw clusterError('Unavailable', `more than one redirect to leader from: ${caller.remoteAddress}`)
     }

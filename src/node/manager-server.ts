@@ -89,7 +89,7 @@ export class ManagerServer {
     const server = new ClusterServer(env, identity.clusterId, keys.credentials, {
       sockets: managerSockets(env, running, tunnels),
       expiredMayCall: new Set([certificateCall]),
-      calls: managerCalls(env, { keys, identity, leader, running }),
+      calls: managerCalls(env, { keys, identity, leader, running: () => running()?.manager }),
       roleOf: (node, certificate) => {
         const here = running()
         return here === undefined ? node.role : here.manager.roleOf(node, certificate)

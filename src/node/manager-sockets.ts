@@ -7,10 +7,10 @@ import type { SocketRoute } from './cluster-port/cluster-server.js'
 import { maxWitnessFrameBytes, sessionCost, witnessCost } from './cluster-port/costs.js'
 import { relayPath } from './leader-calls.js'
 import { logsPath, serveLogs } from './log-relay.js'
-import type { ManagerServer } from './manager-server.js'
 import { peerConnection } from './cluster-port/peer-socket.js'
 import { raftPath } from './raft-dial.js'
 import { sessionPath } from './manager-client.js'
+import type { Replica } from './replica.js'
 import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
@@ -20,7 +20,7 @@ const wantsLogsMs = 5000
 const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */
-type FindServer = () => ManagerServer | undefined
+type FindServer = () => { readonly manager: Manager; readonly replica: Replica } | undefined
 
 /** WebSockets that other nodes can open on a manager's port, by path. */
 export function managerSockets(

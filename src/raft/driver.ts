@@ -11,7 +11,7 @@ import {
   type Entry,
   type MemberId,
   type MemberKind,
-  type Membership,
+  type RaftMembership,
   type MembershipChange,
   type Message,
   type MessageOf,
@@ -56,7 +56,7 @@ export class RaftDriver {
   #installing = false
   readonly #changes = new PendingChanges()
   #leadership: Leadership = { isLeader: false, leaderId: undefined, term: 0 }
-  #membership: Membership
+  #membership: RaftMembership
   #appliedIndex: number
   #deferred = false
   #compacting: Promise<void> | undefined
@@ -112,7 +112,7 @@ export class RaftDriver {
     return this.#leadership
   }
 
-  get membership(): Membership {
+  get membership(): RaftMembership {
     return this.#core.membership
   }
 

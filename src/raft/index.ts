@@ -5,7 +5,7 @@ export {
   type Member,
   type MemberId,
   type MemberKind,
-  type Membership,
+  type RaftMembership,
   type Message,
   type MessageOf,
   type SnapshotMetadata,

@@ -1,7 +1,7 @@
 import type {
   MemberId,
   MemberKind,
-  Membership,
+  RaftMembership,
   Message,
   MessageOf,
   RaftRole,
@@ -21,7 +21,7 @@ export interface Transport {
     content: AsyncIterable<Uint8Array>,
   ): Promise<void>
   /** Updates the list of members, at the start and after every change. */
-  updateMembers(membership: Membership): void
+  updateMembers(membership: RaftMembership): void
 }
 
 /** For a single member: there is nobody to talk to. */

@@ -1,6 +1,6 @@
 import type { Env } from '../env/env.js'
 import type { Backend } from './backend.js'
-import type { EventHub } from './events/hub.js'
+import type { EventHub } from './event-hub.js'
 import type { Query } from './http/query.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
 

@@ -1,10 +1,10 @@
 import type { FastifyInstance } from 'fastify'
+import { isOlderThan } from '../model/api-version.js'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'
 import { engineJson } from './http/engine.js'
 import { lenientBoolean } from './http/query.js'
-import { isOlderThan } from './http/versions.js'
 
 /** From this version on, the engine sums up; clients did so before. */
 const sumsSince = '1.52'

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { clampApiVersion } from '../worker/engine/docker/api-version.js'
+import { clampApiVersion, isOlderThan } from '../model/api-version.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import { SwarmError } from '../model/errors.js'
 import type { Plain, RouteContext } from './context.js'
@@ -7,7 +7,6 @@ import { handOver } from './engine.js'
 import { sendJson } from './http/response.js'
 import { engineJson, EngineError } from './http/engine.js'
 import { Filters, matchesLabels } from './http/filters.js'
-import { isOlderThan } from './http/versions.js'
 
 /** From this version on, only volumes without a name of their own are pruned, unless the filter `all` is set. */
 const anonymousOnlySince = '1.42'

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { findConfig, findSecret } from '../manager/control/lookup.js'
+import { isOlderThan } from '../model/api-version.js'
 import { SwarmError } from '../model/errors.js'
 import type { Config, Secret } from '../model/objects.js'
 import type { ConfigSpec, SecretSpec } from '../model/spec/index.js'
@@ -8,7 +9,6 @@ import { encodeConfig, encodeSecret } from './convert/secret.js'
 import { sendJson, sendList, sendNothing, sendObject } from './http/response.js'
 import { Filters } from './http/filters.js'
 import { dataVersion } from './http/query.js'
-import { isOlderThan } from './http/versions.js'
 import { configOperations, secretOperations } from './schema/secrets.js'
 
 /** Secrets and configs have routes of their own first version. */

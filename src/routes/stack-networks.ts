@@ -3,7 +3,7 @@ import type { NetworkSpec } from '../model/spec/index.js'
 import type { View } from '../store/store.js'
 import type { RouteContext } from './context.js'
 import { takenNames } from './networks/create.js'
-import { localNetworks } from './networks/local.js'
+import { localNetworks } from './local-networks.js'
 import { isNetworkPlugin } from './networks/plugins.js'
 
 /**

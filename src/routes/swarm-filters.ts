@@ -3,7 +3,7 @@ import type { Env } from '../env/env.js'
 import { taskIdLabel } from '../worker/executor/container-config.js'
 import { Filters } from './http/filters.js'
 import { parseQuery } from './http/query.js'
-import { localNetworks } from './networks/local.js'
+import { localNetworks } from './local-networks.js'
 
 interface Labelled {
   readonly Labels?: Readonly<Record<string, string>> | null

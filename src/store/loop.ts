@@ -1,3 +1,4 @@
+import { backoffMs } from '../env/backoff.js'
 import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 import type { Commit, Store, View } from './store.js'
@@ -29,8 +30,7 @@ export interface Loop extends Completer {
 export type LoopFactory = (env: Env, store: Store, wake: () => void) => Loop
 
 /** A failed tick is tried again after so long, doubled with each failure in a row up to the limit. */
-const retryDelayMs = 50
-const maxRetryDelayMs = 5000
+const tickBackoff = { firstMs: 100, maxMs: 5000 }
 /**
  * A loop ticks at once as long as commits are few. Under a stream of them it ticks at most once in so long,
  * so that what they bring becomes one transaction instead of one for each. Behaviour: the pauses between
@@ -135,7 +135,6 @@ class LoopRun {
       }
     }
     this.#running = undefined
-    if (this.#desired)
-      this.#wake(this.#failures === 0 ? 0 : Math.min(retryDelayMs * 2 ** this.#failures, maxRetryDelayMs))
+    if (this.#desired) this.#wake(this.#failures === 0 ? 0 : backoffMs(tickBackoff, this.#failures))
   }
 }

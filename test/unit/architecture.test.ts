@@ -10,7 +10,7 @@ import { test } from 'node:test'
  */
 const layers: readonly (readonly string[])[] = [
   ['env'],
-  ['model', 'env/db'],
+  ['model'],
   ['wire', 'raft', 'store', 'ca', 'worker/engine', 'worker/dataplane', 'cli/compose'],
   [
     ...['control', 'events', 'orchestrator', 'allocator', 'scheduler', 'dispatcher', 'transfer'].map(
@@ -34,7 +34,6 @@ const forbidden: Readonly<Record<string, readonly string[]>> = {
   routes: ['cli'],
   raft: ['model'],
   'worker/executor': ['ca', 'wire'],
-  'worker/dataplane': ['env/db'],
 }
 
 const root = findRoot(dirname(fileURLToPath(import.meta.url)))
@@ -85,6 +84,27 @@ test('a folder imports only from lower layers', () => {
   })
   assert.deepEqual(wrong, [])
   assert.ok(files.length > 20, 'the sources were found')
+})
+
+test('no files or folders import each other in a cycle, not even for types', () => {
+  // An import is an edge between the two entries of the closest common folder.
+  const edges = new Map<string, Set<string>>()
+  for (const file of files) {
+    for (const target of imports(file)) {
+      const [from, to] = [relative(src, file).split('/'), relative(src, target).split('/')]
+      const depth = from.findIndex((name, at) => name !== to[at]) + 1
+      const entry = from.slice(0, depth).join('/')
+      edges.set(entry, (edges.get(entry) ?? new Set()).add(to.slice(0, depth).join('/')))
+    }
+  }
+  const checked = new Set<string>()
+  const visit = (entry: string, path: readonly string[]): void => {
+    assert.ok(!path.includes(entry), `cycle: ${[...path.slice(path.indexOf(entry)), entry].join(' → ')}`)
+    if (checked.has(entry)) return
+    for (const next of edges.get(entry) ?? []) visit(next, [...path, entry])
+    checked.add(entry)
+  }
+  for (const entry of edges.keys()) visit(entry, [])
 })
 
 test('a function, class or constant is exported only if another file uses it', () => {

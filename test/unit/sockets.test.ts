@@ -27,6 +27,8 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/openapi.ts': [[]],
   // A client, which reads no datagram.
   'src/worker/dataplane/peers/host-probe.ts': [[]],
+  // Only declares the method that `ClusterServer` calls.
+  'src/env/io.ts': [[]],
   // These close the port at once. They only check that it is free.
   'src/worker/engine/spawn/open.ts': [[]],
   'src/node/cluster-port/listen.ts': [[]],

@@ -10,10 +10,10 @@ const managerCode =
 /** Small pure functions that routes and calls share with the managers. */
 const shared = [
   /^src\/manager\/allocator\/address-use\./,
-  /^src\/manager\/control\/(lookup|volume-moves|stacks\/history)\./,
+  /^src\/manager\/control\/(lookup|volume-moves|stack-history)\./,
   /^src\/manager\/dispatcher\/(assignment-set|networks\/rows)\./,
   /^src\/manager\/events\/(event|event-log)\./,
-  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart\/policy|update\/dirty)\.)/,
+  /^src\/manager\/orchestrator\/(status\/|(equal|node|slot|spec|restart-policy|dirty)\.)/,
   /^src\/raft\/transport\/connection\./,
   /^src\/store\/(local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]

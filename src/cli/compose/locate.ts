@@ -2,7 +2,6 @@ import { posix } from 'node:path'
 import type { Environment } from './env-file.js'
 import { hasFile, loadEnvironment, type ReadFile } from './load.js'
 import { ComposeError } from './positions.js'
-import type { ProjectSource } from './project.js'
 
 const standardNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 const overrideNames = [
@@ -80,4 +79,19 @@ function standardFiles(start: string, readFile: ReadFile): readonly string[] {
       throw new ComposeError(`no ${standardNames.join(', ')} here or above; name a file with --compose-file`)
     }
   }
+}
+
+export interface ProjectSource {
+  /** Compose files, each over those before. Paths are absolute. */
+  readonly files: readonly string[]
+  /** Instead of the `.env` of the project's directory. */
+  readonly envFiles: readonly string[]
+  /** Where relative paths start; without it, at the folder of the first file. */
+  readonly directory?: string
+  /** Name of the project, above `COMPOSE_PROJECT_NAME` and what the files say. */
+  readonly name?: string
+  /** Empty: those of `COMPOSE_PROFILES`. */
+  readonly profiles: readonly string[]
+  readonly environment: Environment
+  readonly readFile: ReadFile
 }

@@ -3,28 +3,13 @@ import { completeModel } from './complete.js'
 import { parseDocuments } from './document.js'
 import { lookupIn, type Environment } from './env-file.js'
 import { interpolate } from './interpolate.js'
-import { loadFiles, type ReadFile } from './load.js'
-import { projectEnvironment } from './locate.js'
+import { loadFiles } from './load.js'
+import { projectEnvironment, type ProjectSource } from './locate.js'
 import type { ComposeModel, ServiceModel } from './model.js'
 import { located, type Positions } from './positions.js'
 import { checkReferences, withoutUnused } from './references.js'
 import { textOf } from './tree.js'
 import { readServiceFiles } from './service-files.js'
-
-export interface ProjectSource {
-  /** Compose files, each over those before. Paths are absolute. */
-  readonly files: readonly string[]
-  /** Instead of the `.env` of the project's directory. */
-  readonly envFiles: readonly string[]
-  /** Where relative paths start; without it, at the folder of the first file. */
-  readonly directory?: string
-  /** Name of the project, above `COMPOSE_PROJECT_NAME` and what the files say. */
-  readonly name?: string
-  /** Empty: those of `COMPOSE_PROFILES`. */
-  readonly profiles: readonly string[]
-  readonly environment: Environment
-  readonly readFile: ReadFile
-}
 
 export interface Project {
   readonly model: ComposeModel

@@ -1,4 +1,5 @@
 import { formatDuration, parseDuration } from '../../model/duration.js'
+import { parseBytes } from '../../model/units.js'
 import type { Value } from './tree.js'
 
 /** Variables and quotes make text of everything: these give a value the type that its key has. */
@@ -24,25 +25,15 @@ export function toText(value: Value): Value {
   return typeof value === 'number' || typeof value === 'boolean' ? String(value) : value
 }
 
-const unitBytes: Readonly<Record<string, number>> = {
-  '': 1,
-  b: 1,
-  k: 2 ** 10,
-  m: 2 ** 20,
-  g: 2 ** 30,
-  t: 2 ** 40,
-  p: 2 ** 50,
-}
-
 /**
  * `50M`, `1.5gb` and `1024` become bytes, as text: Compose writes them so.
  * @throws {Error} for what is no size.
  */
 export function toBytes(value: Value): Value {
   if (typeof value !== 'string') return toText(value)
-  const [, digits = '', unit = ''] = /^(-?\d+(?:\.\d+)?)\s*(b|[kmgtp]?)(?:i?b)?$/i.exec(value.trim()) ?? []
-  if (digits === '') throw new Error(`invalid size ${JSON.stringify(value)}: write it as 512m or 2g`)
-  return String(Math.trunc(Number(digits) * (unitBytes[unit.toLowerCase()] ?? 1)))
+  const bytes = parseBytes(value)
+  if (bytes === undefined) throw new Error(`invalid size ${JSON.stringify(value)}: write it as 512m or 2g`)
+  return String(bytes)
 }
 
 /**

@@ -1,7 +1,7 @@
 import { relative } from 'node:path'
 import type { Unused } from '../compose/stack/adapt/index.js'
 import { stackImageLabel } from '../../model/stack.js'
-import { changeText, type FieldChange } from '../history/text.js'
+import { changeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
 
 /** What `/skep/v1/stacks/{id}/plan` answers. */

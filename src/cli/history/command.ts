@@ -2,7 +2,7 @@ import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
 import { applyFlags, applyStack } from '../deploy/apply.js'
 import { parseCommand, wholeNumber } from '../flags.js'
 import { findStackHistory, stackAt, stackHistoryText } from './stack.js'
-import { historyText, type History } from './text.js'
+import { historyText, type History } from '../change-text.js'
 
 const usage = `Usage: skep history SERVICE|STACK [OPTIONS]
 

@@ -2,7 +2,7 @@ import type { Stack } from '../compose/stack/stack.js'
 import { DaemonError, type DaemonClient } from '../daemon-client.js'
 import { changeRows, type PlannedChange } from '../deploy/text.js'
 import { table } from '../table.js'
-import { timeText } from './text.js'
+import { timeText } from '../change-text.js'
 
 /** The answer of `/skep/v1/stacks/{id}/history`. */
 export interface StackHistory {

@@ -1,5 +1,5 @@
 import type { LeftData } from '../../store/stickiness.js'
-import { changeText, timeText, type FieldChange } from '../history/text.js'
+import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
 
 /** What `/skep/v1/status` answers. */

@@ -6,6 +6,7 @@ import {
   type IpAddress,
   type IpFamily,
   type IpSubnet,
+  withoutPrefix,
 } from '../../model/ip.js'
 import {
   predefinedNetworkLabel,
@@ -290,5 +291,5 @@ function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPoo
 
 /** The address in `10.0.1.2/24`, or in `10.0.1.2`. */
 function addressIn(text: string): IpAddress | undefined {
-  return parseIp(text.split('/')[0] ?? '')
+  return parseIp(withoutPrefix(text))
 }

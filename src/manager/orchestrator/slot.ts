@@ -2,7 +2,7 @@ import { groupBy } from '../../env/group-by.js'
 import { madeAtMs, type Node, type Service, type Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { canConnect, isDraining, isLostNode } from './node.js'
-import { shouldRestart } from './restart/policy.js'
+import { shouldRestart } from './restart-policy.js'
 import { isDead, isLive } from './spec.js'
 import type { Place } from './task.js'
 

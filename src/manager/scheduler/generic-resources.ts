@@ -1,5 +1,4 @@
 import type { GenericResource } from '../../model/spec/index.js'
-import type { NodeInfo, ResourceUse } from './node-info.js'
 
 /**
  * Generic resources of one kind that a node has left: a number, or names. A node that offers names of a
@@ -67,17 +66,4 @@ export function remainingPool(pool: GenericPool, claims: Iterable<readonly Gener
     }
   }
   return remaining
-}
-
-/** Total and reserved generic resources of a node, by kind. */
-export function genericUse({
-  node,
-  freeGenerics,
-}: Pick<NodeInfo, 'node' | 'freeGenerics'>): readonly (ResourceUse & { readonly kind: string })[] {
-  const offered = poolOf(node.description?.Resources?.GenericResources ?? [])
-  return [...offered.keys()].sort().map((kind) => {
-    const total = genericCount(offered, kind)
-    const free = genericCount(freeGenerics, kind)
-    return { kind, total, reserved: total - free, free }
-  })
 }

@@ -1,7 +1,7 @@
 import type { Node, Task } from '../../model/objects.js'
 import type { GenericResource } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
-import { poolOf, remainingPool, type GenericPool } from './generic-resources.js'
+import { poolOf, remainingPool, type GenericPool, genericCount } from './generic-resources.js'
 import { hostPortsOf, type HostModePort } from './requirements.js'
 
 /** The resources that one task uses on its node. */
@@ -199,4 +199,17 @@ export function addTo<K>(counts: Map<K, number>, key: K, amount: number): void {
   const count = (counts.get(key) ?? 0) + amount
   if (count === 0) counts.delete(key)
   else counts.set(key, count)
+}
+
+/** Total and reserved generic resources of a node, by kind. */
+export function genericUse({
+  node,
+  freeGenerics,
+}: Pick<NodeInfo, 'node' | 'freeGenerics'>): readonly (ResourceUse & { readonly kind: string })[] {
+  const offered = poolOf(node.description?.Resources?.GenericResources ?? [])
+  return [...offered.keys()].sort().map((kind) => {
+    const total = genericCount(offered, kind)
+    const free = genericCount(freeGenerics, kind)
+    return { kind, total, reserved: total - free, free }
+  })
 }

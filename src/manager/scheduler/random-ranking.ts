@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { hasRoom } from './filters/index.js'
 import type { Leaf } from './node-class.js'
 import type { NodeInfo } from './node-info.js'
-import type { Ranking, RankingView } from './ranking.js'
+import type { RankingView, Ranking } from './ranking-interface.js'
 
 /**
  * Any node that takes the task, all with the same chance; nodes with many failures of late only when no

@@ -1,8 +1,7 @@
 import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/schema.js'
 import { failingFilters } from './filters/index.js'
-import { genericUse } from './generic-resources.js'
-import type { NodeInfo, Reserved, ResourceUse } from './node-info.js'
+import { type NodeInfo, type Reserved, type ResourceUse, genericUse } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
 /** Why a node does not take a task, for people. */

@@ -1,3 +1,4 @@
+import { withoutPrefix } from '../../model/ip.js'
 import { namespacePath } from '../../worker/dataplane/attach/index.js'
 import type { ContainerInspect, ContainerSummary, NetworkSummary } from '../../worker/engine/responses.js'
 import { swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
@@ -81,7 +82,7 @@ export const ownerOf = ({ spec }: AssignedTask): string => spec.NetworkAttachmen
 export const networkNameOf = ({ networks }: AssignedTask): string => networks[0]?.network.spec.Name ?? ''
 
 export const addressesOf = ({ networks }: AssignedTask): string[] =>
-  networks.flatMap(({ addresses }) => addresses.map((cidr) => cidr.split('/')[0] ?? ''))
+  networks.flatMap(({ addresses }) => addresses.map(withoutPrefix))
 
 /** Whether the attachment reserves the addresses that the container uses. Managers assign none in node-local networks. */
 export function covers(attachment: AssignedTask, { network, endpoint }: NetworkMembership): boolean {

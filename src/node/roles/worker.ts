@@ -2,21 +2,15 @@ import type { IoEnv } from '../../env/io.js'
 import { errorText } from '../../model/errors.js'
 import type { TunnelMessage } from '../../wire/index.js'
 import { Agent, EngineProxy, type AgentOptions } from '../../worker/agent/index.js'
-import type { Finding } from '../../worker/doctor/index.js'
-import type { HostEngine } from '../../worker/engine/interface.js'
 import { NodeImages } from '../../worker/transfer/index.js'
 import { defaultClusterPort, parseHostPort } from '../addresses.js'
+import type { Host } from '../host.js'
 import type { Membership } from '../membership.js'
 import { serveTunnel, tunnelPath, tunnelTimeoutMs } from '../tunnels.js'
 
-export interface WorkerRoleOptions
-  extends
-    Pick<AgentOptions, 'hostname' | 'executor' | 'network' | 'openStorage' | 'onRemoved'>,
-    Partial<Pick<AgentOptions, 'dial'>> {
-  readonly engine: HostEngine
-  /** Checks this host for faults, when a manager asks. */
-  readonly examine: () => Promise<readonly Finding[]>
-}
+type WorkerRoleOptions = Pick<Host, 'hostname' | 'executor' | 'engine' | 'examine'> &
+  Pick<AgentOptions, 'network' | 'openStorage' | 'onRemoved'> &
+  Partial<Pick<AgentOptions, 'dial'>>
 
 /** Runs the node's tasks, and lets managers reach its engine. Managers have this role too. */
 export class WorkerRole {

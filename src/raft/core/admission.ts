@@ -1,5 +1,5 @@
-import { findMember, type Membership } from './membership.js'
-import { RefusedMessageError, type MemberId, type Message } from './types.js'
+import { findMember } from './membership.js'
+import { RefusedMessageError, type MemberId, type Message, type RaftMembership } from './types.js'
 import { isFromLeader } from './voting.js'
 
 /** What a member knows when a message comes. */
@@ -8,7 +8,7 @@ export interface MemberView {
   readonly term: number
   readonly leads: boolean
   readonly leaderId: MemberId | undefined
-  readonly membership: Membership
+  readonly membership: RaftMembership
   readonly lastIndex: number
 }
 

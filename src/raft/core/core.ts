@@ -10,7 +10,6 @@ import {
   mayLead,
   MembershipHistory,
   voterIds,
-  type Membership,
   type MembershipChange,
 } from './membership.js'
 import type { CoreOptions } from './options.js'
@@ -28,6 +27,7 @@ import {
   type RaftRole,
   type Ready,
   type SnapshotMetadata,
+  type RaftMembership,
 } from './types.js'
 
 const empty = new Uint8Array(0)
@@ -93,7 +93,7 @@ export class RaftCore {
   }
 
   /** Members as of the last committed change. */
-  get membership(): Membership {
+  get membership(): RaftMembership {
     return this.#members.current
   }
 

@@ -9,9 +9,6 @@ export {
   isMember,
   mayLead,
   voterIds,
-  type Member,
-  type MemberKind,
-  type Membership,
   type MembershipChange,
 } from './membership.js'
 export { raftRules, type Rules } from './rules.js'

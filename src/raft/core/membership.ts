@@ -1,26 +1,10 @@
-import { MembershipError, type MemberId, type SnapshotMetadata } from './types.js'
-
-/** A `voter` counts for votes and commits; a `learner` only receives the log, until it is promoted. */
-export type MemberKind = 'voter' | 'learner'
-
-export interface Member {
-  readonly id: MemberId
-  readonly kind: MemberKind
-  /**
-   * Gets the log without the state machine's payloads and can never lead. It votes for who knows what it has
-   * acknowledged, and so does not let a leader come to power that lacks something.
-   */
-  readonly witness?: true
-  /** Opaque to raft: where and what the member is. */
-  readonly context: string
-}
-
-export interface Membership {
-  /** Sorted by id. */
-  readonly members: readonly Member[]
-  /** Ids that were members once. They may not come back. Sorted. */
-  readonly removedIds: readonly MemberId[]
-}
+import {
+  MembershipError,
+  type MemberId,
+  type SnapshotMetadata,
+  type Member,
+  type RaftMembership,
+} from './types.js'
 
 export type MembershipChange =
   | { readonly type: 'add'; readonly member: Member }
@@ -29,7 +13,7 @@ export type MembershipChange =
   | { readonly type: 'update'; readonly id: MemberId; readonly context: string }
   | { readonly type: 'remove'; readonly id: MemberId }
 
-export const emptyMembership: Membership = { members: [], removedIds: [] }
+export const emptyMembership: RaftMembership = { members: [], removedIds: [] }
 
 /** Counts for quorums of votes and of commits. */
 export function votes(member: Member): boolean {
@@ -42,15 +26,15 @@ export function mayLead(member: Member): boolean {
 }
 
 /** There is one at most: a commit then always has a copy with payloads on all but one of the others. */
-export function findWitness(membership: Membership): Member | undefined {
+export function findWitness(membership: RaftMembership): Member | undefined {
   return membership.members.find((member) => member.witness === true)
 }
 
-export function findMember(membership: Membership, id: MemberId): Member | undefined {
+export function findMember(membership: RaftMembership, id: MemberId): Member | undefined {
   return membership.members.find((member) => member.id === id)
 }
 
-export function voterIds(membership: Membership): MemberId[] {
+export function voterIds(membership: RaftMembership): MemberId[] {
   return membership.members.filter(votes).map((member) => member.id)
 }
 
@@ -60,7 +44,7 @@ export function quorumOf(voterCount: number): number {
 }
 
 /** @throws {MembershipError} if the change makes no sense, so that it never reaches the log. */
-export function checkChange(membership: Membership, change: MembershipChange): void {
+export function checkChange(membership: RaftMembership, change: MembershipChange): void {
   const id = change.type === 'add' ? change.member.id : change.id
   const member = findMember(membership, id)
   if (change.type === 'add') {
@@ -83,7 +67,7 @@ export function checkChange(membership: Membership, change: MembershipChange): v
 }
 
 /** The members after `change`. A change that makes no sense changes nothing, the same on every member. */
-export function applyChange(membership: Membership, change: MembershipChange): Membership {
+export function applyChange(membership: RaftMembership, change: MembershipChange): RaftMembership {
   try {
     checkChange(membership, change)
   } catch (error) {
@@ -107,7 +91,7 @@ export function applyChange(membership: Membership, change: MembershipChange): M
   }
 }
 
-function replaceMember(membership: Membership, id: MemberId, changed: Partial<Member>): Membership {
+function replaceMember(membership: RaftMembership, id: MemberId, changed: Partial<Member>): RaftMembership {
   const members = membership.members.map((member) => (member.id === id ? { ...member, ...changed } : member))
   return { ...membership, members }
 }
@@ -149,18 +133,18 @@ export function isMember(value: unknown): value is Member {
 
 /** Members as of every index that the log can still name. A change counts from its commit on. */
 export class MembershipHistory {
-  #versions: { readonly index: number; readonly membership: Membership }[]
+  #versions: { readonly index: number; readonly membership: RaftMembership }[]
 
   constructor(start: SnapshotMetadata) {
     this.#versions = [{ index: start.index, membership: start.membership }]
   }
 
-  get current(): Membership {
+  get current(): RaftMembership {
     return this.#versions.at(-1)?.membership ?? emptyMembership
   }
 
   /** Members as of `index`, which must not be before the log's beginning. */
-  at(index: number): Membership {
+  at(index: number): RaftMembership {
     return this.#versions.findLast((version) => version.index <= index)?.membership ?? emptyMembership
   }
 

@@ -1,5 +1,3 @@
-import type { Member, Membership } from './membership.js'
-
 /** Names a raft member. Chosen afresh for every join and never used again after a removal. */
 export type MemberId = string
 
@@ -28,7 +26,7 @@ export interface SnapshotMetadata {
   readonly index: number
   readonly term: number
   /** Members as of `index`. */
-  readonly membership: Membership
+  readonly membership: RaftMembership
 }
 
 export type RaftRole = 'follower' | 'preCandidate' | 'candidate' | 'leader'
@@ -132,4 +130,24 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError'
 }
 
-export type { Member, Membership }
+export interface Member {
+  readonly id: MemberId
+  readonly kind: MemberKind
+  /**
+   * Gets the log without the state machine's payloads and can never lead. It votes for who knows what it has
+   * acknowledged, and so does not let a leader come to power that lacks something.
+   */
+  readonly witness?: true
+  /** Opaque to raft: where and what the member is. */
+  readonly context: string
+}
+
+export interface RaftMembership {
+  /** Sorted by id. */
+  readonly members: readonly Member[]
+  /** Ids that were members once. They may not come back. Sorted. */
+  readonly removedIds: readonly MemberId[]
+}
+
+/** A `voter` counts for votes and commits; a `learner` only receives the log, until it is promoted. */
+export type MemberKind = 'voter' | 'learner'

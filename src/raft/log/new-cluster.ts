@@ -1,11 +1,5 @@
-import {
-  applyChange,
-  decodeChange,
-  encodeChange,
-  type Membership,
-  type MembershipChange,
-} from '../core/membership.js'
-import type { Entry, MemberId } from '../core/types.js'
+import { applyChange, decodeChange, encodeChange, type MembershipChange } from '../core/membership.js'
+import type { Entry, MemberId, RaftMembership } from '../core/types.js'
 import type { LogState, LogStorage } from './log-storage.js'
 import { openLog } from './open-log.js'
 
@@ -41,14 +35,18 @@ export async function formNewCluster(
 }
 
 /** The members when all that is in the log has been applied. */
-function lastMembership({ snapshot, entries }: LogState): Membership {
+function lastMembership({ snapshot, entries }: LogState): RaftMembership {
   return entries
     .filter(({ kind }) => kind === 'membership')
     .reduce((membership, { data }) => applyChange(membership, decodeChange(data)), snapshot.membership)
 }
 
 /** The member itself comes first: the last voter cannot be removed. */
-function changesToLone({ members }: Membership, id: MemberId, context: string): readonly MembershipChange[] {
+function changesToLone(
+  { members }: RaftMembership,
+  id: MemberId,
+  context: string,
+): readonly MembershipChange[] {
   const self = members.find((member) => member.id === id)
   const own: MembershipChange[] = []
   if (self === undefined) own.push({ type: 'add', member: { id, kind: 'voter', context } })

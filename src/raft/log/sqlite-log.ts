@@ -13,7 +13,7 @@ import {
   type SqlOp,
   type SqlRow,
 } from '../../env/db/index.js'
-import type { Entry, EntryKind, HardState, Membership, SnapshotMetadata } from '../core/index.js'
+import type { Entry, EntryKind, HardState, RaftMembership, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 
 /** Statements for `openDatabase`. */
@@ -187,7 +187,7 @@ export class SqliteLog implements LogStorage {
     const index = numberColumn(row, 'snapshot_index')
     const term = numberColumn(row, 'term')
     const json = this.#sealer.open(blobColumn(row, 'membership'), snapshotContext(slot, index, term))
-    return { index, term, membership: JSON.parse(Buffer.from(json).toString()) as Membership }
+    return { index, term, membership: JSON.parse(Buffer.from(json).toString()) as RaftMembership }
   }
 
   #putSnapshot(slot: 'current' | 'staged', snapshot: SnapshotMetadata): SqlOp {

@@ -1,5 +1,5 @@
 import type { Env } from '../../env/env.js'
-import { findMember, type Member, type MemberId, type Membership, type Message } from '../core/index.js'
+import { findMember, type Member, type MemberId, type RaftMembership, type Message } from '../core/index.js'
 import type { MessageOf } from '../core/index.js'
 import type { Transport } from '../interfaces.js'
 import { memberRemovedText, PeerClose, type PeerConnection } from './connection.js'
@@ -40,7 +40,7 @@ export class PeerTransport implements Transport {
   /** Contexts that members sent themselves, on open connections or because the list lacks them. */
   readonly #learned = new Map<MemberId, string>()
   readonly #inboundHost: InboundHost
-  #membership: Membership = { members: [], removedIds: [] }
+  #membership: RaftMembership = { members: [], removedIds: [] }
   #receiver: Receiver | undefined
   /** Connections that carry snapshots, and to whom. */
   readonly #snapshots = new Map<PeerConnection, MemberId>()
@@ -101,7 +101,7 @@ export class PeerTransport implements Transport {
     }
   }
 
-  updateMembers(membership: Membership): void {
+  updateMembers(membership: RaftMembership): void {
     const before = this.#membership
     this.#membership = membership
     for (const { id, context } of membership.members) {

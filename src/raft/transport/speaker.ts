@@ -1,4 +1,4 @@
-import { findMember, type MemberId, type Membership } from '../core/index.js'
+import { findMember, type MemberId, type RaftMembership } from '../core/index.js'
 import { memberRemovedText, PeerClose } from './connection.js'
 import type { Hello } from './frames.js'
 
@@ -23,7 +23,7 @@ export function refusalOf(
   { from, to, context }: Pick<Hello, 'from' | 'to' | 'context'>,
   { nodeId, isWitness }: PeerNode,
   { id, nodeIdOf }: Listener,
-  membership: Membership,
+  membership: RaftMembership,
 ): { readonly code: number; readonly reason: string } | undefined {
   if (to !== id) return { code: PeerClose.Refused, reason: `this is ${id}` }
   if (membership.removedIds.includes(from)) return { code: PeerClose.Removed, reason: memberRemovedText }

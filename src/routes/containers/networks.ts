@@ -8,8 +8,8 @@ import {
   type ContainerRequest,
 } from '../../node/attachments/requests.js'
 import type { RouteContext } from '../context.js'
-import type { LocalNetwork } from '../networks/find.js'
-import { localNetworks } from '../networks/local.js'
+import type { LocalNetwork } from '../find-network.js'
+import { localNetworks } from '../local-networks.js'
 import type { ContainerRewriter, ShownEndpoint, InspectedContainer, ListedContainer } from './rewriter.js'
 
 type Labels = ListedContainer['Labels']

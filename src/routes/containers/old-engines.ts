@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify'
 import { createdShape, readResponse } from '../../worker/engine/responses.js'
-import { compareApiVersions } from '../../worker/engine/docker/api-version.js'
+import { compareVersions } from '../../model/api-version.js'
 import type { EngineResponse, HostEngine } from '../../worker/engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'
 
@@ -15,8 +15,7 @@ function endpointsOf({ NetworkingConfig: networking }: Partial<ContainerCreateBo
 
 /** Whether the engine would refuse a container for its networks, or forget its MAC address. Podman does neither. */
 export function isBeyond(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
-  if (engine.kind === 'podman' || compareApiVersions(engine.apiVersion, severalEndpointsSince) >= 0)
-    return false
+  if (engine.kind === 'podman' || compareVersions(engine.apiVersion, severalEndpointsSince) >= 0) return false
   const endpoints = endpointsOf(body)
   return endpoints.length > 1 || endpoints.some(([, { MacAddress = '' }]) => MacAddress !== '')
 }

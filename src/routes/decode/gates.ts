@@ -1,5 +1,5 @@
+import { isOlderThan } from '../../model/api-version.js'
 import type { NetworkSpec, ServiceSpec, SwarmInitRequest } from '../../model/spec/index.js'
-import { isOlderThan } from '../http/versions.js'
 
 /** Members that clients of older API versions did not know: what they send there means nothing. */
 interface Gate {

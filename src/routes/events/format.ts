@@ -1,4 +1,4 @@
-import { isOlderThan } from '../http/versions.js'
+import { isOlderThan } from '../../model/api-version.js'
 
 /** From this version on, lines have a media type of their own and no members of old. */
 const currentFormSince = '1.52'

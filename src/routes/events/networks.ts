@@ -1,7 +1,7 @@
 import type { HostEngine } from '../../worker/engine/interface.js'
 import type { Env } from '../../env/env.js'
 import type { NetworkInspect } from '../convert/network.js'
-import { localNetworks } from '../networks/local.js'
+import { localNetworks } from '../local-networks.js'
 
 /** The start of a network's event. Engines write the fields in this order. */
 const networkEvent = /^\{"Type":"network","Action":"\w+","Actor":\{"ID":"(\w+)"/

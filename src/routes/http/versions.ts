@@ -1,4 +1,4 @@
-import { memoize } from '../../env/memoize.js'
+import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError } from '../../model/errors.js'
 
 /** The newest API version that Skep speaks; what a request without a version gets. */
@@ -8,23 +8,6 @@ export const minApiVersion = '1.24'
 
 /** Errors of older versions are plain text. */
 const firstVersionWithJsonErrors = '1.24'
-
-const numbersOf = memoize((version) => version.split('.').map(Number))
-
-/** Compares dotted versions number by number: 1.9 < 1.10 < 1.41 < 1.41.5. Negative when `a` is older. */
-export function compareVersions(a: string, b: string): number {
-  const left = numbersOf(a)
-  const right = numbersOf(b)
-  for (let at = 0; at < Math.max(left.length, right.length); at++) {
-    const difference = (left[at] ?? 0) - (right[at] ?? 0)
-    if (difference !== 0) return difference
-  }
-  return 0
-}
-
-export function isOlderThan(version: string, other: string): boolean {
-  return version !== other && compareVersions(version, other) < 0
-}
 
 export function hasPlainTextErrors(version: string): boolean {
   return isOlderThan(version, firstVersionWithJsonErrors)

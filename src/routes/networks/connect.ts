@@ -7,8 +7,8 @@ import { sendNothing } from '../http/response.js'
 import { parseForEngine, readBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
 import { networkOperations } from '../schema/networks.js'
-import { findNetworkToInspect } from './find.js'
-import { localNetworks } from './local.js'
+import { findNetworkToInspect } from '../find-network.js'
+import { localNetworks } from '../local-networks.js'
 
 /** `docker network connect` and `disconnect`. The engine handles its own networks, and refuses malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {

@@ -1,5 +1,6 @@
 import { addressUseOf } from '../../manager/allocator/address-use.js'
 import { dataPathAddress } from '../../manager/dispatcher/networks/rows.js'
+import { withoutPrefix } from '../../model/ip.js'
 import { taskName, type Network, type Node, type Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
@@ -110,8 +111,6 @@ function addressesOf({ networks }: Task, { id }: Network): readonly [string, str
   const isIPv6 = (address: string) => address.includes(':')
   return [addresses.find((address) => !isIPv6(address)) ?? '', addresses.find(isIPv6) ?? '']
 }
-
-const withoutPrefix = (address: string): string => address.split('/')[0] ?? ''
 
 /** Containers of overlay networks get theirs from their IPv4 address. */
 function macOf(address: string): string {

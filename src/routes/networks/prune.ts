@@ -10,7 +10,7 @@ import type { RouteContext } from '../context.js'
 import { EngineError } from '../http/engine.js'
 import { Filters, matchesLabels } from '../http/filters.js'
 import type { Query } from '../http/query.js'
-import { visibleNetworks } from './find.js'
+import { visibleNetworks } from '../find-network.js'
 
 const filterKeys = ['label', 'label!', 'until']
 

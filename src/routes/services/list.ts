@@ -1,4 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { isOlderThan } from '../../model/api-version.js'
 import type { Node, Service, Task } from '../../model/objects.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
@@ -11,7 +12,6 @@ import { sendList } from '../http/response.js'
 import { Filters } from '../http/filters.js'
 import { WholeLists } from '../http/whole-list.js'
 import { strictBoolean } from '../http/query.js'
-import { isOlderThan } from '../http/versions.js'
 
 const filterKeys = ['id', 'label', 'mode', 'name', 'runtime']
 const statusSince = '1.41'

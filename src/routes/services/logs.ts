@@ -1,5 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
+import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError, errorText } from '../../model/errors.js'
 import type { LogOptions, LogSelector, TaskLogMessage, TaskPlace } from '../../model/logs.js'
 import type { Service, Task } from '../../model/objects.js'
@@ -8,7 +9,6 @@ import type { RouteContext, WithId } from '../context.js'
 import { lenientBoolean, type Query } from '../http/query.js'
 import { ResponseStream } from '../http/stream.js'
 import { timestampNs } from '../http/timestamps.js'
-import { isOlderThan } from '../http/versions.js'
 import { LogEncoder } from './log-encoder.js'
 
 /** Whose logs are wanted. */

@@ -7,7 +7,7 @@ import { encodeConfig, encodeSecret } from '../convert/secret.js'
 import { encodeService } from '../convert/service.js'
 import { encodeTask } from '../convert/task.js'
 import { toVolume } from '../convert/volume.js'
-import { isVisibleNetwork } from '../networks/find.js'
+import { isVisibleNetwork } from '../find-network.js'
 
 /** The JSON that lists have for an object. Undefined where they do not have it. */
 export function encodeObject(manager: ManagerBackend, table: WatchedTable, id: string): string | undefined {

@@ -1,4 +1,5 @@
 import { withAnySignal } from '../../env/any-signal.js'
+import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import type { DataPathDescription, NetworkTable, NetworkTables } from '../../model/data-path.js'
 import { errorText } from '../../model/errors.js'
@@ -29,8 +30,7 @@ export const simulatedNetwork: NetworkConsumer = {
 const restPerWrite = 10
 /** Enough for an election and a new session. */
 const awaitManagersMs = 5000
-const retryDelayMs = 1000
-const maxRetryDelayMs = 30_000
+const applyBackoff = { firstMs: 1000, maxMs: 30_000 }
 
 export interface NetworkTablesOptions {
   readonly nodeId: string
@@ -115,23 +115,23 @@ export class NetworkTablesKeeper {
 
   async #applyAll(): Promise<void> {
     const { signal } = this.#closing
-    let delayMs = retryDelayMs
+    let failures = 0
     this.#isApplying = true
     while (this.#isNew && !signal.aborted) {
       this.#isNew = false
       const revision = this.#revision
       try {
         await this.#options.consumer.setTables(this.#tables)
-        delayMs = retryDelayMs
+        failures = 0
         if (revision !== undefined) this.#options.onApplied(revision)
       } catch (error) {
+        const delayMs = backoffMs(applyBackoff, ++failures)
         this.#env.log.error(
           { err: errorText(error), delayMs },
           'could not apply the network tables; retrying',
         )
         this.#isNew = true
         await this.#pause(delayMs)
-        delayMs = Math.min(2 * delayMs, maxRetryDelayMs)
       }
     }
     this.#isApplying = false
@@ -152,7 +152,7 @@ export class NetworkTablesKeeper {
     while (this.#saved !== this.#tables && !signal.aborted) {
       const startMs = this.#env.monotonicMs()
       const isSaved = await this.#save()
-      const restMs = isSaved ? restPerWrite * (this.#env.monotonicMs() - startMs) : maxRetryDelayMs
+      const restMs = isSaved ? restPerWrite * (this.#env.monotonicMs() - startMs) : applyBackoff.maxMs
       await sleep(this.#env, restMs, signal).catch(() => undefined)
     }
     this.#saving = undefined

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import { backoffMs } from '../../env/backoff.js'
 import type { Env } from '../../env/env.js'
 import { sleep } from '../../env/env.js'
 import { TaskError, type AssignedTask, type Controller } from '../executor/interface.js'
@@ -23,8 +24,7 @@ export interface TaskManagerHost {
 }
 
 /** A step that failed for a passing reason is tried again after so long, doubled each time up to the limit. */
-const retryDelayMs = 1000
-const maxRetryDelayMs = 30_000
+const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 
 /**
  * Steps one task through its life, one step at a time, until it is closed. It never ends by itself: what
@@ -292,7 +292,7 @@ export class TaskManager {
   }
 
   async #backOff(): Promise<void> {
-    const delayMs = Math.min(retryDelayMs * 2 ** this.#retries++, maxRetryDelayMs)
+    const delayMs = backoffMs(stepBackoff, ++this.#retries)
     const jitterMs = this.#env.randomInt(Math.ceil(delayMs / 4))
     await sleep(this.#env, delayMs + jitterMs, this.#abort.signal).catch(() => undefined)
   }

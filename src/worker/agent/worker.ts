@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
+import { backoffMs } from '../../env/backoff.js'
 import { sleep, type Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import { abortable } from '../../env/abortable.js'
@@ -14,8 +15,7 @@ import type { TaskStorage } from './task-database.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
 
 /** A container that cannot be removed is tried again after so long, doubled up to the limit. */
-const removeRetryMs = 1000
-const maxRemoveRetryMs = 60_000
+const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 
 export interface WorkerListener {
   /** A status that the managers do not know yet. `isOnTheWay`: if all goes well, the next one follows soon. */
@@ -227,7 +227,7 @@ export class Worker implements TaskManagerHost {
 
   async #removeUntilDone(taskId: string, manager: TaskManager): Promise<void> {
     const { signal } = this.#closing
-    for (let delayMs = removeRetryMs; !signal.aborted; delayMs = Math.min(delayMs * 2, maxRemoveRetryMs)) {
+    for (let failures = 1; !signal.aborted; failures++) {
       try {
         await manager.remove(signal)
         await this.#db.remove(taskId)
@@ -238,7 +238,7 @@ export class Worker implements TaskManagerHost {
           { task: taskId, err: errorText(error) },
           'a container could not be removed yet; retrying later',
         )
-        await sleep(this.#env, delayMs, signal).catch(() => undefined)
+        await sleep(this.#env, backoffMs(removeBackoff, failures), signal).catch(() => undefined)
       }
     }
   }

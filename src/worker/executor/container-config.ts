@@ -5,7 +5,7 @@ import { parseImageReference } from '../../model/image-reference.js'
 import { predefinedNetworkLabel, taskName } from '../../model/objects.js'
 import type { ContainerSpec, GenericResource, Mount, PortConfig, Privileges } from '../../model/spec/index.js'
 import { expandContainerSpec, taskTemplateContext, type TemplateContext } from '../../model/template.js'
-import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
+import { TaskError, type AssignedTask, type Dependencies, type NetworkPlan } from './interface.js'
 import { asTaskError, imageRequiredText } from './task-errors.js'
 
 /**
@@ -21,10 +21,6 @@ export interface FileMount {
   readonly source: string
   readonly target: string
 }
-
-/** Network settings for the creation of a container. */
-export type NetworkPlan = Pick<ContainerCreateBody, 'NetworkingConfig'> &
-  Pick<HostConfig, 'NetworkMode' | 'Dns' | 'ExtraHosts' | 'PortBindings'>
 
 /** @throws {TaskError} where the task has no container spec, as with plugins. */
 export function containerSpecOf(task: Pick<AssignedTask, 'spec'>): ContainerSpec {

@@ -1,8 +1,8 @@
 import type { AssignedTask } from '../../model/assigned-task.js'
 import type { LogMessage, LogOptions } from '../../model/logs.js'
-import type { NetworkPlan } from './container-config.js'
 import type { ContainerStatus, Service } from '../../model/objects.js'
 import type { NodeDescription, PortConfig } from '../../model/spec/index.js'
+import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 
 /** A container that does not listen within this time gets connections anyway. */
 export const listenTimeoutMs = 10_000
@@ -141,4 +141,8 @@ export class TaskError extends Error {
   }
 }
 
-export type { AssignedTask, LogMessage, LogOptions, NetworkPlan }
+export type { AssignedTask, LogMessage, LogOptions }
+
+/** Network settings for the creation of a container. */
+export type NetworkPlan = Pick<ContainerCreateBody, 'NetworkingConfig'> &
+  Pick<HostConfig, 'NetworkMode' | 'Dns' | 'ExtraHosts' | 'PortBindings'>

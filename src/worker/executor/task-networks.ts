@@ -1,3 +1,4 @@
+import { withoutPrefix } from '../../model/ip.js'
 import { hostPrefix, isIpv6 } from '../dataplane/addresses.js'
 import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../engine/swarm-networks.js'
 import type { NetworkSummary } from '../engine/responses.js'
@@ -124,9 +125,7 @@ export function endpointSettings(
   place: AssignedNetwork,
   driver: OverlayDriver,
 ): EndpointSettings {
-  const addresses = place.addresses
-    .map((cidr) => cidr.split('/')[0] ?? '')
-    .filter((address) => address !== '')
+  const addresses = place.addresses.map(withoutPrefix).filter((address) => address !== '')
   const IPv4Address = addresses.find((address) => !isIpv6(address))
   const IPv6Address = addresses.find(isIpv6)
   const IPAMConfig = {

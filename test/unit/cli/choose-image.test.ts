@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chooseImage, imageOf, type ImageFacts } from '../../../src/cli/deploy/choose-image.js'
-import { changeText } from '../../../src/cli/history/text.js'
+import { changeText } from '../../../src/cli/change-text.js'
 import type { ServiceSpec } from '../../../src/model/spec/index.js'
 
 const [a, b] = [`sha256:${'a'.repeat(64)}`, `sha256:${'b'.repeat(64)}`]

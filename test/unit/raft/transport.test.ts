@@ -4,7 +4,7 @@ import { encodeChange, RefusedMessageError } from '../../../src/raft/core/index.
 import {
   type Entry,
   type Member,
-  type Membership,
+  type RaftMembership,
   type Message,
   type MessageOf,
 } from '../../../src/raft/index.js'
@@ -172,7 +172,7 @@ class Net {
   }
 }
 
-function members(...ids: string[]): Membership {
+function members(...ids: string[]): RaftMembership {
   return {
     members: ids.map((id) => ({ id, kind: 'voter', context: `node-${id}` })),
     removedIds: [],

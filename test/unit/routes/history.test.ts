@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { historyText, type History } from '../../../src/cli/history/text.js'
+import { historyText, type History } from '../../../src/cli/change-text.js'
 import { specChanges } from '../../../src/routes/services/spec-changes.js'
 import { testApp, type TestApp } from './fake-backend.js'
 

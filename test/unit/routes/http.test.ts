@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { compareVersions } from '../../../src/model/api-version.js'
 import { SwarmError, type ErrorCode } from '../../../src/model/errors.js'
 import { Filters } from '../../../src/routes/http/filters.js'
 import { httpStatus } from '../../../src/routes/http/errors.js'
@@ -11,7 +12,7 @@ import {
   rotateFlag,
   strictBoolean,
 } from '../../../src/routes/http/query.js'
-import { compareVersions, splitVersion } from '../../../src/routes/http/versions.js'
+import { splitVersion } from '../../../src/routes/http/versions.js'
 
 describe('versions', () => {
   test('compare number by number', () => {

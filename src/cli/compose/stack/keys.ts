@@ -1,6 +1,6 @@
 import type { ComposeModel } from '../model.js'
 import { isList, isMapping, PathRules, textsOf, type Path, type Value } from '../tree.js'
-import type { KeyReport } from './adapt/report.js'
+import type { KeyReport } from './report.js'
 
 /**
  * The effect that a key of the Compose schema has in a swarm.

@@ -3,7 +3,7 @@ import { removeRevisions } from '../../../store/revisions.js'
 import type { Tx } from '../../../store/store.js'
 import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'
-import { forgetRemovedStack } from '../stacks/history.js'
+import { forgetRemovedStack } from '../stack-history.js'
 
 /**
  * Removes a service at once. Its tasks are stopped by the orchestrator, which sees it go.

@@ -5,6 +5,7 @@ import type {
   DataPathService,
 } from '../../../model/data-path.js'
 import { dataPathNetwork } from '../../../model/data-path-network.js'
+import { withoutPrefix } from '../../../model/ip.js'
 import { joinedNetworks } from '../../../model/joined-networks.js'
 import { networkLabelsOf } from '../../../model/network-labels.js'
 import { isOutOfService } from '../../../model/node-absence.js'
@@ -82,7 +83,7 @@ export function endpointRow(
     id,
     nodeId,
     ...(serviceId !== undefined && { serviceId }),
-    addresses: addresses.map(plain),
+    addresses: addresses.map(withoutPrefix),
     // A container that attached itself to a network brings its names along.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
@@ -139,7 +140,7 @@ export function serviceRow(
     id,
     names: [...new Set([spec.Name ?? '', ...aliases])].filter((name) => name !== ''),
     virtualIps: endpoint.virtualIPs.flatMap((virtualIp) =>
-      virtualIp.networkId === networkId && virtualIp.addr !== '' ? [plain(virtualIp.addr)] : [],
+      virtualIp.networkId === networkId && virtualIp.addr !== '' ? [withoutPrefix(virtualIp.addr)] : [],
     ),
     ports,
     options,
@@ -148,9 +149,4 @@ export function serviceRow(
 
 function isPublishedEverywhere({ PublishMode }: PortConfig): boolean {
   return PublishMode !== 'host'
-}
-
-/** Without its prefix. */
-function plain(cidr: string): string {
-  return cidr.split('/')[0] ?? cidr
 }

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../env/backoff.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { SwarmError, errorText } from '../../../model/errors.js'
 import {
@@ -23,8 +24,7 @@ export interface SessionRelayHost {
 }
 
 /** Tries to reach a leader are so far apart at most. */
-const maxRetryMs = 250
-const firstRetryMs = 20
+const dialBackoff = { firstMs: 20, maxMs: 250 }
 /** A node whose session alone was turned away comes back to the leader within this. */
 const reopenMs = 1000
 /** Without a leader for so long, nodes had better look for another manager. */
@@ -146,7 +146,7 @@ export class SessionRelay {
   /** Keeps a link to whoever leads. */
   async #run(): Promise<void> {
     const { signal } = this.#stopping
-    let delayMs = firstRetryMs
+    let failures = 0
     while (!signal.aborted && this.#isNeeded()) {
       if (this.#host.leads()) {
         this.#handOver()
@@ -158,7 +158,7 @@ export class SessionRelay {
         if (this.#host.leads()) connection.close(CloseCode.GoingAway, 'this manager leads')
         else {
           const link = this.#open(connection)
-          delayMs = firstRetryMs
+          failures = 0
           await link.closed
         }
         this.#leaderlessMs = this.#env.monotonicMs()
@@ -169,8 +169,8 @@ export class SessionRelay {
             this.#dismiss(agent, CloseCode.NotLeader, 'the swarm has no leader')
         }
       }
+      const delayMs = backoffMs(dialBackoff, ++failures)
       await sleep(this.#env, delayMs / 2 + this.#env.randomInt(delayMs / 2), signal).catch(() => undefined)
-      delayMs = Math.min(2 * delayMs, maxRetryMs)
     }
   }
 

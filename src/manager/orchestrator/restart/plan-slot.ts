@@ -5,9 +5,9 @@ import { isInvalidNode } from '../node.js'
 import { endedByItself, fillingTasks, isLeaving, isReconnecting, isStopping, newestTask } from '../slot.js'
 import { isDead, isLive, isPaused, isServing, isUpdating } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
-import { isTaskDirty } from '../update/dirty.js'
-import { isInTheWay, type FitsInsteadOf } from '../update/in-the-way.js'
-import { movedRestart, nextRestart, shouldRestart } from './policy.js'
+import { isTaskDirty } from '../dirty.js'
+import { isInTheWay, type FitsInsteadOf } from '../in-the-way.js'
+import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 
 export interface SlotView {
   readonly service: Service

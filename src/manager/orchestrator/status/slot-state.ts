@@ -1,10 +1,10 @@
 import { isOutOfService } from '../../../model/node-absence.js'
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { TaskState, taskStateName } from '../../../model/task-state.js'
-import { isUnstable } from '../restart/policy.js'
+import { isUnstable } from '../restart-policy.js'
 import { endedByItself, fillingTasks, newestTask } from '../slot.js'
 import { isLive, modeOf } from '../spec.js'
-import { isTaskDirty } from '../update/dirty.js'
+import { isTaskDirty } from '../dirty.js'
 
 /** How one replica stands. */
 export interface SlotState {

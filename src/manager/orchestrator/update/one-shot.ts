@@ -1,7 +1,7 @@
 import { madeAtMs, type Service, type Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/schema.js'
-import { shouldRestart, stableMs } from '../restart/policy.js'
+import { shouldRestart, stableMs } from '../restart-policy.js'
 import { newestTask } from '../slot.js'
 
 /**

@@ -3,7 +3,7 @@ import type { ServiceSpec } from '../../../model/spec/index.js'
 import { isReconnecting, placeKey } from '../slot.js'
 import { isLive, isPaused, isRollingBack, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { Place } from '../task.js'
-import { isInTheWay, isRefused, type FitsInsteadOf } from './in-the-way.js'
+import { isInTheWay, isRefused, type FitsInsteadOf } from '../in-the-way.js'
 import {
   isRunning,
   leavingTasks,

@@ -1,10 +1,10 @@
 import type { Node, Service, Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
-import { movedRestart } from '../restart/policy.js'
+import { movedRestart } from '../restart-policy.js'
 import { fillingTasks, isDrained, isLeaving, isReconnecting, isStopping } from '../slot.js'
 import { isDead, isLive, isPaused, isServing, isUpdating, statusTimeMs, updateRules } from '../spec.js'
 import type { NewTaskOptions, Place } from '../task.js'
-import { isTaskDirty } from './dirty.js'
+import { isTaskDirty } from '../dirty.js'
 
 /** A slot as a rollout sees it. */
 export interface RolloutSlot {

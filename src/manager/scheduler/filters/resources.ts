@@ -1,5 +1,6 @@
-import { genericCount, genericUse } from '../generic-resources.js'
+import { genericCount } from '../generic-resources.js'
 import { byteText, cpuText } from '../../../model/units.js'
+import { genericUse } from '../node-info.js'
 import type { Filter } from './filter.js'
 
 export const resources: Filter = {

@@ -9,7 +9,7 @@ import { fitsWithout, stoppingOn } from '../fits-instead.js'
 import type { NodeSet } from '../node-set.js'
 import type { Requirements } from '../requirements.js'
 import { taskNameIn, verdictOf } from '../verdict.js'
-import { homesOf, locationText, missingOn, requiredCopies, volumeGroupOf, type Home } from './homes.js'
+import { homesOf, locationText, missingOn, requiredCopies, volumeGroupOf, type Home } from '../data-homes.js'
 
 /** The placement that follows from a task's data. */
 export type Choice =

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../env/backoff.js'
 import { errorText } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
 import type { Node } from '../../../model/objects.js'
@@ -12,8 +13,7 @@ import { Sweeper } from './sweeper.js'
 
 /** All copies cross the leader. Spare copies leave room for those that somebody waits for. */
 const maxCopies = { task: 4, update: 4, spare: 2 } as const
-const firstRetryMs = 2000
-const maxRetryMs = 60_000
+const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /** Holders need a few seconds to reconnect after an election. Then waiting tasks are rejected. */
 const failuresUntilRejection = 3
 /** A task that still prepares after so long makes the leader ask its node again. */
@@ -91,7 +91,7 @@ class ImageLoop implements Loop {
     const nowMs = env.monotonicMs()
     // Old failures must outlive their pause, or the count would start again.
     for (const [key, { nextAtMs }] of this.#outcomes)
-      if (nowMs > nextAtMs + 10 * maxRetryMs) this.#outcomes.delete(key)
+      if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
     const failuresOf = (digest: string, nodeId: string) =>
       this.#outcomes.get(keyOf(digest, nodeId))?.failures ?? 0
     for (const { digest, nodeId, reason } of desiredCopies(store.view, use, failuresOf)) {
@@ -115,7 +115,7 @@ class ImageLoop implements Loop {
     } catch (error) {
       if (copy.isAborted) return
       const failures = (this.#outcomes.get(key)?.failures ?? 0) + 1
-      const delayMs = Math.min(firstRetryMs * 2 ** (failures - 1), maxRetryMs)
+      const delayMs = backoffMs(copyBackoff, failures)
       this.#outcomes.set(key, { failures, nextAtMs: env.monotonicMs() + delayMs })
       const reason = errorText(error)
       env.log.warn({ image: digest, node: node.id, err: reason }, 'cannot copy an image; retrying later')

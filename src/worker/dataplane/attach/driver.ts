@@ -1,6 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import { SwarmError } from '../../../model/errors.js'
+import { withoutPrefix } from '../../../model/ip.js'
 import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import { namespaceOf, type DataPath } from '../interface.js'
 import { gatewayNetworkId, type PortMapping, type LocalEndpoint } from '../local-endpoint.js'
@@ -120,7 +121,7 @@ export class NetworkDriver {
     const Options = { ...(purpose.kind === 'overlay' && purpose.endpoint), ...given }
     const { Address = '', AddressIPv6 = '', MacAddress = '' } = Interface ?? {}
     const [own, own6] = Address === '' ? (textOption(Options, addressOption)?.split(',') ?? []) : []
-    const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => cidr.split('/')[0] || [])
+    const addresses = [own ?? Address, own6 ?? AddressIPv6].flatMap((cidr) => withoutPrefix(cidr) || [])
     const mac = MacAddress || (textOption(Options, macOption) ?? macOf(addresses[0] ?? ''))
     if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac))
       throw new SwarmError('InvalidArgument', `invalid MAC address ${mac}`)

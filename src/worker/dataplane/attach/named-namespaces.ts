@@ -2,6 +2,7 @@ import { readdir } from 'node:fs/promises'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
 import type { DataPathNetwork } from '../../../model/data-path.js'
+import { withoutPrefix } from '../../../model/ip.js'
 import { isIpv6, gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import { ProgramError, type Programs } from '../apply/programs.js'
 import { namespaceOf, type DataPath } from '../interface.js'
@@ -166,7 +167,7 @@ const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
 
 function endpointOf(taskId: string, networkId: string, cidrs: readonly string[]): LocalEndpoint {
   const id = `${taskId}.${networkId}`
-  const addresses = cidrs.map((cidr) => cidr.split('/')[0] ?? '')
+  const addresses = cidrs.map(withoutPrefix)
   return {
     id,
     networkId,

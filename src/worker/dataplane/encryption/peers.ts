@@ -2,7 +2,6 @@ import { isIPv6 } from 'node:net'
 import type { DataPathNode, NetworkTables } from '../../../model/data-path.js'
 import { tunnelAddress } from '../addresses.js'
 import { deviceOf, portOf, slots, type KeySlot } from './slots.js'
-import type { DeviceState, PeerState } from './wireguard.js'
 
 /** Another node at one of this node's WireGuard devices. */
 export interface TunnelPeer {
@@ -57,4 +56,20 @@ export function strayNodes(
   const answers = ({ publicKeys }: DataPathNode, slot: KeySlot) =>
     isConnected(devices.get(deviceOf(slot))?.peers.get(publicKeys?.[slot] ?? ''), nowMs)
   return nodes.filter((node) => slots.every((slot) => answers(node, slot) === (slot !== preferred)))
+}
+
+export interface PeerState {
+  readonly endpoint: string
+  readonly allowedIps: string
+  /** Unix milliseconds of the latest handshake; 0: none yet. */
+  readonly handshakeMs: number
+}
+
+/** What `wg` tells of a device. */
+export interface DeviceState {
+  /** `(none)` if it has none yet. */
+  readonly privateKey: string
+  readonly port: number
+  /** By public key. */
+  readonly peers: ReadonlyMap<string, PeerState>
 }

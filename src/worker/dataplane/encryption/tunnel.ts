@@ -5,10 +5,10 @@ import type { Programs } from '../apply/programs.js'
 import { refusedOf } from '../apply/refusals.js'
 import type { DesiredNamespace } from '../plan/desired.js'
 import { keyPairOf, newKeyPair, type KeyPair } from './keys.js'
-import { isConnected, peerNodes, peersOf, strayNodes } from './peers.js'
+import { isConnected, peerNodes, peersOf, strayNodes, type DeviceState } from './peers.js'
 import { deviceOf, isRenewalTime, periodOf, portOf, preferredSlot, slots, type KeySlot } from './slots.js'
 import { withTunnel, type TunnelRouting } from './tunnel-plan.js'
-import { parseDump, peerChanges, peerConfig, type DeviceState } from './wireguard.js'
+import { parseDump, peerChanges, peerConfig } from './wireguard.js'
 
 export interface TunnelOptions {
   readonly env: Env

@@ -1,20 +1,4 @@
-import type { TunnelPeer } from './peers.js'
-
-/** What `wg` tells of a device. */
-export interface DeviceState {
-  /** `(none)` if it has none yet. */
-  readonly privateKey: string
-  readonly port: number
-  /** By public key. */
-  readonly peers: ReadonlyMap<string, PeerState>
-}
-
-export interface PeerState {
-  readonly endpoint: string
-  readonly allowedIps: string
-  /** Unix milliseconds of the latest handshake; 0: none yet. */
-  readonly handshakeMs: number
-}
+import type { TunnelPeer, PeerState, DeviceState } from './peers.js'
 
 /** Reads `wg show all dump`. Devices of others are in it too. */
 export function parseDump(dump: string): ReadonlyMap<string, DeviceState> {

@@ -6,7 +6,7 @@ import type { Env } from '../../../env/env.js'
 import { errorText, SwarmError, hasCode } from '../../../model/errors.js'
 import { infoShape, readResponse } from '../responses.js'
 import type { EngineRequest, EngineResponse, HostEngine, LatestResponse } from '../interface.js'
-import { clampApiVersion } from './api-version.js'
+import { clampApiVersion } from '../../../model/api-version.js'
 import { EngineConnection, readAll, type EngineStream } from './connection.js'
 import {
   askVersions,

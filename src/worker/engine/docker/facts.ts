@@ -1,7 +1,7 @@
 import Type, { type Static } from 'typebox'
 import { SwarmError } from '../../../model/errors.js'
 import { readResponse, versionShape, type EngineInfo, type EngineVersion } from '../responses.js'
-import { compareApiVersions } from './api-version.js'
+import { compareVersions } from '../../../model/api-version.js'
 import { readAll, type EngineConnection, type EngineStream } from './connection.js'
 
 /** The newest API that Skep's own calls were written for; newer engines are asked in this one. */
@@ -87,14 +87,14 @@ function factsOf(
   const isPodman = (answer.Components ?? []).some(({ Name = '' }) => /podman/i.test(Name))
   const minApiVersion = answer.MinAPIVersion || '1.12'
   const description = `${isPodman ? 'Podman' : 'Docker'} ${answer.Version ?? ''} at unix://${socketPath}`
-  if (compareApiVersions(apiVersion, oldestUsableApi) < 0) {
+  if (compareVersions(apiVersion, oldestUsableApi) < 0) {
     throw new SwarmError(
       'FailedPrecondition',
       `${description} is too old: it supports Docker's API up to version ${apiVersion}, and Skep needs ` +
         `${oldestUsableApi} or newer (Docker 1.13): upgrade that engine, or start skepd with another --engine`,
     )
   }
-  if (compareApiVersions(minApiVersion, newestKnownApi) > 0) {
+  if (compareVersions(minApiVersion, newestKnownApi) > 0) {
     throw new SwarmError(
       'FailedPrecondition',
       `${description} is too new: it supports Docker's API from version ${minApiVersion}, and this ` +
@@ -107,7 +107,7 @@ function factsOf(
     description,
     apiVersion,
     minApiVersion,
-    ownApi: compareApiVersions(apiVersion, newestKnownApi) > 0 ? newestKnownApi : apiVersion,
+    ownApi: compareVersions(apiVersion, newestKnownApi) > 0 ? newestKnownApi : apiVersion,
     ...(headerVersion !== undefined && { headerVersion }),
     builderVersion: textOf(headers['builder-version']) || '1',
   }

@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../env/backoff.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { EngineCommand } from './command.js'
@@ -26,8 +27,7 @@ export interface EngineHost {
 
 const pollMs = 50
 const watchMs = 250
-const firstDelayMs = 500
-const longestDelayMs = 30_000
+const restartBackoff = { firstMs: 500, maxMs: 30_000 }
 /** An engine that ran this long did not die of its start. */
 const steadyMs = 60_000
 
@@ -121,8 +121,7 @@ export class EngineSupervisor {
         const sinceMs = this.#env.monotonicMs()
         while (this.#isUp()) await sleep(this.#env, watchMs, signal)
         if (this.#env.monotonicMs() - sinceMs >= steadyMs) deaths = 0
-        const retryInMs = Math.min(firstDelayMs * 2 ** deaths, longestDelayMs)
-        deaths += 1
+        const retryInMs = backoffMs(restartBackoff, ++deaths)
         this.#env.log.error(
           { retryInMs, logTail: this.#host.logTail() },
           'the engine ended; starting it again',

@@ -1,7 +1,6 @@
 import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import type { ContainerInspect } from '../../engine/responses.js'
-import type { NetworkPlan } from '../container-config.js'
-import type { AssignedTask } from '../interface.js'
+import type { AssignedTask, NetworkPlan } from '../interface.js'
 
 /** How the containers of tasks get their interfaces. Every call may come again. */
 export interface Attacher {

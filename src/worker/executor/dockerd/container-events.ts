@@ -1,11 +1,11 @@
+import { backoffMs } from '../../../env/backoff.js'
 import { eventShape, readResponse } from '../../engine/responses.js'
 import { sleep, type Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import { taskIdLabel } from '../container-config.js'
 import type { EngineApi } from './api.js'
 
-const firstRetryMs = 100
-const lastRetryMs = 5000
+const reconnectBackoff = { firstMs: 100, maxMs: 5000 }
 
 /** @param diedWith the exit code, where the event was the container's end. */
 export type ContainerListener = (diedWith?: number) => void
@@ -74,11 +74,11 @@ export class ContainerEvents {
 
   async #run(): Promise<void> {
     const { signal } = this.#closed
-    let retryMs = firstRetryMs
+    let failures = 0
     for (;;) {
       try {
         const events = await this.#api.events(undefined, signal)
-        retryMs = firstRetryMs
+        failures = 0
         // The stream is open from here on; what came before it has to be looked for.
         this.#notifyAll()
         for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
@@ -89,8 +89,7 @@ export class ContainerEvents {
         this.#env.log.debug({ err: errorText(error) }, 'lost the event stream of the engine; reconnecting')
       }
       this.#notifyAll()
-      await sleep(this.#env, retryMs, signal)
-      retryMs = Math.min(2 * retryMs, lastRetryMs)
+      await sleep(this.#env, backoffMs(reconnectBackoff, ++failures), signal)
     }
   }
 

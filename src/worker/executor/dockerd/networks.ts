@@ -1,4 +1,4 @@
-import { compareApiVersions } from '../../engine/docker/api-version.js'
+import { compareVersions } from '../../../model/api-version.js'
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
 import type { ContainerInspect, NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
@@ -7,9 +7,9 @@ import { errorText, hasCode } from '../../../model/errors.js'
 import type { DataPath } from '../../dataplane/interface.js'
 import { gatewayNetworkId, type LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import { abortable } from '../../../env/abortable.js'
-import { taskIdLabel, type NetworkPlan } from '../container-config.js'
+import { taskIdLabel } from '../container-config.js'
 import { dataPathDriver, isIsolated, successorDriver } from '../data-path-driver.js'
-import { TaskError, type AssignedTask } from '../interface.js'
+import { TaskError, type AssignedTask, type NetworkPlan } from '../interface.js'
 import {
   bridgeDriver,
   endpointSettings,
@@ -97,7 +97,7 @@ export class EngineNetworks implements Attacher {
     // In a network of the host, such as `host` itself, a container begins there.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
     if (first === undefined || begins) return {}
-    const takesAll = compareApiVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
+    const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
     return {
       NetworkMode: first[0],
       NetworkingConfig: { EndpointsConfig: Object.fromEntries(takesAll ? endpoints : [first]) },

@@ -1,4 +1,4 @@
-import { compareApiVersions } from '../../engine/docker/api-version.js'
+import { compareVersions } from '../../../model/api-version.js'
 import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import type { Mount } from '../../../model/spec/index.js'
 import { TaskError } from '../interface.js'
@@ -24,7 +24,7 @@ const mountOptions: readonly {
 /** @throws {TaskError} for a mount that an engine of this version would make otherwise. */
 export function checkMountOptions(mounts: readonly Mount[], apiVersion: string): void {
   for (const { what, since, isIn } of mountOptions) {
-    if (compareApiVersions(apiVersion, since) >= 0 || !mounts.some(isIn)) continue
+    if (compareVersions(apiVersion, since) >= 0 || !mounts.some(isIn)) continue
     throw new TaskError(
       `${what} needs an engine with API ${since}, but the engine of this node has ${apiVersion}: upgrade it, or run the service on other nodes`,
     )
@@ -35,7 +35,7 @@ export function checkMountOptions(mounts: readonly Mount[], apiVersion: string):
 export function withCreatedSources(body: ContainerCreateBody, apiVersion: string): ContainerCreateBody {
   const mounts = body.HostConfig?.Mounts ?? []
   const created = mounts.filter(({ BindOptions }) => BindOptions?.CreateMountpoint === true)
-  if (created.length === 0 || compareApiVersions(apiVersion, '1.42') >= 0) return body
+  if (created.length === 0 || compareVersions(apiVersion, '1.42') >= 0) return body
   const Mounts = mounts.filter((mount) => !created.includes(mount))
   return { ...body, HostConfig: { ...body.HostConfig, Mounts, Binds: created.map(toBind) } }
 }

@@ -1,3 +1,4 @@
+import { withoutPrefix } from '../../../model/ip.js'
 import { resolverAddress } from '../../dataplane/addresses.js'
 import { DirectPrograms } from '../../dataplane/apply/direct-programs.js'
 import { NamedNamespaces, namespacePath, type DesiredHostPort } from '../../dataplane/attach/index.js'
@@ -9,9 +10,9 @@ import { dataPathNetwork } from '../../../model/data-path-network.js'
 import { errorText } from '../../../model/errors.js'
 import { taskName } from '../../../model/objects.js'
 import { abortable } from '../../../env/abortable.js'
-import { hostPorts, taskIdLabel, type NetworkPlan } from '../container-config.js'
+import { hostPorts, taskIdLabel } from '../container-config.js'
 import { isIsolated, userDnsServers } from '../data-path-driver.js'
-import { TaskError, type AssignedTask } from '../interface.js'
+import { TaskError, type AssignedTask, type NetworkPlan } from '../interface.js'
 import { isPublished, overlayNetworks } from '../task-networks.js'
 import type { EngineApi } from './api.js'
 import type { Attacher } from './attacher.js'
@@ -48,7 +49,7 @@ export class TaskNamespaces implements Attacher {
     const name = taskName(task)
     const { Hostname = '' } = task.spec.ContainerSpec ?? {}
     const [address] = (task.networks.find(({ addresses }) => addresses.length > 0)?.addresses ?? []).map(
-      (cidr) => cidr.split('/')[0] ?? '',
+      withoutPrefix,
     )
     return {
       NetworkMode: `ns:${namespacePath(task.id)}`,

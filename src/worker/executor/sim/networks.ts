@@ -1,7 +1,6 @@
 import { swarmNetworkIdLabel } from '../../engine/swarm-networks.js'
 import type { SimWorld } from '../../engine/sim/world.js'
-import type { NetworkPlan } from '../container-config.js'
-import type { AssignedTask } from '../interface.js'
+import type { AssignedTask, NetworkPlan } from '../interface.js'
 import { bridgeDriver, endpointSettings, engineNetwork, overlayNetworks } from '../task-networks.js'
 
 /** The simulated counterpart of `EngineNetworks`, without conflicts of subnets or names. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { StackPlan, StackSpec } from '../../../../src/manager/control/interface.js'
-import { stackHistory } from '../../../../src/manager/control/stacks/history.js'
+import { stackHistory } from '../../../../src/manager/control/stack-history.js'
 import type { Dependency } from '../../../../src/model/dependencies.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'

@@ -5,7 +5,7 @@ import { orchestratorLoops } from '../../../../src/manager/orchestrator-loops.js
 import type { Node, Task } from '../../../../src/model/objects.js'
 import type { Mount, Resources, ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
-import { isInTheWay } from '../../../../src/manager/orchestrator/update/in-the-way.js'
+import { isInTheWay } from '../../../../src/manager/orchestrator/in-the-way.js'
 import { fitsInsteadOf, schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { RestartPolicy } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 import { planSlot } from '../../../../src/manager/orchestrator/restart/plan-slot.js'
-import { nextRestart, shouldRestart } from '../../../../src/manager/orchestrator/restart/policy.js'
+import { nextRestart, shouldRestart } from '../../../../src/manager/orchestrator/restart-policy.js'
 import { Harness, ms, replicated, second, withImage } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask, inOrder } from './builders.js'
 

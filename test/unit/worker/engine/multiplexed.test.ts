@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { clampApiVersion, compareApiVersions } from '../../../../src/worker/engine/docker/api-version.js'
+import { clampApiVersion } from '../../../../src/model/api-version.js'
 import { readFrames, readLines } from '../../../../src/worker/engine/docker/multiplexed.js'
 import { seededRandom } from '../../../lib/simulated-env.js'
 
@@ -61,13 +61,6 @@ describe('streams of the engine', () => {
 })
 
 describe('API versions', () => {
-  it('compare by number', () => {
-    assert.ok(compareApiVersions('1.9', '1.10') < 0)
-    assert.ok(compareApiVersions('9', '1.41') > 0)
-    assert.ok(compareApiVersions('1.41.5', '1.41') > 0)
-    assert.equal(compareApiVersions('1.41', '1.41'), 0)
-  })
-
   it('are limited to those that the engine supports', () => {
     assert.equal(clampApiVersion('1.56', '1.24', '1.41'), '1.41')
     assert.equal(clampApiVersion('1.9', '1.24', '1.41'), '1.24')

@@ -4,7 +4,7 @@ import { createServer, type Server } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { compareApiVersions } from '../../../../src/worker/engine/docker/api-version.js'
+import { compareVersions } from '../../../../src/model/api-version.js'
 import { containerRootOf } from '../../../../src/worker/engine/docker/facts.js'
 import { DockerEngine } from '../../../../src/worker/engine/index.js'
 import { silentLog } from '../../../../src/env/log.js'
@@ -36,8 +36,8 @@ class VersionedEngine {
       if (url === '/version') return answer(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
       this.asked.push(url)
       const version = /^\/v([\d.]+)\//.exec(url)?.[1] ?? max
-      if (compareApiVersions(version, max) > 0) return answer(400, { message: `${version} is too new` })
-      if (compareApiVersions(version, min) < 0) return answer(400, { message: `${version} is too old` })
+      if (compareVersions(version, max) > 0) return answer(400, { message: `${version} is too new` })
+      if (compareVersions(version, min) < 0) return answer(400, { message: `${version} is too old` })
       return answer(200, { version })
     })
     this.#server = server

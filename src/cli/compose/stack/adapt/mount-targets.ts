@@ -1,4 +1,4 @@
-import type { Adaptation } from './report.js'
+import type { Adaptation } from '../report.js'
 
 /** The swarm accepts any target, and only the nodes would reject the tasks. */
 export const checkMountTargets: Adaptation = (model, report) => {

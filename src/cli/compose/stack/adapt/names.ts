@@ -1,5 +1,5 @@
 import type { ComposeModel, ServiceModel } from '../../model.js'
-import { mapServices, type Adaptation, type KeyReport } from './report.js'
+import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 /** A name that `links` gives to a service, in the networks of the service that asks for it. */
 interface Link {

@@ -1,5 +1,5 @@
 import type { NetworkModel } from '../../model.js'
-import { mapServices, type Adaptation, type KeyReport } from './report.js'
+import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 

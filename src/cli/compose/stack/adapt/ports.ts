@@ -3,7 +3,7 @@ import { groupBy } from '../../../../env/group-by.js'
 import { publishAddrLabel } from '../../../../model/network-labels.js'
 import type { ComposeModel, PortModel, ServiceModel } from '../../model.js'
 import { bridgeOptionPrefix, isBridge } from './networks.js'
-import { mapServices, withLabel, type Adaptation, type KeyReport } from './report.js'
+import { mapServices, withLabel, type Adaptation, type KeyReport } from '../report.js'
 
 type Refuse = (text: string) => never
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Named } from '../../model.js'
-import { mapServices, type Adaptation } from './report.js'
+import { mapServices, type Adaptation } from '../report.js'
 
 const longestName = 63
 const hashLength = 6

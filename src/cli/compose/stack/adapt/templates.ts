@@ -1,5 +1,5 @@
 import { dummyTemplateContext, expandContainerSpec, TemplateError } from '../../../../model/template.js'
-import { mapServices, type Adaptation } from './report.js'
+import { mapServices, type Adaptation } from '../report.js'
 
 /** The start of an action that names a value of Swarm, or that escapes braces as files for Swarm must. */
 const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`

@@ -1,5 +1,5 @@
 import type { MountModel, VolumeModel } from '../../model.js'
-import { mapServices, type Adaptation } from './report.js'
+import { mapServices, type Adaptation } from '../report.js'
 
 /** `volumes_from` becomes the mounts themselves. Volumes without a name get one, so that services can share them. */
 export const adaptVolumesFrom: Adaptation = (model, report) => {

@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { peerNodes, peersOf, strayNodes } from '../../../../../src/worker/dataplane/encryption/peers.js'
-import type { DeviceState } from '../../../../../src/worker/dataplane/encryption/wireguard.js'
+import {
+  peerNodes,
+  peersOf,
+  strayNodes,
+  type DeviceState,
+} from '../../../../../src/worker/dataplane/encryption/peers.js'
 import type { DataPathNode } from '../../../../../src/model/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 

@@ -1,7 +1,7 @@
-import { SwarmError } from '../../model/errors.js'
-import { predefinedNetworkLabel, type Network } from '../../model/objects.js'
-import type { View } from '../../store/store.js'
-import { toNetworkInspect, type NetworkInspect } from '../convert/network.js'
+import { SwarmError } from '../model/errors.js'
+import { predefinedNetworkLabel, type Network } from '../model/objects.js'
+import type { View } from '../store/store.js'
+import { toNetworkInspect, type NetworkInspect } from './convert/network.js'
 
 /** The cluster's networks that users see. */
 export function visibleNetworks(view: View | undefined): readonly Network[] {

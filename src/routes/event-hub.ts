@@ -1,7 +1,7 @@
-import type { Env } from '../../env/env.js'
-import type { EventListener, EventQuery } from '../../manager/events/event-log.js'
-import type { SwarmEvent } from '../../manager/events/event.js'
-import type { EventSource, SwarmBackend } from '../backend.js'
+import type { Env } from '../env/env.js'
+import type { EventListener, EventQuery } from '../manager/events/event-log.js'
+import type { SwarmEvent } from '../manager/events/event.js'
+import type { EventSource, SwarmBackend } from './backend.js'
 
 /** While someone listens, how often to look whether this node has become a manager. */
 const attachPeriodMs = 500

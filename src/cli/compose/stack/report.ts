@@ -1,5 +1,5 @@
-import type { ComposeModel, ServiceModel } from '../../model.js'
-import type { Path } from '../../tree.js'
+import type { ComposeModel, ServiceModel } from '../model.js'
+import type { Path } from '../tree.js'
 
 /** Tells the user about the value at a path of the model. */
 export interface KeyReport {

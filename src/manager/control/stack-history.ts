@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { Deployment } from '../../../model/objects.js'
-import type { ServiceSpec } from '../../../model/spec/index.js'
-import { stackOf } from '../../../model/stack.js'
-import { currentRevision } from '../../../store/revisions.js'
-import type { Tx, View } from '../../../store/store.js'
+import type { Deployment } from '../../model/objects.js'
+import type { ServiceSpec } from '../../model/spec/index.js'
+import { stackOf } from '../../model/stack.js'
+import { currentRevision } from '../../store/revisions.js'
+import type { Tx, View } from '../../store/store.js'
 
 /** Deployments that are kept of each stack. */
 const deploymentLimit = 10

@@ -1,4 +1,4 @@
-import { table } from '../table.js'
+import { table } from './table.js'
 
 /** What `/skep/v1/services/{id}/history` answers. */
 export interface History {

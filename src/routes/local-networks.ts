@@ -1,12 +1,12 @@
-import { driverName, purposeOf } from '../../worker/dataplane/attach/index.js'
-import type { HostEngine } from '../../worker/engine/interface.js'
-import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../../worker/engine/swarm-networks.js'
-import type { Env } from '../../env/env.js'
-import { overlayOptions } from '../../model/data-path-network.js'
-import { errorText } from '../../model/errors.js'
-import type { NetworkInspect } from '../convert/network.js'
-import { contentOf, latestResponse } from '../http/engine.js'
-import type { LocalNetwork } from './find.js'
+import { driverName, purposeOf } from '../worker/dataplane/attach/index.js'
+import type { HostEngine } from '../worker/engine/interface.js'
+import { swarmNetworkIdLabel, swarmNetworkNameLabel } from '../worker/engine/swarm-networks.js'
+import type { Env } from '../env/env.js'
+import { overlayOptions } from '../model/data-path-network.js'
+import { errorText } from '../model/errors.js'
+import type { NetworkInspect } from './convert/network.js'
+import { contentOf, latestResponse } from './http/engine.js'
+import type { LocalNetwork } from './find-network.js'
 
 /**
  * The networks of this host's engine; none where it cannot be asked, since the cluster's are worth

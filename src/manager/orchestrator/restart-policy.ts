@@ -1,6 +1,6 @@
-import { madeAtMs, type Service, type Task, type TaskRestart } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
-import { isDead, restartRules, statusTimeMs } from '../spec.js'
+import { madeAtMs, type Service, type Task, type TaskRestart } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import { isDead, restartRules, statusTimeMs } from './spec.js'
 
 /**
  * Whether a task that has ended, or is about to, is followed by another one.

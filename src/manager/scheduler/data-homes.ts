@@ -1,4 +1,4 @@
-import { nodeMatches, tryParseConstraints, type Constraint } from '../../../model/constraint.js'
+import { nodeMatches, tryParseConstraints, type Constraint } from '../../model/constraint.js'
 import {
   commonVolumeKeys,
   dataMountsOf,
@@ -10,12 +10,12 @@ import {
   userOf,
   volumeKey,
   type DataMount,
-} from '../../../model/local-volumes.js'
-import type { LocalVolume, Service, Task } from '../../../model/objects.js'
-import { placementOf } from '../../../model/placement.js'
-import { copiesOf, tasksUsing } from '../../../store/local-volumes.js'
-import type { View } from '../../../store/schema.js'
-import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../../store/stickiness.js'
+} from '../../model/local-volumes.js'
+import type { LocalVolume, Service, Task } from '../../model/objects.js'
+import { placementOf } from '../../model/placement.js'
+import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
+import type { View } from '../../store/schema.js'
+import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../store/stickiness.js'
 
 /** The copies of one volume that a task could use. */
 export interface Home {

@@ -1,9 +1,9 @@
-import { nodeMatches, tryParseConstraints } from '../../../model/constraint.js'
-import { sameContainerOptions } from '../../../model/container-options.js'
-import type { Node, Service, Task } from '../../../model/objects.js'
-import type { EndpointSpec, TaskSpec } from '../../../model/spec/index.js'
-import { TaskState } from '../../../model/task-state.js'
-import { sameValue } from '../equal.js'
+import { nodeMatches, tryParseConstraints } from '../../model/constraint.js'
+import { sameContainerOptions } from '../../model/container-options.js'
+import type { Node, Service, Task } from '../../model/objects.js'
+import type { EndpointSpec, TaskSpec } from '../../model/spec/index.js'
+import { TaskState } from '../../model/task-state.js'
+import { sameValue } from './equal.js'
 
 type DirtyTask = Pick<
   Task,

@@ -1,6 +1,6 @@
-import type { Task } from '../../../model/objects.js'
-import { TaskState } from '../../../model/task-state.js'
-import { isDead } from '../spec.js'
+import type { Task } from '../../model/objects.js'
+import { TaskState } from '../../model/task-state.js'
+import { isDead } from './spec.js'
 
 /** The scheduler's answer: whether `task` would fit on the node of `old` if `old` were gone. */
 export type FitsInsteadOf = (task: Task, old: Task) => boolean

@@ -1,0 +1,24 @@
+import { memoize } from '../env/memoize.js'
+
+const numbersOf = memoize((version) => version.split('.').map(Number))
+
+/** The version nearest to `desired` that an engine speaks; its newest one for "". */
+export function clampApiVersion(desired: string, min: string, max: string): string {
+  if (desired === '' || compareVersions(desired, max) > 0) return max
+  return compareVersions(desired, min) < 0 ? min : desired
+}
+
+/** Compares dotted versions number by number: 1.9 < 1.10 < 1.41 < 1.41.5. Negative when `a` is older. */
+export function compareVersions(a: string, b: string): number {
+  const left = numbersOf(a)
+  const right = numbersOf(b)
+  for (let at = 0; at < Math.max(left.length, right.length); at++) {
+    const difference = (left[at] ?? 0) - (right[at] ?? 0)
+    if (difference !== 0) return difference
+  }
+  return 0
+}
+
+export function isOlderThan(version: string, other: string): boolean {
+  return version !== other && compareVersions(version, other) < 0
+}
