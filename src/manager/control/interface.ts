@@ -21,7 +21,7 @@ export interface StackSpec {
 }
 
 export interface StackPlan {
-  /** Stands for these changes, and for what they change. */
+  /** SHA-256 (hex) of the changes and of the service specs that they replace. */
   readonly basis: string
   readonly changes: readonly StackChange[]
 }
@@ -29,129 +29,262 @@ export interface StackPlan {
 export interface StackChange {
   readonly kind: 'network' | 'config' | 'secret' | 'service'
   readonly name: string
-  /** `leave`: the stack no longer has it, but it stays without `prune`, or because it is in use. */
+  /** `leave`: the stack no longer lists the object, but it stays because `prune` is off or it is in use. */
   readonly action: 'create' | 'update' | 'keep' | 'remove' | 'leave'
-  /** Specs of a service, as far as it had or gets one. */
+  /** The service's old spec. Set for `update`, `remove` and `leave`. */
   readonly before?: ServiceSpec
+  /** The service's new spec. Set for `create` and `update`. */
   readonly after?: ServiceSpec
-  /** The revision that a service of the stack has afterwards. */
+  /** The service's revision number after the deployment. */
   readonly revision?: number
   /** Explains the action to users. */
   readonly note?: string
 }
 
 /**
- * Checked writes: what the API does to the cluster. Every one resolves after its commit. Arguments and
- * results are plain JSON, so that a follower can hand a call to the leader. `id` is a whole ID, a whole
- * name or an ID prefix, as in a path of the API. Errors are `SwarmError`s with Docker's texts.
+ * The write API of the cluster. Each method validates its arguments and resolves after the commit. Arguments and
+ * results are plain JSON, so that a follower can forward a call to the leader.
+ *
+ * - Specs have the shape and units of Docker's API: durations in nanoseconds, sizes in bytes.
+ * - An `id` argument is a full ID, a full name or an ID prefix. A lookup throws NotFound if nothing matches, and
+ *   InvalidArgument if several objects match.
+ * - A `version` argument is the object's `Version.Index` that the client read. If the spec has changed since then,
+ *   the call throws Unknown (`update out of sequence`).
+ *
+ * Errors are `SwarmError`s with Docker's texts. On a manager, every method can also throw Unknown (no leader, or
+ * leadership lost), DeadlineExceeded or Unavailable; the write may then still have been committed. It throws
+ * FailedPrecondition if the write needs a higher cluster version.
  */
 export interface Control {
+  /**
+   * Creates a service. A spec without a name gets a random one.
+   * @throws {SwarmError} InvalidArgument for an invalid spec, a port in use, or a missing secret or config;
+   *   AlreadyExists if the name is taken; PermissionDenied for a local network, or a container option that the swarm
+   *   forbids; FailedPrecondition if the ingress network is needed but missing; NotFound for the network `none`;
+   *   Unknown for an unknown network, a malformed constraint, or the plugin runtime.
+   * Behaviour: moby/swarmkit manager/controlapi/service.go, CreateService.
+   */
   createService(args: {
     readonly spec: ServiceSpec
+    /** The `X-Registry-Auth` header, which nodes use to pull the image. */
     readonly registryAuth?: string
-    /** Set by `pinningControl`, as for the other writes of specs. */
+    /** Local images that the spec uses. `pinningControl` sets this here, in `updateService` and in `deployStack`. */
     readonly images?: readonly FoundImage[]
   }): Promise<{ readonly id: string }>
+  /**
+   * Replaces the spec of a service, or rolls back to the previous spec. A job runs again in both cases.
+   * @throws {SwarmError} like `createService`, except AlreadyExists. Also Unimplemented for a change of the name, the
+   *   mode or the deprecated `Networks` field. Without a previous spec: FailedPrecondition for a rollback, and
+   *   Unknown if the credentials must come from that spec.
+   * Behaviour: moby/swarmkit manager/controlapi/service.go, UpdateService.
+   */
   updateService(args: {
     readonly id: string
     readonly version: number
+    /** A rollback validates this spec, but does not use it. */
     readonly spec: ServiceSpec
     readonly registryAuth?: string
+    /** Selects the stored credentials to keep if `registryAuth` is absent or empty. */
     readonly registryAuthFrom: 'spec' | 'previous-spec'
     readonly rollback: 'none' | 'previous'
     readonly images?: readonly FoundImage[]
   }): Promise<void>
-  /** Goes back to a former spec of the service, by its number. */
+  /**
+   * Rolls a service back to the spec with the given revision number. Docker has no such call.
+   * @throws {SwarmError} NotFound if the revision is not kept; FailedPrecondition if it is the current one, or needs
+   *   the missing ingress network; InvalidArgument if its ports are in use, or its secrets or configs are gone;
+   *   PermissionDenied for a container option that the swarm forbids.
+   */
   rollbackService(args: { readonly id: string; readonly revision: number }): Promise<void>
+  /**
+   * Removes a service and its revisions. The orchestrator stops its tasks afterwards.
+   * Behaviour: moby/swarmkit manager/controlapi/service.go, RemoveService.
+   */
   removeService(args: { readonly id: string }): Promise<void>
-  /** Asks for the tasks of services to be spread again. `ids` are whole IDs. */
+  /**
+   * Asks the rebalancer to spread the tasks of these services again, and resolves before any task moves. `ids` are
+   * full service IDs; unknown ones are ignored. A long list takes several transactions. Docker has no such call.
+   */
   requestRebalance(args: { readonly ids: readonly string[] }): Promise<void>
+  /**
+   * Replaces the spec of a node, whose name is its hostname. A role change completes after the call.
+   * @throws {SwarmError} InvalidArgument for an unknown role or availability; FailedPrecondition for a demotion of
+   *   the last manager or one that loses the quorum, a promotion of an outdated node, or a change of a witness's role
+   *   or availability.
+   * Behaviour: moby/swarmkit manager/controlapi/node.go, UpdateNode.
+   */
   updateNode(args: { readonly id: string; readonly version: number; readonly spec: NodeSpec }): Promise<void>
+  /**
+   * Removes a node, blacklists its certificate, and marks its unfinished tasks as orphaned.
+   * @throws {SwarmError} FailedPrecondition for a manager that is still a Raft member, a witness that the quorum
+   *   needs, or, without `force`, a node that is ready or disconnected.
+   * Behaviour: moby/swarmkit manager/controlapi/node.go, RemoveNode.
+   */
   removeNode(args: { readonly id: string; readonly force: boolean }): Promise<void>
+  /**
+   * Creates a swarm network. The default driver is `overlay`. The allocator assigns subnets afterwards.
+   * @throws {SwarmError} InvalidArgument for an invalid spec; AlreadyExists if the name is taken, or for a second
+   *   ingress network; PermissionDenied for a predefined name or label; NotFound for an unknown driver; Unimplemented
+   *   for an ingress network that is not an overlay.
+   * Behaviour: moby/swarmkit manager/controlapi/network.go, CreateNetwork.
+   */
   createNetwork(args: {
     readonly spec: NetworkSpec
-    /** The driver is a plugin, which the engine of the asked manager has. */
+    /** True if the driver is a plugin on the engine of the manager that received the request. */
     readonly isPlugin?: boolean
   }): Promise<{ readonly id: string }>
+  /**
+   * Removes a network.
+   * @throws {SwarmError} FailedPrecondition if the network is predefined, or a service or task uses it.
+   * Behaviour: moby/swarmkit manager/controlapi/network.go, RemoveNetwork.
+   */
   removeNetwork(args: { readonly id: string }): Promise<void>
+  /**
+   * Creates a secret. `spec.Data` is base64; decoded, it must be non-empty and shorter than 500 KiB.
+   * @throws {SwarmError} InvalidArgument for an invalid name or size; AlreadyExists if the name is taken; Unknown for
+   *   a secret driver, which Skep does not support.
+   * Behaviour: moby/swarmkit manager/controlapi/secret.go, CreateSecret.
+   */
   createSecret(args: { readonly spec: SecretSpec }): Promise<{ readonly id: string }>
+  /**
+   * Replaces the labels of a secret. `spec.Data` may be omitted.
+   * @throws {SwarmError} InvalidArgument if the name or the data differs.
+   * Behaviour: moby/swarmkit manager/controlapi/secret.go, UpdateSecret.
+   */
   updateSecret(args: {
     readonly id: string
     readonly version: number
     readonly spec: SecretSpec
   }): Promise<void>
+  /**
+   * Removes a secret.
+   * @throws {SwarmError} InvalidArgument if a service uses it.
+   * Behaviour: moby/swarmkit manager/controlapi/secret.go, RemoveSecret.
+   */
   removeSecret(args: { readonly id: string }): Promise<void>
+  /**
+   * Creates a config. `spec.Data` is base64; decoded, it must be non-empty and shorter than 1000 KiB.
+   * @throws {SwarmError} InvalidArgument for an invalid name or size; AlreadyExists if the name is taken.
+   * Behaviour: moby/swarmkit manager/controlapi/config.go, CreateConfig.
+   */
   createConfig(args: { readonly spec: ConfigSpec }): Promise<{ readonly id: string }>
+  /**
+   * Replaces the labels of a config. `spec.Data` may be omitted.
+   * @throws {SwarmError} InvalidArgument if the name or the data differs.
+   * Behaviour: moby/swarmkit manager/controlapi/config.go, UpdateConfig.
+   */
   updateConfig(args: {
     readonly id: string
     readonly version: number
     readonly spec: ConfigSpec
   }): Promise<void>
+  /**
+   * Removes a config.
+   * @throws {SwarmError} InvalidArgument if a service uses it.
+   * Behaviour: moby/swarmkit manager/controlapi/config.go, RemoveConfig.
+   */
   removeConfig(args: { readonly id: string }): Promise<void>
+  /**
+   * Creates the record of a cluster volume. The storage itself would come from a CSI plugin.
+   * @throws {SwarmError} InvalidArgument without a name, an access mode or an access type; NotFound for a missing
+   *   secret; AlreadyExists if the name is taken.
+   * Behaviour: moby/swarmkit manager/controlapi/volume.go, CreateVolume.
+   */
   createVolume(args: { readonly options: VolumeCreateOptions }): Promise<{ readonly id: string }>
-  /** Without `availability` nothing changes. */
+  /**
+   * Sets the availability of a cluster volume. Without `availability`, it only checks `id` and `version`.
+   * @throws {SwarmError} InvalidArgument unless the availability is `active`, `pause` or `drain`.
+   * Behaviour: moby/swarmkit manager/controlapi/volume.go, UpdateVolume.
+   */
   updateVolume(args: {
     readonly id: string
     readonly version: number
     readonly availability?: string
   }): Promise<void>
+  /**
+   * Removes a cluster volume. If a plugin has created its storage, the volume is only marked for deletion. `force`
+   * removes it immediately, even if it is in use, and ignores a missing volume.
+   * @throws {SwarmError} FailedPrecondition if the volume is published on a node.
+   * Behaviour: moby/swarmkit manager/controlapi/volume.go, RemoveVolume.
+   */
   removeVolume(args: { readonly id: string; readonly force: boolean }): Promise<void>
   /**
-   * Creates and changes what a stack consists of, all or nothing.
-   * @returns what it did.
+   * Creates, updates and removes the objects of a stack in one transaction. Docker has no such call.
+   * @returns the action for each object, including unchanged ones.
+   * @throws {SwarmError} like the calls for single objects. Also InvalidArgument for a missing stack label or an
+   *   impossible dependency; AlreadyExists for a name that is used outside the stack, or new data under a fixed name;
+   *   NotFound for a missing network, config or secret; FailedPrecondition for changed settings of a network or
+   *   volume; Aborted if `basis` is out of date.
    */
   deployStack(args: {
     readonly name: string
     readonly stack: StackSpec
-    /** Removes the stack's services and networks that `stack` does not have. */
+    /** Removes the stack's services and networks that `stack` no longer lists. */
     readonly prune: boolean
-    /** For the nodes' pulls: values of `X-Registry-Auth` by registry, such as `docker.io`. */
+    /** `X-Registry-Auth` values by registry, such as `docker.io`. Nodes use them to pull images. */
     readonly registryAuths?: Readonly<Record<string, string>>
     readonly images?: readonly FoundImage[]
-    /** Drivers of its networks that are plugins. */
+    /** Names of the network drivers in the stack that are plugins. */
     readonly networkPlugins?: readonly string[]
-    /** The user who deploys it, for its history. */
+    /** The user to record in the stack's history. */
     readonly author?: string
-    /** Changes nothing, and only returns what would change. */
+    /** Runs all checks and returns the plan, but changes nothing. */
     readonly dryRun: boolean
-    /** The `basis` of a plan: the call fails if the same would no longer happen. */
+    /** The `basis` of an earlier plan. The call fails if the plan has changed since then. */
     readonly basis?: string
     /** Volumes that exist on a node although the swarm has no record of them. Their services start there. */
     readonly foundVolumes?: readonly { readonly name: string; readonly nodeId: string }[]
   }): Promise<StackPlan>
   /**
-   * Starts a move of a local volume, or returns the same move if it is running. Nodes are given by ID or name.
-   * @throws {SwarmError} NotFound; AlreadyExists during another move; FailedPrecondition if a node is unavailable, or
-   *   if a user of the volume cannot follow it.
+   * Starts moving a local volume to the node `to`, together with the other volumes that its tasks mount. Nodes are
+   * given by ID or hostname. Docker has no such call.
+   * @returns the ID of the move. If the same move is already running, its ID.
+   * @throws {SwarmError} InvalidArgument for an invalid volume name; NotFound for an unknown node, or without `from`
+   *   an unknown volume; AlreadyExists during another move; FailedPrecondition if the source is ambiguous or is the
+   *   target, a node is unavailable, or a service cannot follow the volume.
    */
   moveVolume(args: {
     readonly name: string
     readonly to: string
+    /** The source node. Optional if the swarm knows exactly one copy of the volume. */
     readonly from?: string | undefined
+    /** Allows the move although the volume on the target already has files. */
     readonly replace: boolean
   }): Promise<{ readonly id: string }>
   /**
-   * @param args `ref`: the ID of a move, or the name of a moving volume.
+   * Cancels a volume move. `ref` is the full ID of the move, or the name of a moving volume. Docker has no such call.
+   * @returns the ID of the move.
    * @throws {SwarmError} NotFound; FailedPrecondition if the move has ended.
    */
   cancelVolumeMove(args: { readonly ref: string }): Promise<{ readonly id: string }>
   /**
-   * Removes records of a local volume or path. Without `node`: those on nodes that take no tasks, or else all.
-   * @throws {SwarmError} NotFound; AlreadyExists during a move; FailedPrecondition while a task uses the volume.
+   * Removes the swarm's records of a local volume, or of a bind path if `name` starts with `/`. The data stays.
+   * Without `node`, it removes the records on nodes that accept no tasks, or all records if there is no such node.
+   * Docker has no such call.
+   * @returns the nodes whose records were removed.
+   * @throws {SwarmError} NotFound without a record; InvalidArgument if `node` is ambiguous; AlreadyExists during a
+   *   move; FailedPrecondition while a task uses the named volume.
    */
   forgetVolume(args: {
     readonly name: string
     readonly node?: string | undefined
   }): Promise<{ readonly forgotten: readonly MoveEnd[] }>
-  /** Somebody has got a whole backup. */
+  /** Records the current time as that of the last complete backup. Docker has no such call. */
   noteBackup(args: Readonly<Record<string, never>>): Promise<void>
+  /**
+   * Replaces the cluster's spec; omitted fields become zero. `spec.CAConfig` can start a root CA rotation. Turning
+   * autolock on creates an unlock key, and turning it off deletes the key.
+   * @throws {SwarmError} InvalidArgument for an invalid spec or root CA, or an unreachable external CA;
+   *   FailedPrecondition if a node is too old for the new root; Internal if cross-signing the new root fails.
+   * Behaviour: moby/swarmkit manager/controlapi/cluster.go, UpdateCluster.
+   */
   updateSwarm(args: {
     readonly version: number
     readonly spec: SwarmSpec
     readonly rotateWorkerToken: boolean
     readonly rotateManagerToken: boolean
     readonly rotateManagerUnlockKey: boolean
-    /** What only `docker swarm init` can say. */
+    /** Settings that only `docker swarm init` can change. Pools are in CIDR notation; the size is a prefix length. */
     readonly addressing?: Partial<Pick<Cluster, 'defaultAddressPools' | 'subnetSize' | 'dataPathPort'>>
   }): Promise<void>
 }
