@@ -5,7 +5,7 @@ import { predefinedNetworkLabel, type Cluster, type NodeCertificate } from '../m
 import type { NodeSpec } from '../model/spec/index.js'
 import type { Store, Tx } from '../store/store.js'
 
-/** What the first leader of a cluster brings along. */
+/** The initial state that the first leader writes to a new cluster. */
 export interface NewCluster {
   readonly cluster: Omit<Cluster, 'version' | 'createdAtMs' | 'updatedAtMs'>
 }
@@ -19,10 +19,10 @@ export interface LeaderNode {
 }
 
 /**
- * Ensures in one transaction that these exist, for every new leader: the cluster object, its own node, the ingress
- * network if the cluster is new, and the swarm's twins of the engine's `bridge` and `host` networks. After a recovery,
- * clears the addresses of former managers, so that no node looks for them.
- * @param isMember whether a node's manager is a member of raft.
+ * Runs on each new leader. In one transaction, creates these objects if they are missing: the cluster, the leader's
+ * node, the ingress network (only in a new cluster), and the swarm's counterparts of the `bridge` and `host` networks.
+ * After a recovery, also clears the addresses of former managers, so that no node dials them.
+ * @param isMember whether a node is a Raft member.
  * Behaviour: moby/swarmkit manager/manager.go, becomeLeader.
  */
 export async function bootstrap(
@@ -43,7 +43,7 @@ export async function bootstrap(
   })
 }
 
-/** @returns whether the node was not known before. */
+/** @returns true if it created the node. */
 function ensureNode(tx: Tx, node: LeaderNode): boolean {
   const known = tx.nodes.get(node.id)
   if (known !== undefined) {

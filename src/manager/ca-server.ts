@@ -27,18 +27,18 @@ import type { Cluster, Role } from '../model/objects.js'
 import type { Store, View } from '../store/store.js'
 import type { IssuedCertificate } from '../wire/index.js'
 
-/** What a node sends for its first certificate, with a token, or for its next one. */
+/** A node's request for its first certificate, which needs a join token, or for a renewal. */
 export const CertificateRequestSchema = Type.Object({
   csrPem: Type.String({ maxLength: 8192 }),
   token: Type.Optional(Type.String({ maxLength: 256 })),
   availability: Type.Optional(
     Type.Union([Type.Literal('active'), Type.Literal('pause'), Type.Literal('drain')]),
   ),
-  /** With a token of a manager: the new node is a witness. */
+  /** The new node joins as a witness. Requires the manager token. */
   witness: Type.Optional(Type.Literal(true)),
-  /** The highest one that the node supports. */
+  /** The highest cluster version that the node supports. */
   clusterVersion: Type.Optional(Type.Integer()),
-  /** Why a new node could not be reached as a manager: its port is taken. */
+  /** The error that keeps the new node from listening on the cluster port. Such a node cannot join as a manager. */
   cannotListen: Type.Optional(Type.String({ maxLength: 512 })),
 })
 export type CertificateRequest = Static<typeof CertificateRequestSchema>
@@ -52,9 +52,9 @@ interface Requester {
 }
 
 /**
- * The cluster's certificate authority, on its leader. A request is answered with the certificate at once:
- * node object and certificate are one transaction.
- * Behaviour: moby/swarmkit ca/server.go, without its states between request and certificate.
+ * The cluster's certificate authority, which runs on the leader. It responds to a request with the certificate
+ * immediately, and writes the node and its certificate in one transaction.
+ * Behaviour: moby/swarmkit ca/server.go, without the intermediate issuance states.
  */
 export class CaServer {
   readonly #env: Env
@@ -62,23 +62,24 @@ export class CaServer {
   readonly #credentials: () => NodeCredentials
   #signer: { readonly rootCa: Cluster['rootCa']; readonly signer: Signer } | undefined
 
-  /** @param credentials of this manager: external CAs want to see them. */
+  /** @param credentials this manager's TLS credentials, which authenticate it to external CAs. */
   constructor(env: Env, store: Store, credentials: () => NodeCredentials) {
     this.#env = env
     this.#store = store
     this.#credentials = credentials
   }
 
-  /** What joining nodes compare with their token. */
+  /** Returns the root certificate. Joining nodes verify it against the digest in their token. */
   rootPem(): string {
     return clusterIn(this.#store.view).rootCa.certPem
   }
 
   /**
-   * A certificate for a known node, in the role that the store gives it, or for a new one that has a token.
-   * @param peer who asks, proven by its present certificate.
-   * @throws {SwarmError} InvalidArgument for a wrong token or request; NotFound for a node that is no more;
-   *   Unavailable when the external CAs cannot be asked, Unknown when they refuse.
+   * Issues a certificate to a known node, with the role in the store, or to a new node with a join token.
+   * @param peer the requester's identity, proven by its current certificate.
+   * @throws {SwarmError} InvalidArgument for an invalid token or request; NotFound if the node no longer exists;
+   * FailedPrecondition for a second witness or an outdated manager; Unavailable if the external CAs are unreachable;
+   * Unknown if they refuse.
    */
   async issue(args: unknown, peer: NodeIdentity | undefined): Promise<IssuedCertificate> {
     if (!Value.Check(CertificateRequestSchema, args)) {
@@ -139,8 +140,8 @@ export class CaServer {
   }
 
   /**
-   * The CAs outside that sign for the present issuer, if there are any: they come before a key in the store.
-   * While the root rotates they may show a certificate of either root.
+   * Returns a client for the external CAs of the current issuer, if any. They take precedence over a key in the store.
+   * During a root rotation, they may present a certificate from either root.
    */
   #externalCa({ rootCa, spec }: Cluster): ExternalCa | undefined {
     const { certPem, rotation } = rootCa
@@ -150,7 +151,7 @@ export class CaServer {
     return new ExternalCa(this.#env, { urls, credentials: this.#credentials(), roots })
   }
 
-  /** @throws {SwarmError} as `ExternalCa.signNode`; Internal for a certificate that the swarm cannot use. */
+  /** @throws {SwarmError} like `ExternalCa.signNode`; Internal for a certificate that the swarm cannot use. */
   async #signExternally(
     external: ExternalCa,
     { id: clusterId, rootCa }: Cluster,
@@ -193,8 +194,9 @@ export class CaServer {
 }
 
 /**
- * The known node that asks, or the new one.
- * @throws {SwarmError} InvalidArgument for a wrong token; NotFound; Unknown for a manager whose port is taken.
+ * Identifies the requester as a known node or a new one.
+ * @throws {SwarmError} InvalidArgument for an invalid token; NotFound; FailedPrecondition for a second witness or an
+ * outdated manager; Unknown for a manager whose port is in use.
  */
 function requesterIn(
   view: Pick<View, 'clusters' | 'nodes'>,
@@ -203,7 +205,7 @@ function requesterIn(
   newNodeId: string,
 ): Requester {
   const cluster = clusterIn(view)
-  // A removed node is nobody, and may join again.
+  // A removed node counts as a new node, so it can join again with a token.
   if (peer !== undefined && !(peer.nodeId in cluster.blacklistedCertificates)) {
     const node = view.nodes.get(peer.nodeId)
     if (node !== undefined) {
@@ -216,10 +218,10 @@ function requesterIn(
     throw clusterError('InvalidArgument', 'A valid join token is necessary to join this cluster')
   }
   const isWitness = request.witness === true
-  // The same request again: its answer got lost on the way.
+  // A known CSR means that the node repeats a request whose response was lost.
   const [asked] = view.nodes.by('csr', request.csrPem)
   if (asked?.role === role) return { id: asked.id, role, isWitness: asked.witness === true, isNew: false }
-  // Before there is a node: one that never starts would stay in the list.
+  // Refuses before creating the node, because a manager that never starts would stay in the node list.
   if (role === 'manager' && request.cannotListen !== undefined) {
     throw new SwarmError('Unknown', request.cannotListen)
   }
@@ -228,7 +230,7 @@ function requesterIn(
   return { id: newNodeId, role, isWitness, isNew: true }
 }
 
-/** It votes like a manager; two of them could outvote the managers that have the data. */
+/** Allows only one witness, because two could outvote the managers that hold the data. */
 function checkWitness(view: Pick<View, 'nodes'>, role: Role): void {
   if (role !== 'manager') {
     throw clusterError('InvalidArgument', 'a witness joins with the token of a manager, not of a worker')

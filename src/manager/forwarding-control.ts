@@ -4,7 +4,7 @@ import { publishAddrLabel } from '../model/network-labels.js'
 import { clusterError } from '../model/errors.js'
 import type { ServiceSpec } from '../model/spec/index.js'
 
-/** Every checked write, by name: what a follower may hand to the leader. Newer writes name their feature. */
+/** The `Control` methods that a follower can forward to the leader. Newer methods name the feature that they require. */
 const names: Readonly<Record<keyof Control, true | Feature>> = {
   createService: true,
   updateService: true,
@@ -32,20 +32,20 @@ const names: Readonly<Record<keyof Control, true | Feature>> = {
   updateSwarm: true,
 }
 
-/** A write for the leader. */
+/** A `Control` call that a follower forwards to the leader. */
 export interface ForwardedWrite {
   readonly name: keyof Control
   readonly args: unknown
-  /** Networks of the asked node's own engine that the write names: the leader's has others. */
+  /** The networks in the write that are local to the follower's engine. The leader cannot look them up. */
   readonly localNetworks: Readonly<Record<string, string>>
 }
 
-/** Hands a write to the leader; rejects with what the leader's `Control` threw. */
+/** Forwards a write to the leader. Rejects with the error of the leader's `Control`. */
 export type Forward = (write: ForwardedWrite) => Promise<unknown>
 
 type Write = (args: unknown) => Promise<unknown>
 
-/** Writes that happen here while this manager leads, and on the leader otherwise. */
+/** Returns a `Control` that writes locally on the leader, and forwards to the leader otherwise. */
 export function forwardingControl(
   local: Control,
   leads: () => boolean,
@@ -69,7 +69,7 @@ export function featuresOfWrite(name: keyof Control, args: unknown): readonly Fe
   const labels = specs.flatMap(({ Labels, TaskTemplate }) =>
     Object.keys({ ...Labels, ...TaskTemplate?.ContainerSpec?.Labels }),
   )
-  // An older leader could not read this value, and would publish the ports everywhere.
+  // An older leader cannot parse per-port addresses, and would publish the ports on all addresses.
   const namesPorts = specs.some(({ Labels }) => String(Labels?.[publishAddrLabel]).includes('='))
   return [
     ...(own === true ? [] : [own]),
@@ -79,9 +79,9 @@ export function featuresOfWrite(name: keyof Control, args: unknown): readonly Fe
 }
 
 /**
- * A follower's write, on the leader.
- * @param controlFor the leader's control, for a node whose engine has these networks.
- * @throws {SwarmError} Unimplemented for a name that is none of a write.
+ * Runs a follower's forwarded write on the leader.
+ * @param controlFor returns the leader's `Control`, given a lookup of the follower's local networks.
+ * @throws {SwarmError} Unimplemented for an unknown method name.
  */
 export function applyForwarded(
   controlFor: (findLocalNetwork: (nameOrId: string) => Promise<string | undefined>) => Control,

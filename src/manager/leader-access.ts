@@ -8,45 +8,45 @@ export const noLeaderText =
 /** How long a request waits for a leader. Behaviour: moby daemon/cluster, swarmRequestTimeout. */
 const requestTimeoutMs = 20_000
 /**
- * A swarm without a leader for longer than this will not have one soon: requests fail at once.
- * Behaviour: as moby/swarmkit manager/state/raft, which waits for ten of its ticks of a second.
+ * After this long without a leader, requests fail immediately, because an election is unlikely to succeed soon.
+ * Behaviour: moby/swarmkit manager/state/raft, which waits for ten ticks of one second.
  */
 const leaderlessMs = 5000
 /**
- * The same after this manager's start, when the others may be starting too. An early error does harm: Traefik drops the
- * routes of each service whose tasks it cannot list.
+ * Replaces `leaderlessMs` after this manager starts, when the others may be starting too. An early error is harmful:
+ * Traefik drops the routes of each service whose tasks it cannot list.
  */
 const firstElectionMs = 15_000
 const retryMs = 25
 
 /**
- * Lets requests wait for a leader: what comes during an election is answered after it, and what comes when
- * there has been no leader for long fails at once.
+ * Makes requests wait for a leader during an election. If there has been no leader for a long time, they fail
+ * immediately.
  */
 export class LeaderAccess {
   readonly #env: Env
   readonly #hasLeader: () => boolean
   readonly #waiting = new Set<(reason: unknown) => void>()
-  /** Monotonic. From then on, requests no longer wait for a leader. */
+  /** Monotonic time after which requests no longer wait for a leader. */
   #giveUpMs: number
   #stopped = false
 
-  /** @param hasLeader some member leads, as far as this one knows. */
+  /** @param hasLeader whether this manager currently knows a leader. */
   constructor(env: Env, hasLeader: () => boolean) {
     this.#env = env
     this.#hasLeader = hasLeader
     this.#giveUpMs = env.monotonicMs() + firstElectionMs
   }
 
-  /** The leader may have changed. */
+  /** Must be called whenever the leader may have changed. */
   onChange(hadLeader: boolean): void {
     if (hadLeader || this.#hasLeader()) this.#giveUpMs = this.#env.monotonicMs() + leaderlessMs
   }
 
   /**
-   * Tries until `attempt` gives something, again when it says that nothing has happened.
-   * @throws {SwarmError} Unknown when there is no leader, DeadlineExceeded after 20 s, Unavailable once this manager
-   *   stops; what `attempt` throws.
+   * Runs `attempt`, and retries it while `hasNotHappened` shows that it failed without any effect.
+   * @throws {SwarmError} Unknown if there is no leader; DeadlineExceeded after `requestTimeoutMs`; Unavailable once
+   * this manager stops; any other error of `attempt`.
    */
   async persist<T>(attempt: () => Promise<T>, hasNotHappened: (error: unknown) => boolean): Promise<T> {
     const endMs = this.#env.monotonicMs() + requestTimeoutMs
@@ -68,7 +68,7 @@ export class LeaderAccess {
     }
   }
 
-  /** This manager stops: requests that wait for an answer fail now. */
+  /** Fails all requests that wait for a response, because this manager is stopping. */
   stop(): void {
     this.#stopped = true
     for (const reject of this.#waiting) reject(stoppedError())
@@ -89,7 +89,7 @@ export class LeaderAccess {
   }
 }
 
-/** A write may have been done nevertheless. */
+/** The error for a request that a stopping manager abandons. Its write may still have been committed. */
 function stoppedError(): SwarmError {
   return new SwarmError(
     'Unavailable',
@@ -100,8 +100,8 @@ function stoppedError(): SwarmError {
 const unreachedCodes: readonly string[] = ['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH']
 
 /**
- * Whether a call to the leader reached nobody, or nobody who leads. One whose connection broke, or that took
- * too long, may have been done.
+ * Whether a call certainly did not reach the leader. A call that timed out or lost its connection may have taken
+ * effect.
  */
 export function hasNotReachedLeader(error: unknown): boolean {
   if (!hasCode(error, 'Unavailable')) return false
@@ -112,8 +112,8 @@ export function hasNotReachedLeader(error: unknown): boolean {
 }
 
 /**
- * For calls that may be made twice: a leader that lost its lead meanwhile says so in a way that makes the caller ask
- * again. The next leader answers.
+ * Wraps an idempotent call. Converts a loss of leadership into the error that makes the caller retry on the next
+ * leader.
  */
 export async function repeatable<T>(answer: () => Promise<T>): Promise<T> {
   try {

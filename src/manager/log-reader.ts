@@ -15,14 +15,17 @@ import {
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/store.js'
 
-/** What a reader of logs needs of the manager whose client it reads for. */
+/** What `readLogs` needs from the manager that serves the client. */
 export interface LogReaderHost {
   readonly view: View
-  /** Asks whoever leads now. @throws {SwarmError} Unavailable when that is nobody, or no longer. */
+  /**
+   * Requests logs from the current leader.
+   * @throws {SwarmError} Unavailable if there is no leader, or it loses leadership.
+   */
   readonly read: (request: LogRequest, signal: AbortSignal) => AsyncIterable<LogBatch>
-  /** Aborts when another manager leads. */
+  /** Returns a signal that aborts at the next leader change. */
   readonly leaderChanged: () => AbortSignal
-  /** Aborts when this manager ends. */
+  /** Aborts when this manager stops. */
   readonly stopped: AbortSignal
 }
 
@@ -31,10 +34,9 @@ const reconnectBackoff = { firstMs: 20, maxMs: 500 }
 const waitTimeoutMs = 20_000
 
 /**
- * Reads logs whoever leads: when the leader changes, the next one is told where this reader is in each log.
- * Ends as `Dispatcher.logs` does.
- * @throws {SwarmError} what `Dispatcher.logs` throws, but for Unavailable; without following also that logs are
- *   incomplete because there is no leader.
+ * Streams logs across leader changes, by sending each new leader the position in each log. Ends like `Dispatcher.logs`.
+ * @throws {SwarmError} like `Dispatcher.logs`, but Unavailable only if this manager stops. Without `follow`, also
+ * reports incomplete logs if there is no leader.
  */
 export async function* readLogs(
   env: Env,
@@ -74,7 +76,7 @@ export async function* readLogs(
   }
 }
 
-/** `tail` is about what was written before: a follower gets all of the tasks that start later. */
+/** Applies `tail` to the selected tasks. With `follow`, tasks that start later are exempt, and are read in full. */
 function startsOf(view: View, selector: LogSelector, tail: number, follow: boolean): LogStarts {
   const tasks = selectedTasks(view, selector).filter(
     ({ status }) => !follow || status.state >= TaskState.Starting,
@@ -82,7 +84,7 @@ function startsOf(view: View, selector: LogSelector, tail: number, follow: boole
   return new Map(tasks.map(({ id }) => [id, { tail }]))
 }
 
-/** Each leader says again which nodes are away: the reader hears it once, until they are back. */
+/** Reports an unavailable node to the reader only once per outage, although each new leader reports it again. */
 class Absences {
   readonly #nodeIds = new Set<string>()
 

@@ -16,7 +16,7 @@ import {
 import { memberRemovedText } from '../raft/transport/index.js'
 import type { Store } from '../store/store.js'
 
-/** What a manager asks of raft about its members. */
+/** The part of the Raft driver that manages membership. */
 export type MemberLog = Pick<
   RaftDriver,
   | 'status'
@@ -29,7 +29,7 @@ export type MemberLog = Pick<
   | 'transferLeadership'
 >
 
-/** A member of raft with what its context says. */
+/** A Raft member, with the node ID and address from its context. */
 export interface ManagerMember extends MemberStatus {
   readonly nodeId: string
   readonly addr: string
@@ -37,20 +37,20 @@ export interface ManagerMember extends MemberStatus {
 
 export type Reachability = 'unknown' | 'unreachable' | 'reachable'
 
-/** What a manager says to become a member of raft, or to be found under another address. */
+/** A manager's request to join Raft, or to update its address. */
 export const JoinRaftSchema = Type.Object({
   memberId: Type.String({ minLength: 1, maxLength: 64 }),
-  /** `0.0.0.0:2377` where the node does not know under which address others find it. */
+  /** The manager's address. `0.0.0.0:2377` if it does not know its own. */
   addr: Type.String({ minLength: 1, maxLength: 256 }),
-  /** The highest one that the node supports. */
+  /** The highest cluster version that the node supports. */
   clusterVersion: Type.Optional(Type.Integer()),
 })
 
-/** The managers as members of raft: who they are, whether they answer, and how they come and go. */
+/** Lists, adds and removes the managers' Raft members, and reports their reachability. */
 export class ManagerMembers implements RaftMembers {
   readonly #raft: MemberLog
   readonly #store: Store
-  /** What the leader last said of the others, where this manager does not lead. */
+  /** On a follower, the reachability of each manager as the leader last reported it. */
   #told: ReadonlyMap<string, Reachability> = new Map()
 
   #onJoined: () => void = () => undefined
@@ -60,7 +60,7 @@ export class ManagerMembers implements RaftMembers {
     this.#store = store
   }
 
-  /** Calls `listener`, the only one, whenever a member was taken in here: it waits for its vote. */
+  /** Sets the one listener that is called when this leader adds a member, which then waits for promotion to voter. */
   onJoined(listener: () => void): void {
     this.#onJoined = listener
   }
@@ -80,7 +80,9 @@ export class ManagerMembers implements RaftMembers {
     return this.find(nodeId) !== undefined
   }
 
-  /** Whether a manager besides `nodeId` votes and answers. A witness is none: it serves nobody. */
+  /**
+   * Whether a reachable voting manager other than `nodeId` exists. Witnesses do not count, because they serve no nodes.
+   */
   hasOtherManagers(nodeId: string): boolean {
     return this.list().some(
       (member) =>
@@ -89,7 +91,7 @@ export class ManagerMembers implements RaftMembers {
   }
 
   /**
-   * Whether a majority of the others would be reachable.
+   * Whether a majority of the remaining voters would be reachable without this node.
    * Behaviour: moby/swarmkit manager/state/raft/raft.go, CanRemoveMember.
    */
   canRemove(nodeId: string): boolean {
@@ -100,7 +102,7 @@ export class ManagerMembers implements RaftMembers {
     return others.length > 0 && reachable.length >= Math.floor(others.length / 2) + 1
   }
 
-  /** What `docker node ls` shows of a manager; undefined for a node that is no member. */
+  /** Returns the manager status for `docker node ls`, or undefined if the node is not a Raft member. */
   statusOf(nodeId: string) {
     const member = this.find(nodeId)
     if (member === undefined) return undefined
@@ -115,7 +117,7 @@ export class ManagerMembers implements RaftMembers {
     }
   }
 
-  /** The leader's word on who can be reached, by node. */
+  /** Returns each manager's reachability by node ID. Only meaningful on the leader. */
   reachabilities(): Readonly<Record<string, Reachability>> {
     return Object.fromEntries(
       this.list().map(({ nodeId, active }) => [nodeId, active === false ? 'unreachable' : 'reachable']),
@@ -130,9 +132,10 @@ export class ManagerMembers implements RaftMembers {
   }
 
   /**
-   * Takes a manager in as a learner, which `RoleManager` promotes when it has the log; or notes its new address.
-   * @param probe rejects unless a manager with the node's certificate answers at the address.
-   * @throws {SwarmError} NotFound; FailedPrecondition when it cannot be reached, is too old, or was removed before.
+   * Adds a manager as a learner, or updates a member's address. `RoleManager` promotes a learner once it has caught up.
+   * @param probe rejects unless a manager with the node's certificate responds at the address.
+   * @throws {SwarmError} InvalidArgument; NotFound; AlreadyExists if another node has the member ID; FailedPrecondition
+   * if the node is not a manager, unreachable, too old, or was removed before.
    */
   async join(
     args: unknown,
@@ -176,7 +179,10 @@ export class ManagerMembers implements RaftMembers {
     return { addr }
   }
 
-  /** Takes a member out, if that leaves a majority that can be reached. @throws {SwarmError} FailedPrecondition. */
+  /**
+   * Removes a node from Raft.
+   * @throws {SwarmError} FailedPrecondition if that would lose the quorum.
+   */
   async remove(nodeId: string): Promise<void> {
     const member = this.find(nodeId)
     if (member === undefined) return
@@ -201,7 +207,7 @@ export class ManagerMembers implements RaftMembers {
     return this.#raft.transferLeadership()
   }
 
-  /** A node that lost its log comes as another member: the former one will never answer again. */
+  /** Removes a node's old Raft members. A node that lost its log rejoins with a new member ID. */
   async #forgetFormer(nodeId: string, memberId: string): Promise<void> {
     for (const former of this.list()) {
       if (former.nodeId === nodeId && former.id !== memberId) {
@@ -220,14 +226,17 @@ export class ManagerMembers implements RaftMembers {
   }
 
   #reachability(member: ManagerMember, isLeader: boolean): Reachability {
-    // It counts for nothing yet.
+    // A learner does not count towards the quorum yet.
     if (member.kind === 'learner') return 'unknown'
     if (this.#raft.leadership.isLeader) return member.active === false ? 'unreachable' : 'reachable'
     if (isLeader) return 'reachable'
     return this.#told.get(member.nodeId) ?? 'unknown'
   }
 
-  /** One change at a time is raft's rule; whoever comes in between tries again. */
+  /**
+   * Awaits a membership change. Raft allows only one at a time, so a refusal becomes Unavailable and the caller
+   * retries.
+   */
   async #changing(change: Promise<void>): Promise<void> {
     try {
       await change
@@ -238,7 +247,10 @@ export class ManagerMembers implements RaftMembers {
   }
 }
 
-/** Behaviour: moby/swarmkit manager/state/raft/raft.go, Join: the wildcard becomes the address of the caller. */
+/**
+ * Replaces a wildcard host with the caller's address.
+ * Behaviour: moby/swarmkit manager/state/raft/raft.go, Join.
+ */
 function knownHost(addr: string, remoteAddress: string): string {
   const match = /^(?:0\.0\.0\.0|\[::\]):(\d+)$/.exec(addr)
   if (match === null) return addr

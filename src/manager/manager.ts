@@ -44,18 +44,21 @@ import { RoleManager } from './role-manager.js'
 import { RootRotator, clusterTlsInfo, unconvergedNodes } from './root-rotation.js'
 import { versionLoop } from './version-loop.js'
 
-/** What a manager needs of its member of the raft cluster. */
+/** The part of the Raft driver that a manager uses. */
 export type RaftMember = MemberLog & Pick<RaftDriver, 'canReadNow' | 'readIndex'>
 
-/** What a manager that does not lead asks of the one that does. */
+/** The calls that a follower makes to the leader on behalf of agents and log readers. */
 export interface LeaderRelay {
-  /** A connection for sessions. @throws {SwarmError} Unavailable without a leader, or a way to it. */
+  /**
+   * Opens the connection that relays sessions.
+   * @throws {SwarmError} Unavailable if there is no leader, or it is unreachable.
+   */
   readonly dialSessions: () => Promise<Connection>
-  /** As `Dispatcher.logs`. */
+  /** Calls `Dispatcher.logs` on the leader. */
   readonly logs: (request: LogRequest, signal: AbortSignal) => AsyncIterable<LogBatch>
 }
 
-/** A tunnel to open, from a node to a manager. */
+/** A request for a node to open a tunnel to a manager. */
 export interface TunnelRequest {
   readonly nodeId: string
   readonly tunnelId: string
@@ -64,17 +67,15 @@ export interface TunnelRequest {
 
 export { noLeaderText } from './leader-access.js'
 
-/**
- * A manager: the replica of the cluster's objects, and, while this member leads, all that works on them.
- */
+/** Serves reads and writes from this node's replica of the store, and runs the control loops while it is the leader. */
 export class Manager {
-  /** Writes from this node's API: here or, where another manager leads, there. */
+  /** The write API for this node's clients. A follower forwards each write to the leader. */
   readonly control: Control
-  /** Writes on this manager's own store. */
+  /** Writes directly to this manager's store, which works only on the leader. */
   readonly leaderControl: Control
-  /** The same for a node whose engine has other networks of its own. */
+  /** Like `leaderControl`, but looks up local networks with the given function. Used for forwarded writes. */
   readonly controlFor: (findLocalNetwork: ControlContext['findLocalNetwork']) => Control
-  /** Of the leader: containers that no service made. */
+  /** Network attachments of standalone containers. Works only on the leader. */
   readonly attachments: Attachments
   readonly dispatcher: Dispatcher
   readonly caServer: CaServer
@@ -86,7 +87,7 @@ export class Manager {
   readonly #raft: RaftMember
   readonly #node: LeaderNode
   readonly #newCluster: NewCluster | undefined
-  /** Leadership comes and goes faster than parts start and stop. */
+  /** Serialises starting and stopping the leader's components, because leadership can change faster than they do. */
   readonly #transitions = new SerialQueue()
   #loops: LoopRunner | undefined
   #roleManager: RoleManager | undefined
@@ -96,9 +97,9 @@ export class Manager {
   readonly #relay: LeaderRelay
   readonly #transferLoops: readonly LoopFactory[]
   #hadLeader = false
-  /** Node of the manager that led last, other than this one. */
+  /** Node ID of the most recent leader other than this manager. */
   #formerLeaderId: string | undefined
-  /** The member that leads, or led last; and what to break off when another one does. */
+  /** Raft member ID of the current or most recent leader. `#leaderChange` aborts when it changes. */
   #leaderId: string | undefined
   #leaderChange = new AbortController()
   readonly #stopped = new AbortController()
@@ -110,23 +111,22 @@ export class Manager {
       readonly raft: RaftMember
       readonly node: LeaderNode
       readonly newCluster: NewCluster | undefined
-      /** Hands a write to the leader. */
+      /** Forwards a write to the leader. */
       readonly forward: Forward
-      /** Name of the host engine's network that is called so. */
+      /** Returns the name of the matching network on this host's engine, if any. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
       /** The local images of this manager's engine. */
       readonly images: ImageSource
-      /** The way to the leader, for what this manager relays. */
       readonly leader: LeaderRelay
       /** Opens a tunnel from this manager to a node. */
       readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
-      /** What happens in the store, kept on this node. */
+      /** This node's log of changes to the store. */
       readonly events: EventLog
-      /** This node's own, for external CAs. */
+      /** This node's TLS credentials, for calls to external CAs. */
       readonly credentials: () => NodeCredentials
-      /** As `DispatcherOptions.isOwnAgentAlive`. */
+      /** See `DispatcherOptions.isOwnAgentAlive`. */
       readonly isOwnAgentAlive: () => boolean
-      /** As `DispatcherOptions.probeOf`. */
+      /** See `DispatcherOptions.probeOf`. */
       readonly probeOf: (nodeId: string) => HostProbe | undefined
     },
   ) {
@@ -185,19 +185,19 @@ export class Manager {
     return this.#store.clock
   }
 
-  /** Leads, and has started all that a leader does. */
+  /** Whether this manager is the leader and has started all of the leader's components. */
   get isLeading(): boolean {
     return this.#ready && this.members.leads
   }
 
   /** The role in which a node may act now: see `presentRole`. */
   roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
-    // A leader knows all that there is to know.
+    // The leader's store is up to date, so only a follower trusts a newer certificate.
     const isNews = certificate !== undefined && !this.isLeading
     return presentRole(this.view, identity, isNews ? { certificate, nowMs: this.#env.nowMs() } : undefined)
   }
 
-  /** Calls `listener` when nodes were removed or got another role. */
+  /** Calls `listener` when nodes are removed or change their role. */
   onRolesChanged(listener: (nodeIds: ReadonlySet<string>) => void): void {
     this.#store.watch((commit) => {
       const nodeIds = nodesWithOtherRoles(commit)
@@ -209,12 +209,12 @@ export class Manager {
     return this.#cluster().rootCa.rotation !== undefined
   }
 
-  /** What `GET /swarm` shows of the root. */
+  /** The root CA information that `GET /swarm` shows. */
   get tlsInfo() {
     return clusterTlsInfo(this.#cluster())
   }
 
-  /** For the state dump. */
+  /** The state of Raft, the manager and its loops, for the daemon's state dump. */
   get diagnosis(): Readonly<Record<string, object>> {
     const { members, removedIds: _removed, ...raft } = this.#raft.status()
     const { nodes, services, tasks } = this.view
@@ -231,7 +231,7 @@ export class Manager {
     }
   }
 
-  /** What a user ought to see to, for `/info`. */
+  /** Warnings for `/info` about problems that need a user's attention. */
   get warnings(): readonly string[] {
     const cluster = clusterOf(this.view)
     if (cluster?.rootCa.rotation === undefined) return []
@@ -243,7 +243,10 @@ export class Manager {
     ]
   }
 
-  /** Makes a manager that leaves the swarm a worker, out of raft. @throws {SwarmError} as the function `resign`. */
+  /**
+   * Demotes a manager that is leaving the swarm, and removes it from Raft.
+   * @throws {SwarmError} like the function `resign`.
+   */
   resign(nodeId: string): Promise<void> {
     return resign(this.#env, this.#store, this.members, { nodeId, ownId: this.#node.id })
   }
@@ -253,8 +256,8 @@ export class Manager {
   }
 
   /**
-   * The leader tells a node to open a tunnel to the manager `managerId`.
-   * @throws {SwarmError} Unavailable when this manager does not lead, or the node has no session.
+   * Asks a node to open a tunnel to the manager `managerId`.
+   * @throws {SwarmError} Unavailable if this manager is not the leader, or the node has no session.
    */
   openTunnel({ nodeId, tunnelId, purpose }: TunnelRequest, managerId: string): void {
     const addr = this.view.nodes.get(managerId)?.managerAddr
@@ -262,7 +265,7 @@ export class Manager {
     this.dispatcher.openTunnel(nodeId, { type: 'tunnel', tunnelId, addr, purpose })
   }
 
-  /** See `readLogs`. Logs are read where the nodes' sessions are: on the leader. */
+  /** Streams task logs through the leader, which holds the nodes' sessions. See `readLogs`. */
   logs(selector: LogSelector, options: LogOptions, signal: AbortSignal): AsyncIterable<LogBatch> {
     const host: LogReaderHost = {
       view: this.view,
@@ -290,11 +293,11 @@ export class Manager {
   }
 
   /**
-   * Resolves when there is a leader and the cluster is set up, so that requests can be answered.
-   * @throws {SwarmError} Unknown when there is no leader.
+   * Resolves when there is a leader and the cluster is bootstrapped, so that requests can be served.
+   * @throws {SwarmError} Unknown if there is no leader.
    */
   async ready(): Promise<void> {
-    // Nearly always, and each request asks.
+    // Fast path, because every request calls this.
     if (this.#isServing()) return
     await this.#leader.persist(
       () => (this.#isServing() ? Promise.resolve() : Promise.reject(new NotServingError())),
@@ -302,7 +305,7 @@ export class Manager {
     )
   }
 
-  /** Told by raft whenever this member starts or stops to lead. */
+  /** Raft calls this whenever the leader changes. `leads` is true if this manager is now the leader. */
   onLeadership(leads: boolean): void {
     this.#leader.onChange(this.#hadLeader)
     const { leaderId } = this.#raft.leadership
@@ -315,7 +318,7 @@ export class Manager {
     if (!leads) {
       this.#store.leadershipLost()
       const leaderNodeId = this.#leaderNodeId()
-      // Raft names this member before it is ready to lead.
+      // Raft reports this manager as the leader before it is ready to lead, and it must not count as the former leader.
       if (leaderNodeId !== this.#node.id) this.#formerLeaderId = leaderNodeId ?? this.#formerLeaderId
       this.dispatcher.leaderChanged()
     }
@@ -329,7 +332,7 @@ export class Manager {
     await this.dispatcher.close()
   }
 
-  /** A leader that lacks a feature would not know how to refuse it. Any other leader decides by itself. */
+  /** Refuses a write on behalf of a leader that is too old to know the feature. A newer leader checks it by itself. */
   #requireOfLeader(feature: Feature): void {
     const leader = this.view.nodes.get(this.#leaderNodeId() ?? '')
     if (leader !== undefined && !hasFeature(this.view, feature)) requireNodeFeature(leader, feature)
@@ -340,7 +343,7 @@ export class Manager {
     return this.members.list().find(({ id }) => id === leaderId)?.nodeId
   }
 
-  /** A leader when it has started everything, a follower when it has the cluster's objects and a leader. */
+  /** A leader serves once its components have started. A follower serves once it has the cluster object and a leader. */
   #isServing(): boolean {
     const { isLeader, leaderId } = this.#raft.leadership
     return isLeader ? this.#ready : leaderId !== undefined && this.#store.view.clusters.size > 0
@@ -359,7 +362,7 @@ export class Manager {
       const isMember = (nodeId: string) => this.members.has(nodeId)
       await bootstrap(this.#env, this.#store, this.#newCluster, this.#node, isMember)
     } catch (error) {
-      // Leadership went while it was taken up; whoever leads now does the same.
+      // Leadership was lost during the bootstrap. The next leader repeats it.
       this.#env.log.warn({ err: errorText(error) }, 'could not take up leadership of the swarm')
       return
     }

@@ -1,9 +1,8 @@
 import { formatIp, isInSubnet, lastValueOf, type IpAddress, type IpSubnet } from '../../model/ip.js'
 
 /**
- * The addresses of one subnet. They are handed out serially: the search goes on after the last one, so that
- * a freed address comes back late, when nobody has it in a cache any more. The subnet's first and last
- * address are never handed out.
+ * Allocates the addresses of one subnet in sequence. A freed address is therefore reused late, when it is no longer
+ * cached anywhere. The subnet's first and last addresses are never allocated.
  * Behaviour: moby daemon/libnetwork/ipams/defaultipam.
  */
 export class AddressPool {
@@ -13,7 +12,7 @@ export class AddressPool {
   readonly #taken = new Set<bigint>()
   #cursor: bigint
 
-  /** @param range the part of the subnet that addresses are handed out from; all of it where absent. */
+  /** @param range the part of the subnet to allocate from. Default: the whole subnet. */
   constructor(subnet: IpSubnet, range: IpSubnet = subnet) {
     this.subnet = subnet
     const end = lastValueOf(subnet) - subnet.base > 1n ? 1n : 0n
@@ -22,7 +21,6 @@ export class AddressPool {
     this.#cursor = this.#first
   }
 
-  /** How many are left to hand out. */
   get freeCount(): number {
     return this.size - this.#taken.size
   }
@@ -31,7 +29,7 @@ export class AddressPool {
     return Number(this.#last - this.#first + 1n)
   }
 
-  /** Takes the next free address, or undefined where none is left. */
+  /** Allocates the next free address. Returns undefined if the pool is exhausted. */
   next(): IpAddress | undefined {
     const count = this.freeCount === 0 ? 0 : this.size
     for (let tried = 0; tried < count; tried++) {
@@ -44,17 +42,17 @@ export class AddressPool {
     return undefined
   }
 
-  /** Takes a given address. @returns false where it is taken, or not of this subnet. */
+  /** Reserves a specific address. Returns false if it is in use or outside the subnet. */
   take(address: IpAddress): boolean {
     const { value } = address
     if (!isInSubnet(this.subnet, address) || this.#taken.has(value)) return false
-    // A gateway outside of the range is nobody else's business: it is never handed out anyway.
+    // An address outside the range, such as a gateway, is never allocated, so it needs no reservation.
     if (value < this.#first || value > this.#last) return true
     this.#taken.add(value)
     return true
   }
 
-  /** Takes an address of before a restart, and goes on behind it. */
+  /** Reserves an address that was allocated before a restart, and continues the sequence after it. */
   restore(address: IpAddress): void {
     const { value } = address
     if (this.take(address) && value >= this.#cursor && value <= this.#last)
@@ -65,7 +63,7 @@ export class AddressPool {
     if (address.family === this.subnet.family) this.#taken.delete(address.value)
   }
 
-  /** `10.0.1.5/24`. */
+  /** Formats an address with the subnet's prefix length: `10.0.1.5/24`. */
   format(address: IpAddress): string {
     return `${formatIp(address)}/${this.subnet.prefixLength}`
   }

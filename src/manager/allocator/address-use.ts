@@ -8,16 +8,16 @@ type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>
 /** A network is short of addresses when fewer than this share of them is left. */
 export const lowShare = 0.1
 
-/** How many addresses of a subnet are taken, and how many are left to hand out. */
+/** The number of used and available addresses in a subnet. */
 export interface SubnetUse {
   readonly subnet: string
   readonly inUse: number
   readonly available: number
-  /** Share of the addresses that can be handed out. */
+  /** The fraction of the subnet's address range that is still available, from 0 to 1. */
   readonly availableShare: number
 }
 
-/** The same from the store alone, so on any manager. */
+/** Counts the addresses of each subnet of a network. It reads only the store, so it works on any manager. */
 export function addressUseOf(view: AddressView, network: Network): readonly SubnetUse[] {
   const configs = network.ipam?.configs ?? []
   const gateways = configs.map(({ gateway }) => gateway)
@@ -28,7 +28,7 @@ export function addressUseOf(view: AddressView, network: Network): readonly Subn
     const whole = parseIpSubnet(subnet)
     if (whole === undefined) return []
     const part = parseIpSubnet(range ?? '') ?? whole
-    // The first and the last address of a subnet are never handed out.
+    // The first and last addresses of a subnet are never allocated.
     const ends = sizeOf(whole) > 2n ? [whole.base, lastValueOf(whole)] : []
     const count = (area: IpSubnet) => {
       const addresses = [...taken, ...ends.map((value) => ({ family: area.family, value }))]
@@ -44,7 +44,9 @@ export function addressUseOf(view: AddressView, network: Network): readonly Subn
   })
 }
 
-/** Networks whose addresses run low, for `docker info`. Looks closely only at those that have many tasks. */
+/**
+ * Returns the networks that are low on addresses, for `docker info`. Counts exactly only in networks with many tasks.
+ */
 export function networksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
     const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {
@@ -52,7 +54,7 @@ export function networksShortOfAddresses(view: AddressView): readonly Network[] 
       return parsed === undefined ? [] : Number(sizeOf(parsed))
     })
     const members = view.tasks.countBy('network', network.id) + servicesIn(view, network).length
-    // The gateway and both ends of a subnet count too.
+    // The 3 stands for the gateway and the subnet's first and last addresses.
     const most = members + auxiliaryIn(network).length + 3
     const mayBeShort = most > (1 - lowShare) * Math.min(...sizes, Infinity)
     return mayBeShort && addressUseOf(view, network).some(({ availableShare }) => availableShare < lowShare)
@@ -71,7 +73,7 @@ function heldIn(view: AddressView, network: Network): readonly string[] {
   return [...virtualIps, ...ofTasks]
 }
 
-/** Services join the routing mesh by their ports, not by name. */
+/** Services join the ingress network by publishing ports, so the `network` index does not list them. */
 function servicesIn(view: AddressView, { id, spec }: Network) {
   return spec.Ingress === true ? view.services.list() : view.services.by('network', id)
 }

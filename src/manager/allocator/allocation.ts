@@ -17,7 +17,7 @@ import { AllocationError, isNodeLocal, NetworkSpaces, type NetworkPatch } from '
 import { NumberSpace } from './number-space.js'
 import { isIngress, PortSpace } from './port-space.js'
 
-/** Marks and conntrack zones of the data path have 16 bits for a node. */
+/** The data path has 16 bits for a node index in its packet marks and conntrack zones. */
 const lastNodeIndex = 65535
 
 interface Held {
@@ -26,9 +26,9 @@ interface Held {
 }
 
 /**
- * Everything that is allocated in the cluster, in memory: subnets and IDs of networks, VIPs and ports of services,
- * addresses of tasks, numbers of nodes. Decides and keeps count; reads only its arguments and writes nothing. If
- * writing a result fails, the caller must create a new allocation from the store.
+ * The in-memory record of everything allocated in the cluster: subnets and VXLAN IDs of networks, VIPs and ports of
+ * services, addresses of tasks, and node indexes. It never writes to the store. If the caller fails to write a result,
+ * it must rebuild the allocation from the store.
  */
 export class Allocation {
   readonly #networks = new NetworkSpaces()
@@ -46,19 +46,19 @@ export class Allocation {
     return this.#ingressId
   }
 
-  /** The networks in which addresses were freed since the last call, one for each address. */
+  /** Returns one network ID for each address that was freed since the last call. */
   takeFreed(): readonly string[] {
     const freed = this.#freed
     this.#freed = []
     return freed
   }
 
-  /** The networks that ran low on addresses since the last call, with what is left. */
+  /** Returns the networks that ran low on addresses since the last call, with their free and total counts. */
   takeShort(): readonly { readonly networkId: string; readonly free: number; readonly size: number }[] {
     return this.#networks.takeShort().map((networkId) => ({ networkId, ...this.#networks.counts(networkId) }))
   }
 
-  /** Takes what a network has; networks come before whoever has addresses on them. */
+  /** Reserves a network's stored allocation. Restore networks before the services and tasks that use them. */
   restoreNetwork(network: Network): void {
     if (network.spec.Ingress === true) this.#ingressId = network.id
     if (network.driverState !== undefined) this.#networks.restore(network)
@@ -78,7 +78,7 @@ export class Allocation {
   }
 
   restoreTask({ id, status, networks }: Task): void {
-    // A new one may name addresses that it wants, but holds none.
+    // A task in state NEW may list requested addresses, but holds none yet.
     if (status.state === TaskState.New || status.state > TaskState.Running) return
     const held = networks.flatMap(({ networkId, addresses }) =>
       addresses.map((address) => ({ networkId, address })),
@@ -87,7 +87,7 @@ export class Allocation {
     if (held.length > 0) this.#held.set(id, held)
   }
 
-  /** @throws {AllocationError} */
+  /** @throws {AllocationError} if a subnet, gateway or VXLAN ID is unavailable. */
   allocateNetwork(network: Network, cluster: Cluster | undefined): NetworkPatch {
     if (network.spec.Ingress === true) this.#ingressId = network.id
     return this.#networks.allocate(network, defaultPoolsOf(cluster))
@@ -99,9 +99,9 @@ export class Allocation {
   }
 
   /**
-   * VIPs and ports of a service as its spec wants them; what it has and still needs stays.
-   * @returns the endpoint, the very one it has where nothing changes.
-   * @throws {AllocationError} and leaves everything as it was.
+   * Allocates the VIPs and ports that a service's spec requires. The service keeps those that it still needs.
+   * @returns the endpoint; the same object as before if nothing changes.
+   * @throws {AllocationError} without changing the allocation.
    * Behaviour: moby/swarmkit manager/allocator/network.go, allocateService.
    */
   allocateService(view: View, service: NewObject<Service>): Endpoint {
@@ -138,8 +138,8 @@ export class Allocation {
   }
 
   /**
-   * An address of each family for each network of a task.
-   * @throws {AllocationError} and takes none.
+   * Allocates one address per IP family in each network of a task.
+   * @throws {AllocationError} without allocating anything.
    */
   allocateTask(view: View, task: NewObject<Task>, service: Service | undefined): readonly TaskNetwork[] {
     const taken: Held[] = []
@@ -159,8 +159,8 @@ export class Allocation {
   }
 
   /**
-   * The node's number on the data path. It keeps the one that it has.
-   * @throws {AllocationError} when all are taken.
+   * Allocates the node's index on the data path. A node that has an index keeps it.
+   * @throws {AllocationError} if no index is free.
    */
   allocateNode(nodeId: string): number {
     const index = this.#indexOfNode.get(nodeId) ?? this.#nodeIndexes.next()
@@ -181,7 +181,10 @@ export class Allocation {
     this.#held.delete(id)
   }
 
-  /** VIPs for `networkIds` in that order. Frees nothing yet. @throws {AllocationError} and takes none. */
+  /**
+   * Returns VIPs for `networkIds`, in that order. Does not free the service's old VIPs.
+   * @throws {AllocationError} without allocating anything.
+   */
   #assignVirtualIps(serviceId: string, networkIds: readonly string[]): readonly VirtualIP[] {
     const current = this.#virtualIps.get(serviceId) ?? []
     const assigned: VirtualIP[] = []
@@ -197,20 +200,23 @@ export class Allocation {
     }
   }
 
-  /** One of each family. On networks without addresses, one that is empty. @throws {AllocationError} */
+  /**
+   * Allocates one VIP per IP family. A network without addresses yields one VIP with an empty address.
+   * @throws {AllocationError}
+   */
   #newVirtualIps(networkId: string): readonly VirtualIP[] {
     const addresses = this.#networks.nextAddresses(networkId)
     return (addresses.length === 0 ? [''] : addresses).map((addr) => ({ networkId, addr }))
   }
 
-  /** From now on a service has these VIPs and no others. */
+  /** Records these VIPs for the service, and frees its other VIPs. */
   #keepVirtualIps(serviceId: string, virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of except(this.#virtualIps.get(serviceId) ?? [], virtualIps))
       this.#free(networkId, addr)
     this.#virtualIps.set(serviceId, virtualIps)
   }
 
-  /** Gives back what was taken for something that then failed: nobody can have waited for it. */
+  /** Frees the VIPs of a failed allocation. It triggers no retries, because nothing can have waited for them. */
   #giveBack(virtualIps: readonly VirtualIP[]): void {
     for (const { networkId, addr } of virtualIps) this.#networks.freeAddress(networkId, addr)
   }
@@ -227,10 +233,7 @@ function except(virtualIps: readonly VirtualIP[], kept: readonly VirtualIP[]): r
   return virtualIps.filter((virtualIp) => !isKept(virtualIp))
 }
 
-/**
- * The networks that a service's tasks join: ingress if it publishes a port there, then those of the spec.
- * Unknown ones are left out.
- */
+/** Returns the networks of a service: ingress if it publishes an ingress port, then the spec's networks that exist. */
 function serviceNetworkIds(
   view: View,
   { spec }: Pick<Service, 'spec'>,

@@ -13,11 +13,11 @@ import { Work } from '../../store/work.js'
 import { Allocation, AllocationError } from './allocation.js'
 import { WaitingList } from './waiting-list.js'
 
-/** Objects looked at in one transaction. */
+/** Maximum number of objects per transaction. */
 const chunkSize = 200
-/** Published ports that one transaction writes: each takes some 160 bytes of its log entry, in every task. */
+/** Maximum number of published ports per transaction. Each port adds about 160 bytes per task to the log entry. */
 const portsPerChunk = 4000
-/** How many of those who wait for an address try again when one is freed. They may want others as well. */
+/** Number of waiting objects to retry per freed address. It exceeds 1 because some may lack other addresses too. */
 const retriesPerAddress = 20
 
 interface Unread {
@@ -31,8 +31,8 @@ type Kind = 'networks' | 'services' | 'tasks' | 'nodes'
 const kinds: readonly Kind[] = ['networks', 'services', 'tasks', 'nodes']
 
 /**
- * Gives networks, services and tasks their addresses and ports, nodes their numbers, and lets tasks go on to PENDING
- * once they have all they need. See DESIGN.md.
+ * Allocates addresses and ports to networks, services and tasks, and indexes to nodes. Moves a task to PENDING once it
+ * has all its addresses. See DESIGN.md.
  * Behaviour: moby/swarmkit manager/allocator.
  */
 export class Allocator implements Loop {
@@ -40,7 +40,7 @@ export class Allocator implements Loop {
   readonly #env: Env
   readonly #store: Store
   #allocation = new Allocation()
-  /** Objects to look at, oldest change first. */
+  /** IDs of the objects to process, oldest change first. */
   readonly #dirty: Readonly<Record<Kind, Set<string>>> = {
     networks: new Set(),
     services: new Set(),
@@ -53,9 +53,9 @@ export class Allocator implements Loop {
     tasks: new WaitingList(),
     nodes: new WaitingList(),
   }
-  /** Objects that existed at the start and have not been looked at yet. */
+  /** Objects that existed at the start and have not been restored yet. */
   #unread: Unread | undefined
-  /** A write was lost, so what is handed out here may not be what the store says. */
+  /** True after a failed write, when the in-memory allocation may differ from the store. */
   #mustRestart = false
 
   constructor(env: Env, store: Store) {
@@ -63,7 +63,7 @@ export class Allocator implements Loop {
     this.#store = store
   }
 
-  /** Only takes note: looking at 100,000 tasks would hold up everything else. The first tick does it. */
+  /** Only lists the objects. The first tick restores them, because 100,000 tasks would block the event loop here. */
   start(view: View): void {
     this.#allocation = new Allocation()
     for (const kind of kinds) {
@@ -115,7 +115,7 @@ export class Allocator implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     if (this.#mustRestart) {
-      // Waits for all earlier writes, since they hold addresses that the view does not show yet.
+      // Waits for all earlier writes, because they hold addresses that the view does not show yet.
       await this.#store.update(() => undefined)
       this.start(this.#store.view)
       this.#mustRestart = false
@@ -130,12 +130,12 @@ export class Allocator implements Loop {
   }
 
   stop(): void {
-    // Nothing is timed here.
+    // The allocator has no timers to cancel.
   }
 
   /**
-   * Takes exactly what the store says is handed out, before anything new is. Each object is looked at as it
-   * is by now; commits meanwhile are noted as always.
+   * Restores the allocation from the store, before anything new is allocated. Reads the latest version of each object;
+   * `onCommit` handles concurrent commits as usual.
    */
   async #restoreAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
@@ -217,7 +217,7 @@ export class Allocator implements Loop {
     if (id === this.#allocation.ingressId) this.#markServices(this.#store.view)
     this.#allocation.removeNetwork(id)
     this.#forget('networks', id)
-    // Objects that waited for it continue without it.
+    // Objects that waited for the removed network continue without it.
     this.#onAllocated(id)
     this.#retry('networks')
   }
@@ -242,12 +242,12 @@ export class Allocator implements Loop {
     this.#waiting[kind].delete(id)
   }
 
-  /** For each address that was freed, some of those who wait for one of that network try again. */
+  /** For each freed address, retries some of the objects that wait for an address in that network. */
   #retryFreed(): void {
     for (const networkId of this.#allocation.takeFreed()) this.#retryFor(networkId, retriesPerAddress)
   }
 
-  /** A network or service has all it needs: whoever waits for it tries again. */
+  /** Retries all objects that wait for this network or service. */
   #onAllocated(id: string): void {
     this.#retryFor(id, Infinity)
   }
@@ -266,7 +266,7 @@ export class Allocator implements Loop {
     }
   }
 
-  /** The ingress network has come or gone, which concerns every service with ports. */
+  /** Marks all services as dirty. Adding or removing the ingress network affects every service that publishes ports. */
   #markServices(view: View): void {
     for (const { id } of view.services.list()) this.#dirty.services.add(id)
   }
@@ -275,7 +275,7 @@ export class Allocator implements Loop {
     for (const id of this.#waiting[kind].takeAll()) this.#dirty[kind].add(id)
   }
 
-  /** Networks first, since services need them, and services before tasks. */
+  /** Allocates networks first, then services, then tasks, because each kind depends on the one before. */
   async #allocateAll(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
     await work.inBatches(
@@ -289,7 +289,7 @@ export class Allocator implements Loop {
     return kinds.find((kind) => this.#dirty[kind].size > 0)
   }
 
-  /** @returns how many objects it has looked at. */
+  /** @returns the number of objects processed. */
   #writeChunk(work: Work): number {
     const kind = this.#nextKind()
     if (kind === undefined) return 0
@@ -349,7 +349,7 @@ export class Allocator implements Loop {
     }
   }
 
-  /** A service that waits hands over the ports that others want and it does not. A swap would otherwise never end. */
+  /** Frees a waiting service's old ports if other services request them. Otherwise, a port swap would deadlock. */
   #freeFormerPorts(tx: Tx, service: Service | undefined): void {
     if (service?.endpoint === undefined) return
     const { id, endpoint } = service
@@ -388,14 +388,17 @@ export class Allocator implements Loop {
   #allocateTask(tx: Tx, task: Task | undefined): void {
     if (task === undefined || !needsGrant(task)) return
     const service = tx.services.get(task.serviceId ?? '')
-    // The orchestrator removes what a deleted service leaves behind.
+    // The orchestrator removes the tasks of a deleted service.
     if (task.serviceId !== undefined && service === undefined) return
     const reason = service && this.#waiting.services.reasonOf(service.id)
     if (service !== undefined && reason !== undefined) throw new AllocationError(reason, service.id)
     tx.update('tasks', task.id, this.#grant(tx, task, service))
   }
 
-  /** All that a task needs. @throws {AllocationError} and takes nothing. */
+  /**
+   * Allocates a task's addresses, and returns the fields to write to the task.
+   * @throws {AllocationError} without allocating anything.
+   */
   #grant(tx: Tx, task: NewObject<Task>, service: Service | undefined) {
     return {
       networks: this.#allocation.allocateTask(tx, task, service),
@@ -404,12 +407,12 @@ export class Allocator implements Loop {
     }
   }
 
-  /** Whether new objects may get something before the next tick. They must not pass those that wait. */
+  /** Whether a new object can be allocated at creation, before the next tick. It must not overtake waiting objects. */
   #mayGive(kind: 'services' | 'tasks'): boolean {
     return !this.#mustRestart && this.#unread === undefined && this.#waiting[kind].size === 0
   }
 
-  /** Whether the service has all that its present spec asks for. */
+  /** Whether the service has all the VIPs and ports that its current spec requires. */
   #isAllocated({ id, spec }: Service): boolean {
     const isKnown = this.#store.view.services.get(id)?.spec === spec
     return isKnown && !this.#dirty.services.has(id) && this.#waiting.services.reasonOf(id) === undefined
@@ -421,13 +424,13 @@ export class Allocator implements Loop {
     if (index !== node.index) tx.update('nodes', node.id, { index })
   }
 
-  /** Notes the reason, and tells those who ask: users see it on the tasks that wait. */
+  /** Adds an object to the waiting list. For a task, also writes the reason to its status, where users see it. */
   #wait(tx: Tx, kind: Kind, id: string, error: AllocationError): void {
-    // A network that cannot be had says itself why.
+    // If the cause is a network that could not be allocated, report that network's own reason.
     const reason = this.#waiting.networks.reasonOf(error.causeId ?? '') ?? error.message
     const isFirst = this.#waiting[kind].size === 0
     this.#waiting[kind].add(id, reason, error.causeId === undefined ? [] : [error.causeId])
-    // The service's tasks have to say something else now.
+    // Retries the service's waiting tasks, so that they report the new reason.
     if (kind === 'services') this.#onAllocated(id)
     if (isFirst) this.#env.log.warn({ kind, id, reason }, 'cannot allocate; retrying when something is freed')
     const task = kind === 'tasks' ? tx.tasks.get(id) : undefined
@@ -436,12 +439,12 @@ export class Allocator implements Loop {
   }
 }
 
-/** New, and still to run. */
+/** Whether the task is in state NEW and is still meant to run. */
 function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
   return status.state === TaskState.New && desiredState <= TaskState.Complete
 }
 
-/** The next tick tries again if something is scarce, and says why the object waits. */
+/** Returns the object unchanged if allocation fails. The next tick then retries and records the reason. */
 function unlessScarce<T>(object: T, complete: () => T): T {
   try {
     return complete()
@@ -456,7 +459,7 @@ function portsOf({ services, tasks }: View, id: string): number {
   return services.get(tasks.get(id)?.serviceId ?? id)?.spec.EndpointSpec?.Ports?.length ?? 0
 }
 
-/** A container that attached itself to a network is there already: neither scheduler nor agent see to it. */
+/** The container of a network attachment already exists, so its task skips the scheduler and the agent. */
 function nextStatus({ spec }: NewObject<Task>) {
   return spec.NetworkAttachmentSpec === undefined
     ? { state: TaskState.Pending, message: 'pending task scheduling' }
@@ -465,7 +468,7 @@ function nextStatus({ spec }: NewObject<Task>) {
 
 export const allocatorLoop: LoopFactory = (env, store) => new Allocator(env, store)
 
-/** The ingress network gets the first subnet, the others follow in the order of their creation. */
+/** Sorts networks so that ingress gets the first subnet. The others follow in order of creation. */
 function ingressFirst(view: View, ids: readonly string[]): readonly string[] {
   const rank = (id: string) => (view.networks.get(id)?.spec.Ingress === true ? 0 : 1)
   const createdAtMs = (id: string) => view.networks.get(id)?.createdAtMs ?? 0

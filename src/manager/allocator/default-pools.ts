@@ -3,7 +3,7 @@ import { defaultAddressPools, defaultSubnetSize } from '../../model/cluster-defa
 import { parseIpSubnet, type IpFamily, type IpSubnet } from '../../model/ip.js'
 import type { Cluster } from '../../model/objects.js'
 
-/** Out of which networks without a subnet of their own get one, by family. */
+/** The pools that supply subnets to networks that specify none, by IP family. */
 export type DefaultPools = Readonly<
   Record<IpFamily, { readonly pools: readonly IpSubnet[]; readonly prefixLength: number }>
 >
@@ -20,7 +20,7 @@ export function defaultPoolsOf(
 }
 
 /**
- * The swarm's own /48 of unique local addresses: swarms that are joined by a router later do not collide.
+ * Returns the swarm's own /48 of unique local addresses, so that two swarms can be routed together without collisions.
  * Scheme: RFC 4193, with a hash of the cluster's ID in place of a random number.
  */
 function uniqueLocalPrefix(clusterId: string): string {

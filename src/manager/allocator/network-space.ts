@@ -24,10 +24,10 @@ import { VxlanIds } from './vxlan-ids.js'
 /** The fields of a network that the allocator sets. */
 export type NetworkPatch = Pick<Network, 'driverState' | 'ipam'>
 
-/** Says why something cannot be had. The text ends up in `Status.Err` of the tasks that wait for it. */
+/** A resource cannot be allocated. The message appears in `Status.Err` of the tasks that wait for it. */
 export class AllocationError extends Error {
   override readonly name = 'AllocationError'
-  /** The network or service that is waited for, if it is known. */
+  /** ID of the network or service that blocks the allocation, if known. */
   readonly causeId: string | undefined
 
   constructor(message: string, causeId?: string) {
@@ -40,26 +40,26 @@ interface Space {
   readonly name: string
   readonly reserved: readonly IpSubnet[]
   readonly vxlanIds: readonly number[]
-  /** IPv4 first. */
+  /** The network's address pools, IPv4 first. */
   readonly pools: readonly AddressPool[]
 }
 
 const families: readonly IpFamily[] = [4, 6]
 
-/** Whether a network lives on each node by itself: its addresses are the engine's business. */
+/** Whether the network exists separately on each node. The node's engine then allocates its addresses. */
 export function isNodeLocal({ spec }: Pick<Network, 'spec'>): boolean {
   return spec.Labels?.[predefinedNetworkLabel] === 'true' || driverOf(spec) !== 'overlay'
 }
 
-/** Subnets, VXLAN ids and addresses of all networks. */
+/** Tracks the subnets, VXLAN IDs and addresses of all networks. */
 export class NetworkSpaces {
   readonly #subnets = new SubnetSpace()
   readonly #vxlanIds = new VxlanIds()
   readonly #spaces = new Map<string, Space>()
-  /** Networks with few addresses left, and whether that has been told. */
+  /** Networks with few free addresses, and whether `takeShort` has reported them. */
   readonly #short = new Map<string, 'new' | 'told'>()
 
-  /** Addresses left to hand out, and all there are, in the family that has the fewest left. */
+  /** Returns the number of free and total addresses in the network's IP family with the fewest free addresses. */
   counts(networkId: string): { readonly free: number; readonly size: number } {
     const pools = this.#spaces.get(networkId)?.pools ?? []
     const counts = families.flatMap((family) => {
@@ -72,14 +72,14 @@ export class NetworkSpaces {
     return counts.sort((a, b) => a.free - b.free)[0] ?? { free: 0, size: 0 }
   }
 
-  /** The networks that ran low on addresses since the last call, each once until it has more again. */
+  /** Returns the networks that ran low on addresses since the last call. Each is reported once per shortage. */
   takeShort(): readonly string[] {
     const ids = [...this.#short].filter(([, state]) => state === 'new').map(([id]) => id)
     for (const id of ids) this.#short.set(id, 'told')
     return ids
   }
 
-  /** Takes what a network already has. */
+  /** Reserves the subnets, gateways and VXLAN IDs that the store records for a network. */
   restore(network: Network): void {
     const configs = network.ipam?.configs ?? []
     const pools = configs.flatMap(({ subnet, range, gateway }) => {
@@ -96,9 +96,9 @@ export class NetworkSpaces {
   }
 
   /**
-   * Gives a new network its subnets, gateways and VXLAN id.
-   * @throws {AllocationError} when they are not to be had; nothing is taken then.
-   * Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go. Unlike there, a network with IPv6 has
+   * Allocates the subnets, gateways and VXLAN ID of a new network.
+   * @throws {AllocationError} without allocating anything, if one of them is unavailable.
+   * Behaviour: moby daemon/libnetwork/cnmallocator/networkallocator.go. Unlike in Docker, a network with IPv6 has
    * subnets of both families.
    */
   allocate(network: Network, defaults: DefaultPools): NetworkPatch {
@@ -128,7 +128,7 @@ export class NetworkSpaces {
     }
   }
 
-  /** Frees all that a network has. */
+  /** Frees the subnets, VXLAN IDs and addresses of a network. */
   remove(networkId: string): void {
     const space = this.#spaces.get(networkId)
     for (const subnet of space?.reserved ?? []) this.#subnets.free(subnet)
@@ -138,10 +138,11 @@ export class NetworkSpaces {
   }
 
   /**
-   * The next free address of a network in each of its families, as `10.0.1.5/24`, IPv4 first. Empty on networks
-   * without addresses.
-   * @param desired addresses that a user chose, without a prefix.
-   * @throws {AllocationError} when one is missing, or the network is not allocated; nothing is taken then.
+   * Allocates one address per IP family of a network, IPv4 first, in the form `10.0.1.5/24`. Returns an empty list for
+   * a network without addresses.
+   * @param desired addresses that a user chose, without a prefix length.
+   * @throws {AllocationError} without allocating anything, if an address is unavailable or the network is not
+   * allocated.
    */
   nextAddresses(networkId: string, desired: readonly string[] = []): readonly string[] {
     const space = this.#spaces.get(networkId)
@@ -167,7 +168,7 @@ export class NetworkSpaces {
     return taken
   }
 
-  /** Takes an address of before a restart. */
+  /** Reserves an address that was allocated before a restart. */
   restoreAddress(networkId: string, address: string): void {
     const parsed = addressIn(address)
     if (parsed === undefined) return
@@ -238,7 +239,7 @@ export class NetworkSpaces {
   }
 }
 
-/** `overlay` where the user gave no driver. */
+/** Returns the network's driver. The default is `overlay`. */
 function driverOf({ Driver }: Network['spec']): string {
   return Driver || 'overlay'
 }
@@ -247,7 +248,10 @@ function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullab
   return { name: driverOf(spec), options: { ...spec.Options, [vxlanIdsOption]: vxlanIds.join(',') } }
 }
 
-/** The subnets that a network needs, IPv4 first: those of the spec, and one of each family that has none there. */
+/**
+ * Returns the subnets that a network needs, IPv4 first: those in the spec, plus one for each enabled family without
+ * any.
+ */
 function desiredConfigs({ spec }: Network) {
   const given = (spec.IPAM?.Config ?? []).map((config) => ({
     family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,
@@ -289,7 +293,7 @@ function takeGateway(network: Network, { Gateway }: IPAMConfig, pool: AddressPoo
   throw new AllocationError(`network ${network.spec.Name}: ${reason}`, network.id)
 }
 
-/** The address in `10.0.1.2/24`, or in `10.0.1.2`. */
+/** Parses an address with or without a prefix length: `10.0.1.2/24` or `10.0.1.2`. */
 function addressIn(text: string): IpAddress | undefined {
   return parseIp(withoutPrefix(text))
 }

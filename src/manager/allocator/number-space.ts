@@ -1,4 +1,4 @@
-/** Numbers that are handed out one after the other, from `first` to `last` and then from `first` again. */
+/** Allocates numbers in sequence from `first` to `last`, and then wraps around. */
 export class NumberSpace {
   readonly #first: number
   readonly #last: number
@@ -11,7 +11,7 @@ export class NumberSpace {
     this.#cursor = first
   }
 
-  /** Takes the next free number, or undefined where none is left. */
+  /** Allocates the next free number. Returns undefined if none is free. */
   next(): number | undefined {
     const count = this.#last - this.#first + 1
     for (let tried = 0; tried < count; tried++) {
@@ -22,14 +22,17 @@ export class NumberSpace {
     return undefined
   }
 
-  /** Takes a number, which may lie outside of the range. @returns false when it is taken already. */
+  /** Reserves a number, which may be outside the range. Returns false if it is in use. */
   take(number: number): boolean {
     if (this.#taken.has(number)) return false
     this.#taken.add(number)
     return true
   }
 
-  /** Takes a number of before a restart, and goes on behind it, so that freed numbers still come back late. */
+  /**
+   * Reserves a number from before a restart, and continues the sequence after it, so that freed numbers are reused
+   * late.
+   */
   restore(number: number): void {
     if (this.take(number) && number >= this.#cursor && number <= this.#last)
       this.#cursor = number === this.#last ? this.#first : number + 1

@@ -16,8 +16,8 @@ export type PortsOutcome =
   | 'none left'
 
 /**
- * The ports that the cluster publishes in ingress mode: one space for each of TCP, UDP and SCTP. Host-mode
- * ports pass through: their number is the node's business.
+ * Allocates the cluster's ingress ports, separately for TCP, UDP and SCTP. Host-mode ports pass through unchanged,
+ * because each node allocates its own.
  * Behaviour: moby/swarmkit manager/allocator/portallocator.go.
  */
 export class PortSpace {
@@ -25,7 +25,7 @@ export class PortSpace {
   readonly #owners = new Map<string, string>()
   readonly #heldBy = new Map<string, Held[]>()
 
-  /** Takes the ports that have a number, such as those of before a restart. */
+  /** Reserves the ingress ports that already have a published number, for example from before a restart. */
   restore(serviceId: string, ports: readonly PortConfig[]): void {
     for (const port of ports) {
       if (isIngress(port) && port.PublishedPort) this.#take(serviceId, protocolOf(port), port.PublishedPort)
@@ -33,8 +33,8 @@ export class PortSpace {
   }
 
   /**
-   * Gives every ingress port of a service its number: the wanted one, else the one it has (`current`), else the next
-   * free one. Frees ports that the service no longer needs. Fails as a whole.
+   * Assigns a number to each ingress port of a service: the requested one, else its `current` one, else the next free
+   * one. Frees ports that the service no longer needs. On failure, nothing changes.
    */
   assign(serviceId: string, desired: readonly PortConfig[], current: readonly PortConfig[]): PortsOutcome {
     for (const port of desired) {
@@ -112,7 +112,7 @@ export class PortSpace {
   }
 }
 
-/** The mode is ingress unless said otherwise. */
+/** Whether the port is published in ingress mode, which is the default. */
 export function isIngress({ PublishMode }: PortConfig): boolean {
   return PublishMode !== 'host'
 }

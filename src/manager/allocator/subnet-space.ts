@@ -7,11 +7,11 @@ import {
   type IpSubnet,
 } from '../../model/ip.js'
 
-/** The subnets in use, sorted by base within their family; no two overlap. */
+/** The subnets in use, sorted by base address within each IP family. They never overlap. */
 export class SubnetSpace {
   readonly #taken: Readonly<Record<IpFamily, IpSubnet[]>> = { 4: [], 6: [] }
 
-  /** Takes a given subnet. @returns false where it overlaps with one that is taken. */
+  /** Reserves a specific subnet. Returns false if it overlaps a subnet in use. */
   take(subnet: IpSubnet): boolean {
     const taken = this.#taken[subnet.family]
     const at = position(taken, subnet.base)
@@ -23,7 +23,7 @@ export class SubnetSpace {
     return true
   }
 
-  /** Takes the lowest free subnet of that length out of the first pool that has one. */
+  /** Allocates the lowest free subnet with this prefix length, from the first pool that has one. */
   next(pools: readonly IpSubnet[], prefixLength: number): IpSubnet | undefined {
     for (const pool of pools) {
       const subnet = prefixLength < pool.prefixLength ? undefined : this.#firstGap(pool, prefixLength)
@@ -44,7 +44,7 @@ export class SubnetSpace {
     const size = sizeOf(candidate)
     for (const taken of this.#taken[family]) {
       if (!doSubnetsOverlap(taken, candidate)) continue
-      // The first aligned base behind the one in the way.
+      // Skips to the first aligned subnet after the overlapping one.
       candidate = subnetAround({ family, value: lastValueOf(taken) + size }, prefixLength)
     }
     return candidate.base <= lastValueOf({ family, ...pool }) ? candidate : undefined

@@ -2,18 +2,21 @@ import { vxlanIdsOption, type Network } from '../../model/objects.js'
 import { firstVxlanId, lastVxlanId } from '../../model/reserved-ranges.js'
 import { NumberSpace } from './number-space.js'
 
-/** The VXLAN ids of all networks: those that users chose, else one out of Skep's own range. */
+/** Allocates the VXLAN IDs of networks. A network gets the IDs that its user chose, or one from Skep's own range. */
 export class VxlanIds {
   readonly #space = new NumberSpace(firstVxlanId, lastVxlanId)
 
-  /** Takes what a network already has. @returns the ids. */
+  /** Reserves and returns the VXLAN IDs that the store records for a network. */
   restore({ driverState }: Network): readonly number[] {
     const ids = idsIn(driverState?.options)
     for (const id of ids) this.#space.take(id)
     return ids
   }
 
-  /** @returns the ids for a network, or the one that is not to be had; nothing is taken then. */
+  /**
+   * Allocates a network's VXLAN IDs. On failure, allocates nothing and returns the conflicting ID, if any, as
+   * `missing`.
+   */
   take({ spec }: Network): readonly number[] | { readonly missing: number | undefined } {
     const chosen = idsIn(spec.Options)
     if (chosen.length === 0) {

@@ -1,10 +1,10 @@
 interface Entry {
-  /** Networks or services; empty where it waits for something else, such as a port. */
+  /** IDs of the networks or services that the object waits for. Empty if it waits for something else, such as a port. */
   readonly causeIds: readonly string[]
   readonly reason: string
 }
 
-/** Objects that cannot get their resources yet, with the reason, by the resource that they wait for. */
+/** Objects whose allocation failed, with the reason, indexed by the network or service that they wait for. */
 export class WaitingList {
   readonly #entries = new Map<string, Entry>()
   readonly #byCause = new Map<string, Set<string>>()
@@ -38,7 +38,7 @@ export class WaitingList {
     }
   }
 
-  /** Takes off the list whatever waits for `causeId`, oldest first, `limit` at most. */
+  /** Removes and returns up to `limit` objects that wait for `causeId`, oldest first. */
   take(causeId: string, limit: number): readonly string[] {
     const ids: string[] = []
     for (const id of this.#byCause.get(causeId) ?? []) {

@@ -6,15 +6,15 @@ import { TaskState } from '../../model/task-state.js'
 import type { Store, View } from '../../store/store.js'
 import { findNetwork } from './lookup.js'
 
-/** A container that no service made, and the network that it wants to join. */
+/** A request to attach a standalone container to a swarm network. */
 export interface AttachmentRequest {
   readonly nodeId: string
   readonly containerId: string
-  /** Other containers find it by these names. */
+  /** DNS names of the container. */
   readonly names: readonly string[]
-  /** Name or ID. */
+  /** Name or ID of the network. */
   readonly network: string
-  /** Wanted by the user, without a prefix. Empty: any. */
+  /** Addresses that the user requested, without a prefix length. If empty, the allocator chooses. */
   readonly addresses: readonly string[]
 }
 
@@ -23,10 +23,10 @@ export interface NetworkIdentity {
   readonly name: string
 }
 
-/** Behaviour: moby daemon/cluster/networks.go, how long a node waits for its attachment. */
+/** How long a node waits for an attachment. Behaviour: moby daemon/cluster/networks.go. */
 const timeoutMs = 10_000
 
-/** Containers that no service made, in attachable networks: a task without a service holds the addresses of each. */
+/** Attaches standalone containers to attachable networks. A task without a service holds each attachment's addresses. */
 export class Attachments {
   readonly #env: Env
   readonly #store: Store
@@ -36,16 +36,19 @@ export class Attachments {
     this.#store = store
   }
 
-  /** Resolves a name, an ID or the start of an ID, which workers cannot do by themselves. @throws {SwarmError} NotFound. */
+  /**
+   * Resolves a network's name, ID or ID prefix for a worker, which has no store.
+   * @throws {SwarmError} NotFound; InvalidArgument if `ref` is ambiguous.
+   */
   find(ref: string): NetworkIdentity {
     const { id, spec } = findNetwork(this.#store.view, ref)
     return { id, name: spec.Name ?? '' }
   }
 
   /**
-   * @returns a task with addresses for the container.
-   * @throws {SwarmError} NotFound; PermissionDenied for other networks; FailedPrecondition if the address is taken,
-   *   none is left, or the node has too many attachments; Unavailable if the allocator takes too long.
+   * Creates an attachment task for the container, and returns it once it has addresses.
+   * @throws {SwarmError} NotFound; PermissionDenied if the network is not attachable; FailedPrecondition if the address
+   * is in use, none is free, or the node has too many attachments; Unavailable if the allocator times out.
    * Behaviour: moby/swarmkit manager/resourceapi/allocator.go, AttachNetwork.
    */
   async attach({ nodeId, containerId, names, network: ref, addresses }: AttachmentRequest): Promise<Task> {
@@ -79,7 +82,7 @@ export class Attachments {
   }
 
   /**
-   * Replaces the names by which other containers find this one.
+   * Replaces the DNS names of an attached container.
    * @throws {SwarmError} NotFound; FailedPrecondition if the node has too many names.
    */
   async rename(nodeId: string, id: string, containerId: string, names: readonly string[]): Promise<void> {
@@ -94,7 +97,7 @@ export class Attachments {
     })
   }
 
-  /** The container has left: its addresses are free. One that is gone already stays so. */
+  /** Removes an attachment, which frees its addresses. Does nothing if the attachment does not exist. */
   async detach(nodeId: string, id: string): Promise<void> {
     await this.#store.update((tx) => {
       if (attachmentOf(tx, nodeId, id) !== undefined) tx.remove('tasks', id)
@@ -109,7 +112,7 @@ export class Attachments {
       : all.filter(({ spec }) => spec.NetworkAttachmentSpec?.ContainerID === containerId)
   }
 
-  /** Resolves when the allocator has given the task its addresses, has said why it cannot, or takes too long. */
+  /** Resolves when the allocator assigns the task's addresses, reports an error, or times out. */
   #allocated(id: string): Promise<Task | undefined> {
     const { view } = this.#store
     const isSettled = (task: Task | undefined) =>
@@ -130,13 +133,15 @@ export class Attachments {
   }
 }
 
-/** Managers keep all attachments, and send their names to other nodes. This is enough for about 3,000 of one node. */
+/**
+ * Size limit for one node's attachments, enough for about 3,000. Managers store them and send their names to all peers.
+ */
 const maxBytesPerNode = 1024 * 1024
 const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
 
 /**
- * The names without those that no DNS query can contain. They would appear in responses to other nodes' containers.
- * @throws {SwarmError} FailedPrecondition if the node's attachments take too much room with them.
+ * Drops names that no DNS query can contain, because they would appear in DNS responses on other nodes.
+ * @throws {SwarmError} FailedPrecondition if the node's attachments would exceed `maxBytesPerNode`.
  */
 function checkedNames(view: View, nodeId: string, id: string, names: readonly string[]): readonly string[] {
   const usable = names.filter((name) => /^[^\p{C}\p{Z}]+$/u.test(name))

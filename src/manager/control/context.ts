@@ -4,39 +4,39 @@ import { clusterError } from '../../model/errors.js'
 import type { Meta, Node } from '../../model/objects.js'
 import type { Store } from '../../store/store.js'
 
-/** What the checked writes need of the rest. */
+/** The dependencies of the `Control` methods. */
 export interface ControlContext {
   readonly env: Env
   readonly store: Store
   /**
-   * The name of a network of this host's engine that is called `nameOrId`, if there is one: so that a
-   * service which names it hears why it cannot have it.
+   * Returns the name of the matching network on this host's engine, if any. Used to explain why a service cannot use
+   * that network.
    */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
-  /** This manager's own: external CAs want to see them. Without them, none can be asked. */
+  /** This manager's TLS credentials. Without them, it cannot call external CAs. */
   readonly credentials?: () => NodeCredentials
 }
 
-/** The managers as raft knows them. */
+/** The membership of the Raft cluster. */
 export interface RaftMembers {
-  /** Whether the node takes part in raft. */
+  /** Whether the node is a Raft member. */
   has(nodeId: string): boolean
-  /** Whether enough members that can be reached would remain without it. */
+  /** Whether the reachable members would still form a quorum without this node. */
   canRemove(nodeId: string): boolean
 }
 
 /**
- * Refuses a write that was made from an older version of the spec. Docker checks this last, and refuses also
- * what only the managers' own writes have overtaken.
- * @throws {SwarmError} Unknown, which clients see as HTTP 500; they match on the text.
+ * Refuses an update that is based on an outdated spec. Call it last, as Docker does. Unlike Docker, it accepts an older
+ * version if the spec has not changed since then.
+ * @throws {SwarmError} Unknown, which clients see as HTTP 500. They match on the text.
  */
 export function checkVersion(object: Meta, version: number): void {
   const isSameSpec = object.version === version || object.sameSpecVersions?.includes(version) === true
   if (!isSameSpec) throw clusterError('Unknown', 'update out of sequence')
 }
 
-/** Members by what the store says; whether they can be reached it cannot tell. */
+/** Treats every manager in the store as a reachable Raft member. */
 export function membersInStore({ view }: Store): RaftMembers {
   const isMember = (node: Node | undefined) => node?.role === 'manager'
   return {

@@ -22,10 +22,9 @@ import { cancelVolumeMove, forgetVolume, moveVolume } from './volume-moves.js'
 import { createVolume, removeVolume, updateVolume } from './volumes.js'
 
 /**
- * The checked writes of the API on a store. Only those on the leader's store can succeed.
- * @param options `findLocalNetwork`: without it, networks of this host's engine are simply not found.
- *   `members`: without it, the members of raft are the nodes that the store shows as managers.
- *   `credentials`: without it, external CAs cannot be reached.
+ * Implements `Control` on a store. Writes succeed only on the leader's store.
+ * @param options without `findLocalNetwork`, networks of this host's engine are not found. Without `members`, all
+ * managers in the store count as Raft members. Without `credentials`, external CAs are unreachable.
  */
 export function createControl(
   env: Env,

@@ -10,8 +10,9 @@ import {
 import type { IPAMConfig } from '../../model/spec/index.js'
 
 /**
- * Checks the subnets of a network, each by itself.
- * @throws {SwarmError} InvalidArgument, with every fault. Behaviour: dockerd 28.5, ValidateIPAM.
+ * Validates each subnet of a network separately.
+ * @throws {SwarmError} InvalidArgument, listing every problem.
+ * Behaviour: dockerd 28.5, ValidateIPAM.
  */
 export function checkIpamConfigs(configs: readonly IPAMConfig[]): void {
   const faults = configs.flatMap(faultsOf)
@@ -40,7 +41,7 @@ function faultsOf({
   return inSubnet.flatMap(([what, fault]) => (fault === undefined ? [] : [`invalid ${what}: ${fault}`]))
 }
 
-/** A subnet is named by its first address. */
+/** Returns an error text unless the CIDR text uses the subnet's first address. */
 function boundaryFault(text: string, subnet: IpSubnet): string | undefined {
   const [address = ''] = text.split('/')
   return parseIp(address)?.value === subnet.base ? undefined : `it should be ${formatIpSubnet(subnet)}`

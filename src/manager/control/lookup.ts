@@ -4,7 +4,7 @@ import { taskName } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 
 /**
- * Finds what a path of the API names: by whole ID, else by whole name, else by the start of its ID.
+ * Finds an object by full ID, else by full name, else by ID prefix.
  * Behaviour: moby daemon/cluster/helpers.go.
  */
 function find<T extends Meta>(
@@ -24,13 +24,19 @@ function find<T extends Meta>(
   return first
 }
 
-/** @throws {SwarmError} NotFound `service x not found`; InvalidArgument `service x is ambiguous (2 …`. */
+/**
+ * Finds a service by ID, name or ID prefix.
+ * @throws {SwarmError} NotFound; InvalidArgument if several objects match.
+ */
 export function findService(view: View, ref: string): Service {
   const named = view.services.by('name', ref.toLowerCase()).filter(({ spec }) => spec.Name === ref)
   return find('service', view.services, ref, named)
 }
 
-/** By hostname, which several nodes may share. @throws as `findService`. */
+/**
+ * Finds a node by ID, hostname or ID prefix. Nodes may share a hostname.
+ * @throws like `findService`.
+ */
 export function findNode(view: View, ref: string): Node {
   const named = view.nodes
     .by('name', ref.toLowerCase())
@@ -38,30 +44,36 @@ export function findNode(view: View, ref: string): Node {
   return find('node', view.nodes, ref, named)
 }
 
-/** @throws as `findService`. */
+/** @throws like `findService`. */
 export function findTask(view: View, ref: string): Task {
   const id = ref.slice(ref.lastIndexOf('.') + 1)
   const task = id === ref ? undefined : view.tasks.get(id)
   return find('task', view.tasks, ref, task !== undefined && taskName(task) === ref ? [task] : [])
 }
 
-/** Ignores the case of a name. @throws as `findService`. */
+/**
+ * Matches names case-insensitively.
+ * @throws like `findService`.
+ */
 export function findSecret(view: View, ref: string): Secret {
   return find('secret', view.secrets, ref, view.secrets.by('name', ref.toLowerCase()))
 }
 
-/** Ignores the case of a name. @throws as `findService`. */
+/**
+ * Matches names case-insensitively.
+ * @throws like `findService`.
+ */
 export function findConfig(view: View, ref: string): Config {
   return find('config', view.configs, ref, view.configs.by('name', ref.toLowerCase()))
 }
 
-/** @throws as `findService`. */
+/** @throws like `findService`. */
 export function findNetwork(view: View, ref: string): Network {
   const named = view.networks.by('name', ref.toLowerCase()).filter(({ spec }) => spec.Name === ref)
   return find('network', view.networks, ref, named)
 }
 
-/** @throws as `findService`. */
+/** @throws like `findService`. */
 export function findVolume(view: View, ref: string): Volume {
   const named = view.volumes.by('name', ref.toLowerCase()).filter(({ spec }) => spec.Name === ref)
   return find('volume', view.volumes, ref, named)

@@ -7,14 +7,14 @@ import { lastVxlanId, reservedSubnetIn } from '../../model/reserved-ranges.js'
 import { canonical, NetworkSpecSchema, type NetworkSpec } from '../../model/spec/index.js'
 import { checkIpamConfigs } from './ipam-config.js'
 
-/** What Linux takes for a device that carries IPv4. */
+/** The smallest MTU that Linux accepts for an IPv4 device. */
 const minMtu = 68
 const maxMtu = 65535
 
-/** Drivers that every engine has and that swarm knows. */
+/** Built-in network drivers that a swarm network can use. */
 const drivers: ReadonlySet<string> = new Set(['overlay', 'bridge', 'host', 'macvlan', 'ipvlan'])
 
-/** What a spec means where it says nothing. A subnet of IPv6 switches IPv6 on. */
+/** Fills in the defaults of a network spec. An IPv6 subnet enables IPv6. */
 export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
   const driver = sent.Driver ?? ''
   const hasSubnet6 = (sent.IPAM?.Config ?? []).some(({ Subnet }) => parseIpSubnet(Subnet ?? '')?.family === 6)
@@ -28,7 +28,7 @@ export function normaliseNetworkSpec(sent: NetworkSpec): NetworkSpec {
 }
 
 /**
- * @throws {SwarmError} with Docker's texts, in its order.
+ * @throws {SwarmError} with Docker's texts, checked in Docker's order.
  * Behaviour: dockerd 28.5; moby/swarmkit manager/controlapi/network.go, validateNetworkSpec.
  */
 export function validateNetworkSpec(spec: NetworkSpec, isPlugin: boolean): void {
@@ -61,8 +61,8 @@ function invalid(description: string): SwarmError {
 }
 
 /**
- * Docker accepts these and fails later, on each node. A configuration is a network of one host, so nodes can only
- * follow it in networks that they make by themselves.
+ * Validates `ConfigOnly` and `ConfigFrom`. A config-only network is local to one host, so only node-local networks can
+ * refer to it. Docker accepts the invalid cases and fails later on each node.
  */
 function validateConfigReference({ Driver, ConfigOnly, ConfigFrom, IPAM, Options }: NetworkSpec): void {
   if (ConfigOnly === true) {

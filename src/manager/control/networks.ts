@@ -12,10 +12,8 @@ import { ingressNetwork, needsIngress } from './services/validate-cluster.js'
 const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
 
 /**
- * Makes a network of the cluster.
- * @throws {SwarmError} with Docker's texts, in its order.
- * Behaviour: moby daemon/server/router/network, daemon/cluster/networks.go; moby/swarmkit
- * manager/controlapi/network.go.
+ * Implements `Control.createNetwork`.
+ * Behaviour: moby daemon/server/router/network, daemon/cluster/networks.go.
  */
 export async function createNetwork(
   { env, store }: ControlContext,
@@ -28,9 +26,8 @@ export async function createNetwork(
 }
 
 /**
- * The same inside of a transaction.
- * @param network its spec is normalised.
- * @throws as `createNetwork`.
+ * Creates a network inside an existing transaction. The spec must be normalised.
+ * @throws like `createNetwork`.
  */
 export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, isPlugin = false): void {
   const name = spec.Name ?? ''
@@ -48,11 +45,7 @@ export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, i
   tx.create('networks', { id, spec })
 }
 
-/**
- * Removes a network that nobody uses.
- * @throws {SwarmError} NotFound; FailedPrecondition.
- * Behaviour: moby/swarmkit manager/controlapi/network.go, RemoveNetwork.
- */
+/** Implements `Control.removeNetwork`. */
 export async function removeNetwork(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
@@ -65,7 +58,7 @@ export async function removeNetwork(
   })
 }
 
-/** Why a network cannot be removed, in Docker's words. Undefined if it can. */
+/** Returns Docker's error text if the network cannot be removed, otherwise undefined. */
 export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undefined {
   if (spec.Ingress === true) {
     const service = tx.services.list().find((candidate) => needsIngress(candidate.spec))
@@ -76,7 +69,7 @@ export function obstacleToRemoval(tx: Tx, { id, spec }: Network): string | undef
   }
   const [service] = tx.services.by('network', id)
   if (service !== undefined) return `network ${id} is in use by service ${service.id}`
-  // Those of a service that is gone are about to stop, though nobody may have told them yet.
+  // Ignores tasks of removed services. They are about to stop, even if their desired state does not show it yet.
   const task = tx.tasks
     .by('network', id)
     .find(

@@ -12,16 +12,11 @@ import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
 
 const dayMs = 24 * 60 * 60 * 1000
-/** A removed node's certificate stays refused this long after it ran out: clocks may differ. */
+/** How long a removed node's certificate stays blacklisted after it expires, to allow for clock skew. */
 const expiredCertificateGraceMs = 7 * dayMs
 const defaultCertificateExpiryMs = 90 * dayMs
 
-/**
- * Replaces a node's spec. `Role` is what the node shall become; others see to it.
- * @throws {SwarmError} InvalidArgument; NotFound; FailedPrecondition for a demotion that would break raft, or the
- *   promotion of a node that is too old.
- * Behaviour: moby/swarmkit manager/controlapi/node.go, UpdateNode.
- */
+/** Implements `Control.updateNode`. It only sets the desired role; the role manager carries out the change. */
 export async function updateNode(
   { store, members }: ControlContext,
   { id: ref, version, spec: sent }: Parameters<Control['updateNode']>[0],
@@ -37,11 +32,7 @@ export async function updateNode(
   })
 }
 
-/**
- * Removes a node that is gone: its certificate is refused from now on, and its tasks count as lost.
- * @throws {SwarmError} NotFound; FailedPrecondition for a manager, or without `force` for a node that is up.
- * Behaviour: moby/swarmkit manager/controlapi/node.go, RemoveNode.
- */
+/** Implements `Control.removeNode`. */
 export async function removeNode(
   { store, members }: ControlContext,
   { id: ref, force }: Parameters<Control['removeNode']>[0],
@@ -50,7 +41,7 @@ export async function removeNode(
     const node = findNode(tx, ref)
     const { id } = node
     if (node.witness === true) {
-      // It can be nothing else, so it leaves raft along with the swarm.
+      // A witness cannot be demoted first, so removing its node also removes it from Raft.
       if (members.has(id) && !members.canRemove(id)) throw removalRefused()
     } else if (members.has(id)) {
       throw clusterError(
@@ -83,7 +74,7 @@ function normaliseNodeSpec(sent: NodeSpec): NodeSpec {
   return canonical(NodeSpecSchema, { ...sent, Role: role, Availability: availability })
 }
 
-/** @throws {SwarmError} FailedPrecondition. */
+/** @throws {SwarmError} FailedPrecondition if the spec changes a witness's role or availability. */
 function checkWitness({ id }: Node, spec: NodeSpec): void {
   if (spec.Role === 'worker') {
     const way = `To take it out of the swarm, stop it and use \`docker node rm ${id}\``
@@ -104,7 +95,7 @@ function removalRefused(): SwarmError {
   )
 }
 
-/** The version of a node that never had a session is unknown. It is checked when the node joins raft. */
+/** Refuses to promote an outdated node. A node that never had a session is checked later, when it joins Raft. */
 function checkPromotion(tx: Tx, node: Node): void {
   if (node.description === undefined) return
   requireManagerVersion(tx, `node ${node.description.Hostname ?? node.id}`, nodeVersion(node))
@@ -116,7 +107,7 @@ function checkDemotion(tx: Tx, members: RaftMembers, node: Node): void {
   if (others.length === 0) {
     throw clusterError('FailedPrecondition', 'attempting to demote the last manager of the swarm')
   }
-  // One that has not joined raft yet, or is down and never will, simply stays a worker.
+  // A node that has not joined Raft yet is not part of the quorum, and simply stays a worker.
   if (!members.canRemove(node.id)) throw removalRefused()
 }
 
@@ -128,7 +119,7 @@ function blacklist(tx: Tx, cluster: Cluster, node: Node): void {
   })
 }
 
-/** Where the certificate itself is not at hand, none that was issued until now can be valid longer. */
+/** Returns when the node's certificate expires. Without a stored certificate, assumes that one was issued just now. */
 function certificateEndMs(nowMs: number, cluster: Cluster, { certificate }: Node): number {
   if (certificate?.certificatePem !== undefined)
     return parseCertificate(certificate.certificatePem).notAfterMs

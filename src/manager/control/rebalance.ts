@@ -1,13 +1,9 @@
 import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 
-/** Services that one transaction changes. */
 const servicesPerTransaction = 200
 
-/**
- * Asks for the tasks of services to be spread again; the rebalancer does it, a few at a time. Services that
- * are gone by now are left out.
- */
+/** Implements `Control.requestRebalance`. */
 export async function requestRebalance(
   { store }: ControlContext,
   { ids }: Parameters<Control['requestRebalance']>[0],

@@ -21,7 +21,7 @@ const yearMs = 365 * 24 * 60 * 60 * 1000
 const leastRootExpiryMs = yearMs
 
 const keyAloneText = 'if a signing CA key is provided, the signing CA cert must also be provided'
-/** Of X.509's KeyUsage. */
+/** Bit number of keyCertSign in the X.509 KeyUsage extension. */
 const certSignFlag = 5
 
 /** The new root of a rotation. */
@@ -31,8 +31,7 @@ interface NextRoot {
 }
 
 /**
- * The URLs of the external CAs that sign with the root `certPem`. One without a certificate signs with the
- * present root.
+ * Returns the URLs of the external CAs that sign with the root `certPem`. A CA without `CACert` uses the current root.
  * Behaviour: moby/swarmkit ca/server.go, filterExternalCAURLS.
  */
 export function externalCaUrls(config: CAConfig | undefined, currentPem: string, certPem: string): string[] {
@@ -43,9 +42,10 @@ export function externalCaUrls(config: CAConfig | undefined, currentPem: string,
 }
 
 /**
- * Decides about the cluster's root for the configuration `sent`: it stays (the same object), a rotation begins or is
- * replaced by another one, or a rotation in progress ends early.
- * @throws {SwarmError} InvalidArgument; Internal when the present root cannot sign the next one.
+ * Computes the cluster's root CA for the configuration `sent`. It may start, replace or cancel a rotation. Returns the
+ * same object if nothing changes.
+ * @throws {SwarmError} InvalidArgument; FailedPrecondition if a node is too old for the new root; Internal if the
+ * current root cannot sign the new one.
  * Behaviour and texts: moby/swarmkit manager/controlapi/ca_rotation.go, validateCAConfig.
  */
 export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: CAConfig): Promise<RootCa> {
@@ -82,17 +82,17 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
     return { certPem: rootCa.certPem, ...(keyPem !== undefined && { keyPem }), lastForcedRotation }
   }
   const present = parseCertificate(current)
-  // Two roots with one key cannot be told apart by what they have signed.
+  // If two roots share a key, a signature does not show which of them issued a certificate.
   if (present.publicKeyDer.equals(desired.publicKeyDer)) {
     throw invalid('Cannot update to a cert with an identical key')
   }
-  // Nor can two with one name, for OpenSSL, unless the first one names its key.
+  // OpenSSL confuses two roots with the same subject, unless the current one has a subject key identifier.
   if (present.subjectKeyId === undefined && present.subjectDer.equals(desired.subjectDer)) {
     throw invalid(
       'the desired CA certificate has the subject of the current one, which has no subject key identifier: choose another subject',
     )
   }
-  // An older node could not verify any certificate under such a root.
+  // An older node cannot verify certificates under a root that is not self-signed.
   if (!isSelfSigned(desired)) {
     for (const node of context.store.view.nodes.list()) requireNodeFeature(node, 'intermediateRoot')
   }
@@ -105,8 +105,8 @@ export async function nextRootCa(context: ControlContext, rootCa: RootCa, sent: 
 }
 
 /**
- * The root of a new swarm: the one that the user brings, or a new one.
- * @throws {SwarmError} InvalidArgument, as `nextRootCa`.
+ * Returns the root CA of a new swarm: the one that the user supplies, or a generated one.
+ * @throws {SwarmError} InvalidArgument, like `nextRootCa`.
  */
 export function firstRoot(env: Env, sent: CAConfig): { readonly certPem: string; readonly keyPem: string } {
   const certPem = normalizePem(sent.SigningCACert ?? '')
@@ -152,7 +152,7 @@ async function checkExternalCa(
   )
 }
 
-/** The next root, signed by the present one: not by the target of a rotation that may be under way. */
+/** Cross-signs the next root with the current root, even if another rotation is in progress. */
 async function crossSigned(
   context: ControlContext,
   rootCa: RootCa,

@@ -15,7 +15,7 @@ import type { Control } from './interface.js'
 import { findConfig, findSecret } from './lookup.js'
 
 /**
- * Secrets and configs: data with a name, of which only the labels ever change.
+ * Secrets and configs are both named data. Only their labels can change.
  * Behaviour: moby/swarmkit manager/controlapi/secret.go, config.go.
  */
 type Kind = 'secret' | 'config'
@@ -23,7 +23,7 @@ type Kind = 'secret' | 'config'
 const limitBytes = { secret: 512_000, config: 1_024_000 } as const
 const tables = { secret: 'secrets', config: 'configs' } as const
 
-/** @throws {SwarmError} InvalidArgument; AlreadyExists; Unknown for a driver that is not there. */
+/** Implements `Control.createSecret`. */
 export async function createSecret(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createSecret']>[0],
@@ -37,7 +37,7 @@ export async function createSecret(
   return { id }
 }
 
-/** @throws {SwarmError} InvalidArgument; AlreadyExists. */
+/** Implements `Control.createConfig`. */
 export async function createConfig(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createConfig']>[0],
@@ -51,21 +51,27 @@ export async function createConfig(
   return { id }
 }
 
-/** The spec as it is stored. @throws {SwarmError} InvalidArgument; Unknown for a driver that is not there. */
+/**
+ * Validates a secret's spec and returns its stored form.
+ * @throws {SwarmError} InvalidArgument; Unknown for a secret driver.
+ */
 export function checkedSecret(sent: SecretSpec): SecretSpec {
   const spec = canonical(SecretSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
   if (spec.Driver !== undefined) {
     const name = spec.Driver.Name ?? ''
     if (name === '') throw clusterError('InvalidArgument', 'secret driver must have a name')
-    // Drivers for secrets are plugins of the managers' engines; Skep has none to ask.
+    // Secret drivers are plugins of the managers' engines, which Skep does not call.
     throw clusterError('Unknown', `plugin ${JSON.stringify(name)} not found`)
   }
   checkSize('secret', spec.Data)
   return spec
 }
 
-/** The spec as it is stored. @throws {SwarmError} InvalidArgument. */
+/**
+ * Validates a config's spec and returns its stored form.
+ * @throws {SwarmError} InvalidArgument.
+ */
 export function checkedConfig(sent: ConfigSpec): ConfigSpec {
   const spec = canonical(ConfigSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
@@ -73,7 +79,7 @@ export function checkedConfig(sent: ConfigSpec): ConfigSpec {
   return spec
 }
 
-/** @throws {SwarmError} NotFound; InvalidArgument for any change besides the labels; Unknown when stale. */
+/** Implements `Control.updateSecret`. */
 export async function updateSecret(
   { store }: ControlContext,
   { id: ref, version, spec }: Parameters<Control['updateSecret']>[0],
@@ -86,7 +92,7 @@ export async function updateSecret(
   })
 }
 
-/** @throws as `updateSecret`. */
+/** Implements `Control.updateConfig`. */
 export async function updateConfig(
   { store }: ControlContext,
   { id: ref, version, spec }: Parameters<Control['updateConfig']>[0],
@@ -99,7 +105,7 @@ export async function updateConfig(
   })
 }
 
-/** @throws {SwarmError} NotFound; InvalidArgument while a service refers to it. */
+/** Implements `Control.removeSecret`. */
 export async function removeSecret(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
@@ -111,7 +117,7 @@ export async function removeSecret(
   })
 }
 
-/** @throws as `removeSecret`. */
+/** Implements `Control.removeConfig`. */
 export async function removeConfig(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },

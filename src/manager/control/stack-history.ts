@@ -5,7 +5,7 @@ import { stackOf } from '../../model/stack.js'
 import { currentRevision } from '../../store/revisions.js'
 import type { Tx, View } from '../../store/store.js'
 
-/** Deployments that are kept of each stack. */
+/** Number of deployments kept per stack. */
 const deploymentLimit = 10
 
 interface Named {
@@ -18,8 +18,8 @@ type Content = Pick<Deployment, 'networks' | 'services' | 'dependencies'>
 export type StackState = Omit<Deployment, 'id' | 'version' | 'createdAtMs' | 'updatedAtMs'>
 
 /**
- * Deployments of a stack, the oldest first. If somebody has changed its services since the last one, what the stack is
- * now comes at the end: it gets that number with the next deployment.
+ * Returns the deployments of a stack, oldest first. If its services changed after the last deployment, the current
+ * state comes last, with the number that the next deployment will record it under.
  */
 export function stackHistory(view: View, stack: string): readonly StackState[] {
   const kept = deploymentsOf(view, stack)
@@ -27,7 +27,7 @@ export function stackHistory(view: View, stack: string): readonly StackState[] {
   return changed === undefined ? kept : [...kept, changed]
 }
 
-/** Keeps what the stack is now, unless that is what it was after the last deployment. */
+/** Adds the stack's current state to its history, unless it equals the last deployment. */
 export function keepState(tx: Tx, stack: string, by?: { readonly author: string | undefined }): void {
   const state = changedState(tx, stack, by === undefined ? latestChangeMs(tx, stack) : tx.nowMs)
   if (state === undefined) return
@@ -38,7 +38,7 @@ export function keepState(tx: Tx, stack: string, by?: { readonly author: string 
   tx.create('deployments', { id: `${stack}.${state.number}`, ...state, ...(author !== '' && { author }) })
 }
 
-/** The history goes with the last service of its stack. */
+/** Deletes a stack's history once its last service is removed. */
 export function forgetRemovedStack(tx: Tx, stack: string): void {
   const kept = deploymentsOf(tx, stack)
   if (kept.length === 0 || servicesOf(tx, stack).length > 0) return
@@ -65,7 +65,7 @@ function changedState(view: View, stack: string, setAtMs: number): StackState | 
   const content = contentOf(view, stack)
   if (last === undefined && content.services.length === 0) return undefined
   if (last !== undefined) {
-    // A network that no service uses is no reason for a new number: it may be removed after its deployment.
+    // Does not compare networks, because removing an unused network must not count as a new deployment.
     const { services, dependencies } = last
     if (isDeepStrictEqual([services, dependencies], [content.services, content.dependencies]))
       return undefined
@@ -90,7 +90,7 @@ function contentOf(view: View, stack: string): Content {
   }
 }
 
-/** Networks get new IDs when they are created again, and forced updates change nothing about a service. */
+/** Makes specs comparable: replaces network IDs, which change when a network is re-created, and resets `ForceUpdate`. */
 function withNames(view: View, spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const named = (task.Networks ?? []).map((network) => ({

@@ -13,22 +13,20 @@ import type { Control } from './interface.js'
 import { nextRootCa } from './root-ca.js'
 
 const hourNanos = 3600e9
-/** A node renews long before its certificate runs out, and must get the chance to. */
+/** Shortest certificate lifetime. A node needs time to renew its certificate before it expires. */
 const leastCertificateExpiry = hourNanos
 
 type Args = Parameters<Control['updateSwarm']>[0]
 
 /**
- * Replaces the cluster's spec. Missing members become zero, as with Docker. Turning autolock on creates an unlock key,
- * turning it off deletes it.
- * @throws {SwarmError} InvalidArgument; Internal as `nextRootCa`; Unknown when stale.
- * Behaviour: moby daemon/cluster/swarm.go; moby/swarmkit manager/controlapi/cluster.go, UpdateCluster.
+ * Implements `Control.updateSwarm`.
+ * Behaviour: moby daemon/cluster/swarm.go.
  */
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
   const spec = normaliseSwarmSpec(args.spec)
   validateSwarmSpec(spec)
-  // The next root may have to be asked of external CAs, for which no transaction waits; should the managers
-  // have changed the root meanwhile, it is planned again.
+  // Computing the next root may call external CAs, so it happens outside the transaction. Retries if the root changed
+  // in the meantime.
   for (let isDone = false; !isDone;) {
     const { rootCa: before } = existingCluster(context.store.view)
     const rootCa = await nextRootCa(context, before, args.spec.CAConfig ?? {})
@@ -51,7 +49,7 @@ export async function updateSwarm(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** What of the certificates that are refused could still be shown. */
+/** Returns the certificate blacklist without its expired entries. */
 function unexpired(
   nowMs: number,
   { blacklistedCertificates: all }: Cluster,
@@ -60,7 +58,7 @@ function unexpired(
 }
 
 /**
- * The stored form of a spec: canonical, and without the root that the user brings.
+ * Returns the stored form of a swarm spec: canonical, and without the signing certificate and key.
  * @throws {SwarmError} InvalidArgument.
  */
 export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
@@ -83,7 +81,7 @@ export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
   })
 }
 
-/** For those who must know how old the last backup is. */
+/** Implements `Control.noteBackup`. */
 export async function noteBackup({ store }: ControlContext): Promise<void> {
   await store.update((tx) => {
     for (const { id } of tx.clusters.list()) tx.update('clusters', id, { lastBackupMs: tx.nowMs })

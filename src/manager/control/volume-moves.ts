@@ -23,7 +23,7 @@ import type { ControlContext } from './context.js'
 import type { Control } from './interface.js'
 import { findNode } from './lookup.js'
 
-/** Ended moves stay in the store, so that clients can read their outcome. */
+/** Number of finished moves kept in the store, so that clients can read their outcome. */
 const keptMoves = 50
 
 const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
@@ -110,7 +110,7 @@ export function forgetVolume(
       const task = tasksUsing(tx, copy, copy.nodeId).find(
         ({ desiredState }) => desiredState < TaskState.Shutdown,
       )
-      // A path in use can be forgotten, because that is how users say that they have copied it.
+      // A bind path can be forgotten while in use, because that is how users report that they have copied it.
       if (task !== undefined && copy.type === 'volume' && keepsTasks(tx, copy)) {
         throw refusal(
           `volume ${name} is in use by ${task.serviceAnnotations.name} on ${copy.hostname}: stop the service first, or name another copy with --node`,
@@ -127,7 +127,7 @@ function copiesToForget(view: View, copies: readonly LocalVolume[], node: string
     const unavailable = copies.filter((copy) => !takesTasks(view, copy))
     return unavailable.length > 0 ? unavailable : copies
   }
-  // Only the records know the name of a removed node.
+  // Searches the records first, because only they still have the hostname of a removed node.
   const named = copies.filter(({ nodeId, hostname }) => node === nodeId || node === hostname)
   if (named.length > 1) {
     const ids = named.map(({ nodeId }) => nodeId).join(', ')
@@ -141,7 +141,7 @@ function takesTasks(view: View, { nodeId }: LocalVolume): boolean {
   return node?.status.state === 'ready' && isActive(node)
 }
 
-/** Also true for a node that is paused, or whose daemon restarts. */
+/** Whether the copy's node keeps its running tasks. Also true if the node is paused or its daemon is restarting. */
 function keepsTasks(view: View, { nodeId }: LocalVolume): boolean {
   const node = view.nodes.get(nodeId)
   return node !== undefined && node.status.state !== 'down' && node.spec.Availability !== 'drain'
@@ -157,8 +157,8 @@ function mustNotBeMoving(view: View, name: string): void {
 }
 
 /**
- * The one copy that a move without a source can mean.
- * @throws {SwarmError} NotFound without a copy; FailedPrecondition with several.
+ * Returns the volume's only copy, which is the source of a move without `--from`.
+ * @throws {SwarmError} NotFound if there is no copy; FailedPrecondition if there are several.
  */
 export function onlyCopy<Copy extends { readonly hostname: string }>(
   name: string,
@@ -193,7 +193,9 @@ function checkNodes(source: Node, target: Node): void {
   throw refusal(`node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`)
 }
 
-/** The volume, and all that share a user with it, directly or not. A task needs all its data on one node. */
+/**
+ * Returns the volume and all volumes that share a replica with it, transitively. A task needs all its data on one node.
+ */
 function withCompanions(view: View, name: string, source: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
@@ -217,7 +219,7 @@ function specOfUser(view: View, user: string): Service['spec'] | undefined {
   return view.services.by('name', serviceOfUser(user).toLowerCase())[0]?.spec
 }
 
-/** False if the user's service has dropped the mount. A removed service may return with all its mounts. */
+/** False if the replica's service no longer mounts the volume. True for a removed service, which may be re-created. */
 function mayMount(view: View, user: string, volume: VolumeName): boolean {
   const spec = specOfUser(view, user)
   if (spec === undefined) return true
@@ -226,7 +228,7 @@ function mayMount(view: View, user: string, volume: VolumeName): boolean {
   )
 }
 
-/** The replica on the target would lose its data, and both would then write to the same files. */
+/** Refuses a move onto another replica's volume. That replica would lose its data, and both would share the files. */
 function mustNotMergeReplicas(view: View, name: string, source: Node, target: Node): void {
   const arriving = copyOn(view, namedVolume(name), source.id)?.users.map(serviceOfUser) ?? []
   const resident = tasksUsing(view, namedVolume(name), target.id)

@@ -8,9 +8,8 @@ import type { Control } from './interface.js'
 import { findVolume } from './lookup.js'
 
 /**
- * Makes a volume of the cluster. The volume itself is for a CSI plugin to make.
- * @throws {SwarmError} InvalidArgument; NotFound for secrets; AlreadyExists.
- * Behaviour: moby daemon/cluster/volumes.go; moby/swarmkit manager/controlapi/volume.go.
+ * Implements `Control.createVolume`.
+ * Behaviour: moby daemon/cluster/volumes.go.
  */
 export async function createVolume(
   { env, store }: ControlContext,
@@ -43,7 +42,7 @@ export async function createVolume(
   return { id }
 }
 
-/** What is absent means the first of its words. */
+/** Fills in the default scope, sharing mode and availability. */
 function withDefaults(sent: ClusterVolumeSpec): ClusterVolumeSpec {
   const spec = canonical(ClusterVolumeSpecSchema, sent)
   const { AccessMode: mode } = spec
@@ -63,7 +62,7 @@ function checkSecretsExist(tx: Tx, { Secrets }: ClusterVolumeSpec): void {
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }
 
-/** @throws {SwarmError} NotFound; InvalidArgument for an unknown availability; Unknown when stale. */
+/** Implements `Control.updateVolume`. */
 export async function updateVolume(
   { store }: ControlContext,
   { id: ref, version, availability }: Parameters<Control['updateVolume']>[0],
@@ -84,12 +83,7 @@ export async function updateVolume(
   })
 }
 
-/**
- * Removes a volume that no node uses. One that its plugin has made waits for the plugin to delete it; one that
- * was never made is gone at once, as is every one with `force`, which also takes a volume that is not there
- * for removed.
- * @throws {SwarmError} NotFound; FailedPrecondition while it is in use.
- */
+/** Implements `Control.removeVolume`. */
 export async function removeVolume(
   { store }: ControlContext,
   { id: ref, force }: Parameters<Control['removeVolume']>[0],

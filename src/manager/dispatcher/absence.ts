@@ -7,36 +7,36 @@ import { verdictTimer } from './verdict-timer.js'
 /** Linux sends each peer one ICMP error per second. */
 export const probeIntervalMs = 1000
 
-/** Resolves with true if the host shows that it has been up since its skepd last ran. Never rejects. */
+/** Resolves with true if the node's host responds and has not rebooted since its skepd last ran. Never rejects. */
 export type HostProbe = (signal: AbortSignal) => Promise<boolean>
 
 export interface AbsenceFacts {
   /** `unknown`: the node has had no session with this leader. `lost`: its session ended. */
   readonly cause: 'unknown' | 'lost'
   readonly evidence?: Evidence | undefined
-  /** Time that the node has in any case. */
+  /** The minimum time before the node is marked as down. */
   readonly graceMs: number
-  /** How long the node was away under earlier leaders. */
+  /** How long the node was already disconnected under earlier leaders. */
   readonly elapsedMs?: number
-  /** The node probably just changes its manager. For this time, it is neither probed nor reported. */
+  /** Delay before the node is probed or reported, because it is probably just switching to another manager. */
   readonly quietMs?: number
 }
 
 export interface AbsenceHost {
   readonly probe: HostProbe | undefined
-  /** How long a response to a probe counts. */
+  /** How long a successful probe extends the deadline. */
   readonly timeoutMs: number
-  /** The node is known to be away. Called again when the evidence changes. */
+  /** Called when the node counts as disconnected, and again when the evidence changes. */
   onAway(evidence: Evidence | undefined): void
   onExpired(): void
 }
 
-/** Decides how long one node without a session keeps its tasks. DESIGN.md has the rules. */
+/** Decides how long a node without a session keeps its tasks. See DESIGN.md for the rules. */
 export class Absence {
   readonly cause: AbsenceFacts['cause']
   readonly #env: Env
   readonly #host: AbsenceHost
-  /** Evidence moves the deadline between these two monotonic times. */
+  /** Bounds of the deadline, in monotonic time. Evidence about the node moves the deadline between them. */
   readonly #earliestMs: number
   readonly #latestMs: number
   #evidence: Evidence | undefined
@@ -52,7 +52,7 @@ export class Absence {
     this.#evidence = evidence
     this.#earliestMs = env.monotonicMs() + graceMs
     this.#latestMs = env.monotonicMs() + restartGraceMs - elapsedMs
-    // A firewall may block probes, so the daemon's word counts until the host has responded once.
+    // A firewall may block probes, so the daemon's stop notice is trusted until the host responds to one.
     this.#expireAt(evidence === 'daemon-stopped' ? this.#latestMs : this.#earliestMs)
     if (quietMs === 0) this.#begin()
     else this.#cancelProbe = env.after(quietMs, () => this.#begin())

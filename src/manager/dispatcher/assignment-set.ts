@@ -12,34 +12,34 @@ interface FileRef {
 }
 
 /**
- * The assignments that one node has received: its tasks, and their secrets and configs. It is compared with the store
- * whenever something may have changed, so any number of changes in between become one.
+ * The assignments that one node has received: its tasks, and their secrets and configs. Changes are computed by
+ * comparing with the store, so several changes to a task coalesce into one.
  *
  * Behaviour: moby/swarmkit manager/dispatcher/assignments.go.
  */
 export class AssignmentSet {
   readonly #view: View
   readonly #nodeId: string
-  /** What was told, by task ID. */
+  /** Tasks already sent to the agent, by ID. */
   readonly #tasks = new Map<string, Task>()
-  /** Tasks that need a file, by the file's key. Only files that were sent. */
+  /** For each secret or config sent to the agent, the tasks that use it. Keys are `kind/id`. */
   readonly #users = new Map<string, { readonly ref: FileRef; readonly taskIds: Set<string> }>()
   readonly #touched = new Set<string>()
   readonly #isHeld: (task: Task) => boolean
 
-  /** @param isHeld whether the node must not hear yet that the task has to stop. */
+  /** @param isHeld whether to delay the task's stop request to the node. */
   constructor(view: View, nodeId: string, isHeld: (task: Task) => boolean = () => false) {
     this.#view = view
     this.#nodeId = nodeId
     this.#isHeld = isHeld
   }
 
-  /** Something about the task may have changed. */
+  /** Marks a task as possibly changed. */
   touch(taskId: string): void {
     this.#touched.add(taskId)
   }
 
-  /** Forgets what was told, and gives all that the node is to have now. */
+  /** Forgets what was sent, and returns the node's complete set of assignments. */
   complete(): AssignmentChange[] {
     this.#tasks.clear()
     this.#users.clear()
@@ -48,7 +48,10 @@ export class AssignmentSet {
     return this.takeChanges()
   }
 
-  /** What became different since the last call: files that come, tasks, files that go. */
+  /**
+   * Returns the changes since the last call, in this order: new secrets and configs, tasks, removed secrets and
+   * configs.
+   */
   takeChanges(): AssignmentChange[] {
     const files: AssignmentChange[] = []
     const tasks: AssignmentChange[] = []
@@ -78,7 +81,7 @@ export class AssignmentSet {
   #assigned(id: string): Task | undefined {
     const task = this.#view.tasks.get(id)
     if (task?.nodeId !== this.#nodeId || !isAssigned(task)) return undefined
-    // A container that attached itself to a network runs without the agent.
+    // The agent does not manage the standalone container behind an attachment task.
     if (task.spec.NetworkAttachmentSpec !== undefined) return undefined
     return this.#isHeld(task) ? { ...task, desiredState: TaskState.Running } : task
   }
@@ -117,7 +120,7 @@ export class AssignmentSet {
   }
 }
 
-/** Whether the node of a task may have something to hear of this change. Most changes are what it said itself. */
+/** Whether a task change may need to be sent to its node. Most changes are the node's own status reports. */
 export function concernsNode(before: Task | undefined, after: Task | undefined): boolean {
   if (before === undefined || after === undefined || before.nodeId !== after.nodeId) return true
   const isSame = isAssigned(before) === isAssigned(after) && needsFiles(before) === needsFiles(after)
@@ -134,8 +137,8 @@ function needsFiles(task: Task): boolean {
 }
 
 /**
- * Whether the node knows all that it needs of `task`. Its status is the node's own word. Parts that did
- * not change are the very same objects.
+ * Whether the node already has this version of the task. Ignores the status, which the node itself reports. Comparing
+ * by identity works because the store reuses unchanged fields.
  */
 function isToldAlready(told: Task, task: Task): boolean {
   return (
@@ -158,7 +161,7 @@ function fileRefs(task: Task): FileRef[] {
   ]
 }
 
-/** Undefined for what is not there: the task then fails on its node, which says what is missing. */
+/** Returns undefined for a missing secret or config. The task then fails on its node, with an error that names it. */
 function fileAssignment(view: View, { kind, id }: FileRef): FileAssignment | undefined {
   const object: Secret | Config | undefined = kind === 'secret' ? view.secrets.get(id) : view.configs.get(id)
   if (object === undefined) return undefined

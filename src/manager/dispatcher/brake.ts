@@ -2,23 +2,25 @@ import type { Env } from '../../env/env.js'
 import { brakeDelayMs } from '../../model/brake.js'
 import type { Store } from '../../store/store.js'
 
-/** So few nodes vanish by themselves, however small the cluster: their tasks move at once. */
+/**
+ * The brake needs at least this many lost nodes, however small the cluster. The tasks of fewer nodes move immediately.
+ */
 const leastNodes = 3
 
 /**
- * When many nodes vanish at once, the fault is more likely between them and the managers than in them: a
- * switch, a power line, the managers themselves. Moving all their tasks would then do more harm than waiting.
+ * Delays rescheduling when many nodes vanish at once. The cause is then probably a switch, a power line or the managers
+ * themselves, and moving all those tasks would do more harm than waiting.
  */
 export class Brake {
   readonly #env: Env
   readonly #store: Pick<Store, 'view' | 'clock'>
   readonly #onRelease: () => void
-  /** Nodes that vanished lately; monotonic times. */
+  /** When each recently lost node vanished, in monotonic time. */
   readonly #vanished = new Map<string, number>()
   #untilMs: number | undefined
   #cancelTimer: () => void = () => undefined
 
-  /** @param onRelease the time is over: the tasks may move. */
+  /** @param onRelease called when the delay ends and the tasks may move. */
   constructor(env: Env, store: Pick<Store, 'view' | 'clock'>, onRelease: () => void) {
     this.#env = env
     this.#store = store
@@ -26,11 +28,11 @@ export class Brake {
   }
 
   /**
-   * A node has vanished, and perhaps others with it.
-   * @param suspects nodes of which nothing is heard, though their time is not up yet.
-   * @param present nodes that are there.
-   * @param periodMs what counts as "at once".
-   * @returns until when its tasks are to stay where they are, cluster time; undefined when they may move.
+   * Records a lost node, and engages the brake if many were lost at once.
+   * @param suspects nodes that are silent but have not timed out yet.
+   * @param present number of healthy nodes.
+   * @param periodMs the window in which losses count as simultaneous.
+   * @returns the cluster time until which the node's tasks stay in place; undefined if they may move now.
    */
   vanished(
     nodeId: string,
@@ -54,12 +56,12 @@ export class Brake {
     return this.#untilMs
   }
 
-  /** A node is there again. */
+  /** Records that a lost node has reconnected. */
   returned(nodeId: string): void {
     this.#vanished.delete(nodeId)
   }
 
-  /** Keeps tasks where they are until then, cluster time: also what another leader began. */
+  /** Keeps tasks in place until `untilMs` (cluster time). Also resumes a delay that a previous leader started. */
   hold(untilMs: number): void {
     this.#untilMs = Math.max(untilMs, this.#untilMs ?? 0)
     this.#cancelTimer()

@@ -3,25 +3,25 @@ import { CloseCode } from '../../wire/index.js'
 import type { Session } from './session.js'
 
 const lookEveryMs = 1000
-/** Of the nodes that could go elsewhere so many go at a time, so that each second costs little. */
+/** Each check redirects one in this many eligible sessions, which spreads the cost of reconnecting. */
 const movesPerLook = 10
-/** A node that came back by chance is asked again, but not at once. */
+/** Minimum interval between redirects of one node, which may reconnect to the leader by chance. */
 const askAgainMs = 10_000
 
 /**
- * The sessions that the leader serves itself. When it dies, nobody is left who saw which of them broke, and the
- * next leader waits long for those nodes. So it keeps none while another manager could relay them.
+ * Redirects the leader's direct sessions to managers that can relay them. If the leader dies, no surviving manager sees
+ * its direct sessions break, so the next leader must wait longer for those nodes.
  */
 export class DirectSessions {
   readonly #env: Env
   readonly #hasRelays: () => boolean
   readonly #sessions = new Set<Session>()
-  /** By node, when it was sent away; monotonic. */
+  /** When each node was last redirected, in monotonic time. */
   readonly #asked = new Map<string, number>()
-  /** Undefined while there is nobody to look at. */
+  /** Cancels the periodic check. Undefined while there are no sessions. */
   #cancelLook: (() => void) | undefined
 
-  /** @param hasRelays whether another manager is there to take sessions. */
+  /** @param hasRelays whether another manager can accept sessions. */
   constructor(env: Env, hasRelays: () => boolean) {
     this.#env = env
     this.#hasRelays = hasRelays

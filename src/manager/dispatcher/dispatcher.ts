@@ -41,15 +41,15 @@ export interface PeerIdentity {
 }
 
 export interface DispatcherOptions {
-  /** Node ID of this manager: statuses say which manager took them. */
+  /** Node ID of this manager. It is recorded in each task status that this manager accepts. */
   readonly managerId: string
-  /** A connection to the leader's `acceptRelay`. Without it only a leader serves sessions. */
+  /** Opens a connection to the leader's `acceptRelay`. Without it, only the leader serves sessions. */
   readonly dialLeader?: () => Promise<Connection>
-  /** Whether other managers are there to relay sessions. Default: never. */
+  /** Whether other managers can relay sessions. Default: false. */
   readonly hasRelays?: () => boolean
   /**
-   * Whether the agent of this manager's own node is at work, with a session or not. Both are one process, so nobody has
-   * to guess. Default: not known.
+   * Whether this manager's own agent is running, even without a session. Both run in one process, so no heartbeat is
+   * needed. Default: false.
    */
   readonly isOwnAgentAlive?: () => boolean
   /** Returns undefined if the node's host cannot be probed, which is the default. */
@@ -62,14 +62,14 @@ type Hello = Extract<AgentMessage, { readonly type: 'hello' }>
 
 const notLeaderText = 'this manager does not lead the swarm'
 
-/** Heartbeats are asked for at whole multiples of this. */
+/** Heartbeats are scheduled at multiples of this interval, so that they arrive in batches. */
 const beatStepMs = 100
 
 /**
- * The managers' side of all nodes: who lives, what each is to run, what became of it, and their logs. That is
- * done by the leader, between `start` and `stop`; the others relay to it.
+ * The manager's side of all agent sessions: node liveness, assignments, task statuses and logs. The leader serves
+ * sessions between `start` and `stop`. Followers relay them to the leader.
  *
- * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. See DESIGN.md for what differs.
+ * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. See DESIGN.md for the differences.
  */
 export class Dispatcher {
   readonly #env: Env
@@ -91,8 +91,8 @@ export class Dispatcher {
   }
 
   /**
-   * This manager leads now.
-   * @param formerLeaderId node of the manager that led before: why else would this one lead?
+   * Starts serving sessions after this manager becomes the leader.
+   * @param formerLeaderId node ID of the previous leader, which is presumed lost.
    */
   start(formerLeaderId?: string): void {
     if (this.#term !== undefined) return
@@ -102,7 +102,7 @@ export class Dispatcher {
     this.#relay?.leaderChanged()
   }
 
-  /** It no longer leads: sessions end, and it writes nothing. */
+  /** Closes the leader's sessions and stops writing, after this manager loses leadership. */
   stop(): Promise<void> {
     this.#term?.stop()
     this.#term = undefined
@@ -114,17 +114,17 @@ export class Dispatcher {
     return this.#term?.sessionCount ?? 0
   }
 
-  /** The managers that nodes can have sessions with. None if this manager does not lead. */
+  /** The managers that nodes can connect to. Empty if this manager is not the leader. */
   get managers(): SessionMessage['managers'] {
     return this.#term?.managers ?? []
   }
 
-  /** Another manager leads, or none: relayed sessions look for the leader. */
+  /** Reconnects relayed sessions after the leader changes or is lost. */
   leaderChanged(): void {
     this.#relay?.leaderChanged()
   }
 
-  /** This manager ends. */
+  /** Shuts down the dispatcher, including its relay. */
   async close(): Promise<void> {
     await this.stop()
     await this.#relay?.stop()
@@ -145,8 +145,8 @@ export class Dispatcher {
   }
 
   /**
-   * Tells a node to open a tunnel to a manager.
-   * @throws {SwarmError} Unavailable when this manager does not lead, or the node has no session.
+   * Asks a node to open a tunnel to a manager.
+   * @throws {SwarmError} Unavailable if this manager is not the leader, or the node has no session.
    */
   openTunnel(nodeId: string, message: TunnelMessage): void {
     if (this.#term === undefined) throw clusterError('Unavailable', notLeaderText)
@@ -154,17 +154,17 @@ export class Dispatcher {
   }
 
   /**
-   * The logs of all matching tasks, wherever they are; in the order of their time where the end is known.
-   * Ends by itself unless following; with `signal` in any case.
-   * @throws {SwarmError} InvalidArgument for an empty selector; Unavailable when this manager does not
-   *   lead, or no longer; at the end Unknown with `warning: incomplete log stream. …` when something is missing.
+   * Streams the logs of all matching tasks from their nodes. Without `follow`, the stream is ordered by time and ends
+   * by itself. `signal` ends it in either case.
+   * @throws {SwarmError} InvalidArgument for an empty selector; Unavailable if this manager is not, or no longer, the
+   * leader; Unknown (`warning: incomplete log stream. …`) at the end if some logs are missing.
    */
   logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogBatch> {
     return LogBroker.read(this.#term?.logs, request, signal)
   }
 }
 
-/** One time of leadership. */
+/** The dispatcher's state during one term of leadership. */
 class Term implements SessionHost {
   readonly logs: LogBroker
   readonly networks: NetworkFeed
@@ -179,7 +179,7 @@ class Term implements SessionHost {
   /** All connections, also those that have not said hello yet. */
   readonly #connections = new Set<Session>()
   readonly #direct: DirectSessions
-  /** From managers that relay. */
+  /** Connections from managers that relay sessions. */
   readonly #links = new Set<RelayLink>()
   /** The one valid session of each node. */
   readonly #sessions = new Map<string, Session>()
@@ -342,7 +342,7 @@ class Term implements SessionHost {
     } else if (!this.#rateLimit.take(nodeId)) {
       session.close(CloseCode.RateLimit, `node ${nodeId} exceeded rate limit count of registrations`)
     } else {
-      // First, so that the scheduler never sees the node ready with an outdated build.
+      // Records the build first, so that the scheduler never sees the node ready with an outdated build.
       this.#logged(session, 'build', this.#noteBuild(nodeId, hello))
       this.#logged(session, 'registration', this.#register(session, hello))
     }
@@ -387,7 +387,7 @@ class Term implements SessionHost {
     session.send({ type: 'stopping-ack' })
   }
 
-  /** Answers only once all is committed: what is acknowledged is never lost. */
+  /** Responds only after the commit, so that an acknowledged status is never lost. */
   async #takeReport(session: Session, { report, updates }: StatusReport): Promise<void> {
     const { nodeId } = session
     const refused: RefusedStatus[] = []
@@ -401,7 +401,10 @@ class Term implements SessionHost {
     session.send({ type: 'status-ack', report, refused })
   }
 
-  /** @returns those that can never be written: the node is not to repeat them. */
+  /**
+   * Writes task statuses.
+   * @returns the updates that can never be written, which the node must not send again.
+   */
   async #noteStatuses(updates: StatusReport['updates']): Promise<readonly RefusedStatus[]> {
     try {
       const note = (tx: Tx) => updates.forEach(({ taskId, status }) => this.#noteStatus(tx, taskId, status))
@@ -411,7 +414,7 @@ class Term implements SessionHost {
       if (!hasCode(error, 'InvalidArgument')) throw error
       const [first, ...more] = updates
       if (first !== undefined && more.length === 0) return [{ taskId: first.taskId, reason: error.message }]
-      // One of them must not take the others with it.
+      // Writes the updates one by one, so that an invalid update does not fail the others.
       return (await Promise.all(updates.map((update) => this.#noteStatuses([update])))).flat()
     }
   }
@@ -425,7 +428,7 @@ class Term implements SessionHost {
 
   #onCommit(commit: Commit): void {
     if (this.#facts.onCommit(commit)) for (const session of this.#sessions.values()) this.#tellOpen(session)
-    // It may keep tasks from being told to stop.
+    // Runs before tasks are pushed, because the network feed may delay a task's stop request.
     this.networks.onCommit(commit)
     for (const change of commit.changes) {
       if (change.table === 'tasks') {
@@ -441,7 +444,7 @@ class Term implements SessionHost {
     this.logs.onCommit(commit)
   }
 
-  /** Only the manager that took the report counts it. */
+  /** Measures the time from a task's creation to RUNNING, only on the manager that accepted the status report. */
   #measureStart({ before, after }: TableChange<'tasks'>): void {
     const hasStarted = after?.status.state === TaskState.Running && before?.status.state !== TaskState.Running
     const { appliedAtMs, appliedBy } = after?.status ?? {}
@@ -477,8 +480,8 @@ class Term implements SessionHost {
   }
 
   /**
-   * Spread by a tenth to either side, so that nodes that started together do not beat together; but in steps, so
-   * that this process wakes up for some beats at a time.
+   * Returns the next heartbeat period with ±10% jitter, so that nodes that started together do not stay synchronised.
+   * Aligns it to `beatStepMs`, so that this process handles several heartbeats per wake-up.
    */
   #drawPeriodMs(): number {
     const periodMs = this.#facts.heartbeatPeriodMs
@@ -494,7 +497,7 @@ class Term implements SessionHost {
       .some(({ blacklistedCertificates }) => nodeId in blacklistedCertificates)
   }
 
-  /** A write failed: leadership is lost, or about to be. The node will say it again to the next leader. */
+  /** Logs a failed write and closes the session. Leadership is probably lost, so the node resends to the next leader. */
   #logged(session: Session, what: string, work: Promise<void>): void {
     work.catch((error: unknown) => {
       this.#env.log.warn({ node: session.nodeId, err: errorText(error) }, `could not commit a ${what}`)

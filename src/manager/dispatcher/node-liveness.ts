@@ -17,13 +17,16 @@ import { verdictTimer } from './verdict-timer.js'
 
 /** Time that a healthy agent needs to connect to another manager. */
 const reconnectMs = 3000
-/** The same if its manager died. The agent may notice that only when its next heartbeat gets no response. */
+/**
+ * Time to reconnect for an agent whose manager died. The agent may notice only when its next heartbeat gets no
+ * response.
+ */
 const relayGoneGraceMs = 12_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
-/** A node that is so many periods late with a heartbeat may have vanished. Periods differ by a tenth. */
+/** A node that is silent for this many heartbeat periods is a suspect. It exceeds 1 because periods have 10% jitter. */
 const missedBeats = 1.3
-/** A new leader gives the nodes so many periods to find it. */
+/** Number of heartbeat periods that a new leader gives nodes to reconnect. */
 const unknownGracePeriods = 4
 
 /** `Status.Message` of a disconnected node. */
@@ -36,7 +39,7 @@ const awayMessages: Readonly<Record<Evidence | 'none', string>> = {
 
 interface Watched {
   periodMs: number
-  /** Monotonic. */
+  /** Monotonic time of the node's last message. */
   lastHeardMs: number
   allowedSilenceMs: number
   timerDueMs: number
@@ -44,20 +47,17 @@ interface Watched {
 }
 
 export interface NodeLivenessHost {
-  /** Whether a node is known to live although nothing is heard of it: a slow start costs it no tasks. */
+  /** Whether a node is known to be alive without heartbeats. Such a node keeps its tasks during a slow start. */
   isAlive(nodeId: string): boolean
   /** The heartbeat period in the cluster's spec. */
   configuredPeriodMs(): number
   /** Undefined if the node's host cannot be probed. */
   probeOf(nodeId: string): HostProbe | undefined
-  /** A node with a session has fallen silent. */
+  /** Called when a node with a session has missed its heartbeats. */
   onSilent(nodeId: string): void
 }
 
-/**
- * Which nodes live, and what the store says of that. Heartbeats stay in memory; only a change of state is
- * written.
- */
+/** Tracks which nodes are alive. Heartbeats stay in memory; only state changes are written to the store. */
 export class NodeLiveness {
   readonly #env: Env
   readonly #store: Pick<Store, 'clock' | 'appliedIndex'>
@@ -66,7 +66,7 @@ export class NodeLiveness {
   readonly #host: NodeLivenessHost
   /** Nodes with a session. */
   readonly #watched = new Map<string, Watched>()
-  /** Nodes without one that are not down yet. */
+  /** Nodes without a session that are not marked as down yet. */
   readonly #absences = new Map<string, Absence>()
   readonly #orphans: Orphans
   readonly #brake: Brake
@@ -88,7 +88,7 @@ export class NodeLiveness {
     this.#brake = new Brake(env, store, () => this.#release())
   }
 
-  /** Takes over from another leader: nobody knows yet who lives. */
+  /** Starts tracking on a new leader, which does not know yet which nodes are alive. */
   start(heartbeatPeriodMs: number): void {
     this.#periodMs = heartbeatPeriodMs
     const nowMs = this.#store.clock.nowMs()
@@ -118,7 +118,7 @@ export class NodeLiveness {
     this.#absences.clear()
   }
 
-  /** The node has a session. Resolves once that is committed. */
+  /** Marks a node as ready after it opens a session. Resolves after the commit. */
   async opened(nodeId: string, peerAddr: string, facts: NodeFacts, periodMs: number): Promise<void> {
     this.forget(nodeId)
     this.#brake.returned(nodeId)
@@ -146,7 +146,7 @@ export class NodeLiveness {
     })
   }
 
-  /** Anything came from the node. `periodMs` is the time to its next heartbeat. */
+  /** Records a message from the node. `periodMs` is the time until its next heartbeat. */
   heard(nodeId: string, periodMs?: number): void {
     const watched = this.#watched.get(nodeId)
     if (watched === undefined) return
@@ -154,14 +154,14 @@ export class NodeLiveness {
     if (periodMs === undefined) return
     watched.periodMs = periodMs
     watched.allowedSilenceMs = missedHeartbeats * periodMs
-    // Only a period that became much shorter than it was is worth another timer.
+    // Restarts the timer only if the period has become much shorter.
     const lateMs = watched.timerDueMs - (watched.lastHeardMs + watched.allowedSilenceMs)
     if (lateMs <= periodMs) return
     watched.cancelTimer()
     this.#guard(nodeId, watched, watched.allowedSilenceMs)
   }
 
-  /** The session ended. This changes nothing if the node has already said why. */
+  /** Handles the end of a session. Does nothing if the node has already announced that it stops or leaves. */
   lost(nodeId: string, closeCode: number | undefined): void {
     if (!this.#watched.has(nodeId)) return
     const node = this.#view.nodes.get(nodeId)
@@ -175,7 +175,7 @@ export class NodeLiveness {
     } else if (closeCode !== CloseCode.RelayGone) {
       this.#awaitReturn(nodeId, { ...lost, quietMs: Math.min(reconnectMs, lost.graceMs / 2) })
     } else if (node?.managerAddr !== undefined && node.witness !== true) {
-      // A manager relays its own session, so it is the one that is gone.
+      // A manager relays its own session, so losing that relay means that this node itself is gone.
       this.#awaitReturn(nodeId, lost)
     } else {
       const graceMs = Math.max(relayGoneGraceMs, lost.graceMs)
@@ -183,7 +183,7 @@ export class NodeLiveness {
     }
   }
 
-  /** Other managers saw these nodes' connections break; they may have come to this one since. */
+  /** Handles connection losses that relays saw before this leader took over. Skips nodes that have reconnected since. */
   lostBefore(nodes: readonly LostNode[]): void {
     for (const { nodeId, agoMs } of nodes) {
       const absence = this.#absences.get(nodeId)
@@ -193,14 +193,14 @@ export class NodeLiveness {
     }
   }
 
-  /** The node's daemon stops in order. A node that is down stays down. */
+  /** Handles a graceful stop of the node's daemon or host. A node that is down stays down. */
   stopping(nodeId: string, scope: StopScope): void {
     if (!this.#watched.has(nodeId)) return
     if (scope === 'host') this.left(nodeId, 'the host has shut down')
     else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: this.#timeoutMs, evidence: `${scope}-stopped` })
   }
 
-  /** The node said that it goes, or that it can run nothing. It may still report on its tasks. */
+  /** Marks a node as down because it is leaving or cannot run tasks. It may still report task statuses. */
   left(nodeId: string, reason: string): void {
     this.forget(nodeId)
     this.#down(nodeId, reason)
@@ -222,18 +222,21 @@ export class NodeLiveness {
     })
   }
 
-  /** A node may no longer have a part in the data path. */
+  /** Builds the patch for a node's reported facts. An undefined `dataPath` clears the stored one. */
   #patchOf(node: Node, { description, dataPath }: NodeFacts) {
     const addr = dataPathAddress({ ...node, ...(dataPath !== undefined && { dataPath }) })
     const claims = dataPath === undefined || addr === undefined ? [] : claimsOf({ ...dataPath, addr })
-    // A node that copies another one's claim makes it later, so the log shows which came first.
+    // Records the log index at which each claim first appeared, so that a node that copies a claim ranks second.
     const since = claims.map(
       (claim) => [claim, node.claimedSince?.[claim] ?? this.#store.appliedIndex] as const,
     )
     return { description, dataPath, claimedSince: since.length > 0 ? Object.fromEntries(since) : undefined }
   }
 
-  /** One timer per node: it looks again when a heartbeat has come since. */
+  /**
+   * Starts the node's heartbeat timer. Heartbeats do not reset it; when it fires early, it rearms for the remaining
+   * time.
+   */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
     watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {
@@ -242,14 +245,14 @@ export class NodeLiveness {
         this.#guard(nodeId, watched, watched.allowedSilenceMs - silentMs)
         return
       }
-      // The daemon may hang on a host that is up. There is time for two probes.
+      // The daemon may hang while its host is up, so allow time for two probes.
       if (this.#host.probeOf(nodeId) === undefined) this.#vanished(nodeId, 'lost')
       else this.#awaitReturn(nodeId, { cause: 'lost', graceMs: 1.5 * probeIntervalMs, elapsedMs: silentMs })
       this.#host.onSilent(nodeId)
     })
   }
 
-  /** Docker's heartbeat rule, for a node without a session. */
+  /** How long a node without a session may stay silent, following Docker's heartbeat rule. */
   get #timeoutMs(): number {
     return Math.max(reconnectMs, missedHeartbeats * this.#host.configuredPeriodMs())
   }
@@ -270,7 +273,7 @@ export class NodeLiveness {
     this.#absences.set(nodeId, absence)
   }
 
-  /** The node's time is up. If many others vanished with it, its tasks stay where they are for a while. */
+  /** Marks a node as down after its timeout. If many nodes vanished together, the brake keeps its tasks in place. */
   #vanished(nodeId: string, cause: Absence['cause'], evidence?: Evidence): void {
     if (this.#host.isAlive(nodeId)) {
       this.#awaitReturn(nodeId, { cause, graceMs: reconnectMs })
@@ -287,8 +290,8 @@ export class NodeLiveness {
   }
 
   /**
-   * Nodes that may share the fate of one that vanished: they miss a heartbeat, or are away with the same evidence. Nodes
-   * that a new leader has not seen yet count only for each other.
+   * Returns the nodes that may have vanished for the same reason: those that miss a heartbeat, or are disconnected with
+   * the same evidence. Nodes that a new leader has not seen yet count only for each other.
    */
   #suspects(cause: Absence['cause'], evidence: Evidence | undefined): readonly string[] {
     const nowMs = this.#env.monotonicMs()
@@ -301,7 +304,7 @@ export class NodeLiveness {
     return [...waiting, ...silent].map(([nodeId]) => nodeId)
   }
 
-  /** Enough waited: what ran on nodes that are still down may move. */
+  /** Releases the brake, so that the tasks of nodes that are still down can move. */
   #release(): void {
     for (const { id, status } of this.#view.nodes.list()) {
       if (status.tasksHeldUntilMs === undefined) continue
@@ -332,7 +335,7 @@ export class NodeLiveness {
     this.#writer
       .write((tx) => {
         const before = tx.nodes.get(nodeId)?.status
-        // A session that came meanwhile knows better. Only a session ends the state `down`.
+        // Skips the write if the node has reconnected meanwhile. Only a new session ends the state `down`.
         if (before === undefined || before.state === 'down' || this.#watched.has(nodeId)) return
         if (before.state === state && before.evidence === status.evidence) return
         const sinceMs = before.state === state ? (before.sinceMs ?? tx.clusterMs) : tx.clusterMs
@@ -344,7 +347,7 @@ export class NodeLiveness {
           this.#orphans.schedule(node)
       })
       .catch((error: unknown) => {
-        // Only lost leadership does this; the next leader finds out by itself.
+        // The write fails only if leadership is lost. The next leader detects the node's state by itself.
         this.#env.log.debug({ node: nodeId, err: errorText(error) }, `could not mark the node as ${state}`)
       })
   }

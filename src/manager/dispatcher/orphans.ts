@@ -8,12 +8,12 @@ import { verdictTimer } from './verdict-timer.js'
 
 const orphanAfterMs = 24 * 60 * 60 * 1000
 
-/** Gives up the tasks of nodes that stay down. */
+/** Marks tasks as ORPHANED when their node has been down for `orphanAfterMs`. */
 export class Orphans {
   readonly #env: Env
   readonly #store: Pick<Store, 'view' | 'clock'>
   readonly #writer: StoreWriter
-  /** Cancel functions, by the IDs of the nodes that are down. */
+  /** Functions that cancel the timers, by node ID. */
   readonly #timers = new Map<string, () => void>()
 
   constructor(env: Env, store: Pick<Store, 'view' | 'clock'>, writer: StoreWriter) {
@@ -22,7 +22,7 @@ export class Orphans {
     this.#writer = writer
   }
 
-  /** The time counts from when the node went down, also under another leader. */
+  /** Starts a node's timer. It counts from when the node went down, even if that was under another leader. */
   schedule({ id, status }: Node): void {
     this.cancel(id)
     const nowMs = this.#store.clock.nowMs()

@@ -3,30 +3,30 @@ import { inSlices, ownTurn } from '../../env/turns.js'
 import type { SessionMessage } from '../../wire/index.js'
 import type { Session } from './session.js'
 
-/** What the queue asks of the dispatcher. */
+/** The callbacks that the queue needs from the dispatcher. */
 export interface PushSource {
-  /** What the node is told of itself and of the managers; undefined where the node is gone. */
+  /** Builds the message that describes the node and the managers. Undefined if the node was removed. */
   sessionMessage(session: Session): (SessionMessage & { readonly type: 'session' }) | undefined
-  /** The session has had its first message. */
+  /** Called after the first message has been sent on a session. */
   onOpened(nodeId: string): void
 }
 
 /**
- * Rest after a round of messages, for each of them and at most: while thousands of tasks start, each commit brings many
- * nodes one task. Sent together, they cost both sides a fraction. Docker waits 100 ms before each message.
+ * Pause after a round of messages, per message sent. While thousands of tasks start, each commit assigns one task to
+ * many nodes, and batching them is much cheaper for both sides. Docker waits 100 ms before each message.
  */
 const restMsPerMessage = 1
 const maxRestMs = 100
 
-/** Sessions with something to send. All that one round brings for a node is one message of each kind. */
+/** Sessions with pending messages. Each round sends a node at most one message of each kind. */
 export class PushQueue {
   readonly #env: Env
   readonly #source: PushSource
   readonly #toPush = new Set<Session>()
-  /** Those that hear of themselves and the managers first. */
+  /** Sessions that need a `session` message before their other changes. */
   readonly #toTell = new Set<Session>()
   #isScheduled = false
-  /** Monotonic. */
+  /** Monotonic time before which the next round does not start. */
   #restUntilMs = 0
 
   constructor(env: Env, source: PushSource) {
@@ -34,13 +34,13 @@ export class PushQueue {
     this.#source = source
   }
 
-  /** The node's assignments or network tables may have changed. */
+  /** Queues a session whose assignments or network tables may have changed. */
   push(session: Session): void {
     this.#toPush.add(session)
     this.#schedule()
   }
 
-  /** What the `session` message says has changed, or the session is new. */
+  /** Queues a `session` message, because the session is new or the message's content has changed. */
   tell(session: Session): void {
     this.#toTell.add(session)
     this.push(session)
@@ -72,7 +72,7 @@ export class PushQueue {
     if (this.#toPush.size > 0) this.#schedule()
   }
 
-  /** The first message of a session opens it; whatever else is sent comes after it. */
+  /** Sends the `session` message. The first one opens the session, and precedes all other messages. */
   #tell(session: Session): void {
     const message = this.#source.sessionMessage(session)
     if (message === undefined) return

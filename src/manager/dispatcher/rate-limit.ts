@@ -12,7 +12,7 @@ export class RateLimit {
     this.#env = env
   }
 
-  /** @returns false when the node has to wait. */
+  /** Counts a registration. Returns false if the node has exceeded the limit. */
   take(nodeId: string): boolean {
     const nowMs = this.#env.monotonicMs()
     const window = this.#counts.get(nodeId)

@@ -5,19 +5,19 @@ import type { SessionMessage } from '../../wire/index.js'
 /** Docker's default. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const defaultHeartbeatMs = 5000
 /**
- * Heartbeats that all nodes together may send in a millisecond: with more than 2,000 nodes each sends them more
- * rarely. They only find agents that hang; that a machine is gone, the kernel notices (`keepAlive`).
+ * Cluster-wide limit on the heartbeat rate, which lengthens the period above 2,000 nodes. Heartbeats only detect hung
+ * agents; TCP keepalive detects dead machines (`keepAlive`).
  */
 const heartbeatsPerMs = 0.4
 const managerWeight = 10
 /** Steers agents away from the leader: it is the busiest manager, and fewer sessions break if it dies. */
 const leaderWeight = 1
-/** A manager takes so many sessions in a millisecond. */
+/** The rate at which a manager can accept new sessions. */
 const sessionsPerMs = 1
-/** Within the time after which a node counts as down. */
+/** Limit of the random reconnect delay. It must be shorter than the timeout after which a node is marked as down. */
 const maxReconnectSpreadMs = 1500
 
-/** What all sessions tell their nodes alike, kept up to date without scans. */
+/** The part of the `session` message that is the same for all nodes, updated incrementally from commits. */
 export class SessionFacts {
   readonly #managerAddrs = new Map<string, string>()
   #managers: SessionMessage['managers'] = []
@@ -26,7 +26,7 @@ export class SessionFacts {
   readonly #view: View
   readonly #leaderId: string
 
-  /** @param leaderId this manager's node. */
+  /** @param leaderId this manager's node ID. */
   constructor(view: View, leaderId: string) {
     this.#view = view
     this.#leaderId = leaderId
@@ -35,7 +35,7 @@ export class SessionFacts {
     this.#listManagers()
   }
 
-  /** Time between two heartbeats, before jitter: as the cluster's spec says, longer where nodes are many. */
+  /** The heartbeat period before jitter. It comes from the cluster's spec, but is longer in large clusters. */
   get heartbeatPeriodMs(): number {
     return Math.max(this.#heartbeatPeriodMs, this.#view.nodes.size / heartbeatsPerMs)
   }
@@ -45,7 +45,7 @@ export class SessionFacts {
     return this.#heartbeatPeriodMs
   }
 
-  /** @returns whether nodes need a new message. */
+  /** @returns whether all nodes need a new `session` message. */
   onCommit(commit: Commit): boolean {
     let changed = false
     for (const change of commit.changes) {
@@ -61,7 +61,7 @@ export class SessionFacts {
     return changed
   }
 
-  /** Sorted by node ID, with how much of the sessions each should get. */
+  /** The managers, sorted by node ID. Each has a weight that sets its share of the sessions. */
   get managers(): SessionMessage['managers'] {
     return this.#managers
   }
@@ -112,7 +112,7 @@ export class SessionFacts {
   }
 }
 
-/** Whether the node itself is to be told of the change. Its status and description are its own word. */
+/** Whether a change must be sent to the node itself. Ignores status and description, which the node reported. */
 export function concernsItsSession(before: Node | undefined, after: Node): boolean {
   return (
     before === undefined ||

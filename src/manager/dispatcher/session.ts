@@ -18,34 +18,34 @@ import type { NetworkFeed } from './networks/network-feed.js'
 import type { NetworkSet } from './networks/network-set.js'
 import { Throttle } from './throttle.js'
 
-/** An agent that says nothing for so long after it has connected is cut off. */
+/** An agent that sends no `hello` within this time after connecting is disconnected. */
 export const helloTimeoutMs = 5000
-/** With more than this unsent the worker is slow: changes are not queued for it any more. */
+/** A worker with more unsent bytes than this counts as slow, and no more changes are queued for it. */
 const slowBytes = 1024 * 1024
 const slowPollMs = 200
-/** A node that asks on and on, and reads no answer, costs a manager so much memory at most. */
+/** Limit of a session's send buffer, in case a node keeps sending requests without reading the responses. */
 const maxUnreadBytes = 128 * 1024 * 1024
 
-/** What a session asks of the dispatcher. */
+/** The callbacks that a session needs from the dispatcher. */
 export interface SessionHost {
   readonly networks: NetworkFeed
   onMessage(session: Session, message: AgentMessage): void
   onLogFrame(session: Session, frame: LogFrame): void
-  /** The other side is gone, or was sent away. Called once. */
+  /** Called once, when either side closes the connection. */
   onClosed(session: Session): void
 }
 
-/** One connection of one node: framing, and the chain of assignment sets. */
+/** One connection of one node. Encodes and decodes messages, and numbers the assignment sets. */
 export class Session {
   readonly id: string
   readonly nodeId: string
-  /** As the connection shows it. */
+  /** The remote address of the connection. */
   readonly addr: string
-  /** Greeted and registered: it gets assignments. */
+  /** True once the node has sent `hello` and is registered. Only an open session gets assignments. */
   isOpen = false
   /** The `CloseCode` with which the connection ended. */
   closeCode: number | undefined
-  /** Each new description is a write, and may change the kernels of all other nodes. */
+  /** Limits description updates, because each is a Raft write and may reconfigure the network on all other nodes. */
   readonly descriptions: Throttle
   readonly #resyncs: Throttle
   readonly #env: Env
@@ -56,7 +56,7 @@ export class Session {
   #closed = false
   #cancelHello: () => void
   #cancelSlow: (() => void) | undefined
-  /** The last set that was sent: the next one builds on it. */
+  /** Sequence number of the last assignment set sent. The next incremental set applies to it. */
   #position = 0
   #wantsComplete = true
   /** Revision of the network tables that were sent last. */
@@ -108,13 +108,16 @@ export class Session {
     this.#end()
   }
 
-  /** A task of this node may have changed. @returns whether `pushChanges` is worth a call. */
+  /**
+   * Marks one of the node's tasks as possibly changed.
+   * @returns whether the caller should schedule `pushChanges`.
+   */
   touch(taskId: string): boolean {
     this.#assignments.touch(taskId)
     return this.isOpen
   }
 
-  /** The node lost the thread: it gets all again. */
+  /** Resends all assignments and network tables to a node that is out of sync. */
   resync(): void {
     this.#resyncs.run(() => {
       this.#wantsComplete = true

@@ -10,12 +10,12 @@ interface Write {
   readonly reject: (error: unknown) => void
 }
 
-/** Objects that one transaction changes at most. Behaviour: moby/swarmkit manager/state/store/memory.go. */
+/** Maximum number of objects changed per transaction. Behaviour: moby/swarmkit manager/state/store/memory.go. */
 const maxWeight = 200
 
 /**
- * Gathers the many small writes of one turn, of whatever node, in few transactions: thousands of nodes
- * report at once after a change of leader.
+ * Batches the small writes of one event-loop turn into a few transactions. After a leader change, thousands of nodes
+ * report at once.
  */
 export class StoreWriter {
   readonly #env: Env
@@ -30,9 +30,9 @@ export class StoreWriter {
   }
 
   /**
-   * Runs `fn` within a transaction that others share, so it must throw only if nothing else helps.
-   * @param weight number of objects that it changes at most.
-   * @returns resolves after the commit; rejects as `Store.update` does, and with Unavailable after `stop`.
+   * Runs `fn` in a transaction shared with other writes. `fn` should avoid throwing, because that splits the batch.
+   * @param weight the maximum number of objects that `fn` changes.
+   * @returns resolves after the commit; rejects like `Store.update`, or with Unavailable after `stop`.
    */
   write(fn: (tx: Tx) => void, weight = 1): Promise<void> {
     if (this.#stopped) return Promise.reject(stoppedError())
@@ -44,12 +44,12 @@ export class StoreWriter {
     })
   }
 
-  /** Resolves when the earlier writes of this turn are committed. Rejects as `write` does. */
+  /** Resolves when the earlier writes of this turn are committed. Rejects like `write`. */
   committed(): Promise<void> {
     return this.write(() => undefined, 0)
   }
 
-  /** Ends all writes. */
+  /** Rejects all queued and future writes. */
   stop(): void {
     this.#stopped = true
     for (const { reject } of this.#queue.splice(0)) reject(stoppedError())
@@ -62,7 +62,7 @@ export class StoreWriter {
 
   *#groups(): Generator<readonly Write[]> {
     while (this.#queue.length > 0) yield this.#takeGroup()
-    // In the same step as the last check, so that no write is left behind.
+    // Clears the flag synchronously with the last check of the queue, so that no write is missed.
     this.#scheduled = false
   }
 
@@ -88,7 +88,7 @@ export class StoreWriter {
       )
   }
 
-  /** One bad write must not take the others with it. */
+  /** Retries the writes of a failed batch one by one, so that one invalid write does not fail the others. */
   #failed(group: readonly Write[], error: unknown): void {
     const lost = hasCode(error, 'Unavailable') || hasCode(error, 'Unknown')
     if (lost || this.#stopped || group.length === 1) {

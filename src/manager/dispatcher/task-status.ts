@@ -1,13 +1,14 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Task, TaskStatus } from '../../model/objects.js'
 
-/** The engine may choose another number for each address family. More ports would only fill the log. */
+/**
+ * Limits the ports in a task status, to protect the Raft log. The engine may choose one number per port and IP family.
+ */
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
 
 /**
- * The status that `task` gets by a report of its node, or undefined when it brings nothing: states never
- * go back, and the same again is no news. Why the cluster stopped the task stays its error, unless the node
- * has one of its own.
+ * Returns the task's new status after a report from its node, or undefined if the report is outdated or a duplicate.
+ * The task's `stopReason` stays its error, unless the node reports an error of its own.
  * Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go, processUpdates.
  */
 export function reportedStatus(
@@ -33,7 +34,7 @@ export function reportedStatus(
   }
   const { appliedAtMs, appliedBy, ...known } = task.status
   if (state === known.state && isDeepStrictEqual(known, status)) return undefined
-  // A container that begins to serve has run all along: updates and restarts count from then.
+  // Keeps `appliedAtMs` when a running container starts serving, because updates and restarts measure from its start.
   const isSameRun = state === known.state && timestampMs === known.timestampMs
   if (isSameRun && appliedAtMs !== undefined)
     return { appliedAtMs, appliedBy: appliedBy ?? applied.by, ...status }

@@ -2,8 +2,7 @@ import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
 /**
- * For requests of a node that are short but cost much, and of which only the newest matters. After a few in a row, one runs
- * per second.
+ * Throttles a node's expensive requests when only the latest one matters. After a short burst, it runs one per second.
  */
 export class Throttle {
   readonly #env: Env

@@ -4,23 +4,23 @@ import type { Store, View } from '../../store/store.js'
 const watchedTables = ['nodes', 'services', 'tasks', 'networks', 'secrets', 'configs', 'volumes'] as const
 export type WatchedTable = (typeof watchedTables)[number]
 
-/** An object that was written or removed. The store's view has what became of it. */
+/** Identifies an object that was written or removed. Its current state is in the store's view. */
 export interface Changed {
   readonly table: WatchedTable
   readonly id: string
-  /** The store's version then. */
+  /** The store's version at the time of the change. */
   readonly version: number
 }
 
-/** Removals that are remembered. A client that missed more must list the objects again. */
+/** Number of removals to remember. A client that missed more must list the objects again. */
 const keptRemovals = 10_000
-/** Forgetting moves all the others, so it happens in steps. */
+/** Old removals are dropped in batches of this size, because each drop shifts the whole array. */
 const forgetStep = 200
 
 /**
- * Which objects changed since some version of the store, for clients that lost their connection. Versions are the same on
- * all managers, so that a client can go on at another one. Objects carry the version of their last change; only removals
- * are remembered here.
+ * Lists the objects that changed since a version of the store, for clients that reconnect. Versions are the same on all
+ * managers, so a client can resume on another one. Each object carries the version of its last change, so only removals
+ * are recorded here.
  */
 export class ChangeFeed {
   readonly #store: Pick<Store, 'view' | 'appliedIndex' | 'watch'>

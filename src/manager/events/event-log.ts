@@ -18,17 +18,17 @@ import type { Companion } from '../../store/persistence.js'
 import type { Commit } from '../../store/store.js'
 import { toEvent, type SwarmEvent } from './event.js'
 
-/** So many events of the objects, and as many of tasks, can be asked for later. Docker keeps 256, in memory. */
+/** Number of events kept, separately for tasks and for other objects. Docker keeps 256, in memory. */
 const keptEvents = 10_000
 
-/** Tasks tell much more than the rest and must not crowd it out. */
+/** Task events are stored separately, because they are so frequent that they would displace the others. */
 type Kind = 'objects' | 'tasks'
 const kinds: readonly Kind[] = ['objects', 'tasks']
 
-/** Some milliseconds of work. */
+/** Maximum number of events per row, so that encrypting a row takes only a few milliseconds. */
 const rowEvents = 500
 
-/** A row holds events of one kind that became durable together, sealed. */
+/** Each row holds an encrypted batch of events of one kind. */
 export const eventSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS events (
     seq INTEGER PRIMARY KEY, kind TEXT NOT NULL, count INTEGER NOT NULL,
@@ -43,26 +43,26 @@ const sealedEvents: SealedColumn = {
   context: (row) => rowContext(numberColumn(row, 'seq')),
 }
 
-/** Open where a side is not given. Unix nanoseconds, both ends included. */
+/** An inclusive range in Unix nanoseconds. An undefined bound is open. */
 export interface TimeRange {
   readonly since: bigint | undefined
   readonly until: bigint | undefined
 }
 
 export interface EventQuery extends TimeRange {
-  /** Whether events of tasks are wanted as well. */
+  /** Whether to include task events. */
   readonly tasks: boolean
 }
 
 export type EventListener = (event: SwarmEvent) => void
 
-/** The unsealed columns of a row, in the table's order. */
+/** The unencrypted columns of a row, in the table's order. */
 type EventColumns = readonly [seq: number, kind: string, count: number, firstMs: number, lastMs: number]
 
 interface KeptRow {
   readonly seq: number
   readonly count: number
-  /** CRC-32 of the unsealed columns. */
+  /** CRC-32 of the unencrypted columns. */
   readonly checksum: number
 }
 
@@ -89,7 +89,7 @@ export class EventLog implements Companion {
   /** Rows up to this one are on disk. Their events are no longer pending. */
   #durableSeq: number
 
-  /** @param rows those on disk, in order; `open` reads them. */
+  /** @param rows the rows on disk, in order. `open` reads them. */
   constructor(
     env: Env,
     db: Pick<Database, 'read'>,
@@ -108,7 +108,7 @@ export class EventLog implements Companion {
   }
 
   /**
-   * @param db with `eventSchema`.
+   * Loads the event log from a database that has `eventSchema`.
    * @throws {SealError} if a row is damaged.
    */
   static async open(env: Env, db: Pick<Database, 'read'>, sealer: Sealer): Promise<EventLog> {
@@ -129,7 +129,7 @@ export class EventLog implements Companion {
     return manifestOf(kinds.flatMap((kind) => this.#kept[kind]))
   }
 
-  /** To be called with each commit, in order. */
+  /** Records the events of a commit. Must be called for each commit, in order. */
   onCommit({ changes }: Commit): void {
     const nowMs = this.#env.nowMs()
     for (const change of changes) {
@@ -138,7 +138,7 @@ export class EventLog implements Companion {
       this.#pending.push(event)
       for (const listener of this.#listeners) listener(event)
     }
-    // Only a disk that refuses lets so many wait.
+    // Bounds the memory use. This many events are pending only if disk writes fail.
     if (this.#pending.length > 4 * keptEvents) this.#pending = this.#pending.slice(-2 * keptEvents)
   }
 
@@ -149,8 +149,8 @@ export class EventLog implements Companion {
   }
 
   /**
-   * The events of a time, oldest first, of those up to the call.
-   * @throws {SealError} when a row does not open.
+   * Returns the events in a time range that happened before this call, oldest first.
+   * @throws {SealError} if a row cannot be decrypted.
    */
   async range(query: EventQuery): Promise<readonly SwarmEvent[]> {
     const pending = this.#pending
@@ -172,13 +172,14 @@ export class EventLog implements Companion {
     const takenCount = taken.length
     const rows = kinds.flatMap((kind) => {
       const isKind = ({ type }: SwarmEvent) => (type === 'task') === (kind === 'tasks')
-      // Older ones would go at once.
+      // Skips events that exceed the limit, because they would be deleted immediately.
       const events = taken.slice(0, takenCount).filter(isKind).slice(-keptEvents)
       return chunksOf(events, rowEvents).map((piece) => newRow(this.#nextSeq++, kind, piece))
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {
-      // A new array: who reads the old one at this moment keeps it. The oldest may have gone meanwhile.
+      // Creates a new array, because `range` may still be reading the old one. The oldest events may have been dropped
+      // meanwhile.
       const last = taken[takenCount - 1]
       this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
       for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)
@@ -195,14 +196,14 @@ export class EventLog implements Companion {
     }
   }
 
-  /** To seal thousands of events takes long: whoever reads the statements can do something else in between. */
+  /** Yields the statements lazily, so that the caller can pause between them. Encrypting thousands of events is slow. */
   *#write(rows: readonly NewRow[], outdated: readonly number[], manifest: Manifest): Generator<SqlOp> {
     for (const row of rows) yield this.#put(row)
     for (const seq of outdated) yield { sql: 'DELETE FROM events WHERE seq = ?', params: [seq] }
     if (rows.length + outdated.length > 0) yield putManifest(this.#sealer, manifest)
   }
 
-  /** The oldest rows that are not needed once `added` events have come. */
+  /** Returns the oldest rows that can be deleted once `added` new events are stored. */
   #outdated(kind: Kind, added: number): readonly number[] {
     const rows = this.#kept[kind]
     let surplus = rows.reduce((sum, { count }) => sum + count, added) - keptEvents
@@ -259,7 +260,7 @@ function toMs(timeNs: bigint | undefined, otherwise: number): number {
   return timeNs === undefined ? otherwise : Number(timeNs / 1_000_000n)
 }
 
-/** Binds a sealed row to its place. */
+/** The associated data for encrypting a row, which binds the ciphertext to its sequence number. */
 function rowContext(seq: number): string {
   return `events/${seq}`
 }

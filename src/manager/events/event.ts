@@ -5,10 +5,10 @@ import { taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import type { Change } from '../../store/store.js'
 
-/** Something that happened to an object of the cluster, as `docker events` tells it. */
+/** A change to an object of the cluster, as `docker events` reports it. */
 export interface SwarmEvent {
   readonly type: 'node' | 'service' | 'network' | 'secret' | 'config' | 'task' | 'volume'
-  /** `state` and `health` are of tasks only, `left-behind` of volumes. */
+  /** `state` and `health` apply only to tasks, and `left-behind` only to volumes. */
   readonly action: 'create' | 'update' | 'remove' | 'state' | 'health' | 'left-behind'
   readonly id: string
   readonly attributes: Readonly<Record<string, string>>
@@ -69,7 +69,7 @@ function actionOf({ before, after }: Change): SwarmEvent['action'] {
   return before === undefined ? 'create' : 'update'
 }
 
-/** When it happened: what is gone has no time of its own. */
+/** Returns the time of a change. A removed object has no timestamp, so a removal uses the current time. */
 function timeMs({ before, after }: Change, nowMs: number): number {
   if (after === undefined) return nowMs
   return before === undefined ? after.createdAtMs : after.updatedAtMs
@@ -86,7 +86,9 @@ function nodeName(node: Node | undefined): string {
 
 type Attributes = Record<string, string>
 
-/** Most events are of tasks: what they say is put together member by member, in the order of the names. */
+/**
+ * Builds a task event. These are the most frequent events, so it sets the attributes directly instead of sorting them.
+ */
 function toTaskEvent(
   before: Task | undefined,
   after: Task | undefined,
@@ -126,7 +128,7 @@ function toTaskEvent(
   }
 }
 
-/** A slot has started on another node than the one with its data. */
+/** Builds the event for a replica that started on a different node than the one with its data. */
 function toLeftBehindEvent(
   before: LocalVolume | undefined,
   after: LocalVolume | undefined,
@@ -168,7 +170,7 @@ function nodeChanges(before: Node | undefined, after: Node | undefined): Attribu
   }
 }
 
-/** The tasks of a node that vanished together with many others stay for now, or move after all. */
+/** Returns event attributes if the brake starts or stops holding the tasks of a node that vanished with many others. */
 function brakeChanges(before: Node, after: Node): Attributes {
   if (after.status.tasksHeldUntilMs === before.status.tasksHeldUntilMs) return {}
   const untilMs = heldUntil(after)
@@ -189,7 +191,7 @@ function serviceChanges(before: Service | undefined, after: Service | undefined)
   }
 }
 
-/** The event as a line of JSON, without line end. `timeNano` is larger than a number can hold. */
+/** Encodes an event as JSON, without a newline. Built by hand, because `timeNano` exceeds the precision of a number. */
 export function encodeEvent({ type, action, id, attributes, timeNs }: SwarmEvent): string {
   const actor = JSON.stringify({ ID: id, Attributes: attributes })
   const seconds = timeNs / 1_000_000_000n

@@ -13,21 +13,24 @@ export interface SlotRef {
   readonly place: Place
 }
 
-/** Services, slots and rollouts that the service loop must look at because of commits. Decides nothing. */
+/** Collects the services, slots and rollouts that the service loop must reconcile after commits. */
 export class DirtySet {
-  /** Services, by ID, to be planned as a whole. */
+  /** IDs of the services that need a full plan. */
   readonly services = new Set<string>()
-  /** Slots by key. */
+  /** Slots to reconcile, by `placeKey`. */
   readonly slots = new Map<string, SlotRef>()
-  /** Services, by ID, whose update may go on. */
+  /** IDs of the services whose update may be able to continue. */
   readonly rollouts = new Set<string>()
   readonly #view: View
   readonly #underWay: ReadonlyMap<string, Rollout>
   readonly #globalServices = new Set<string>()
-  /** How long tasks were RUNNING whose end nobody has dealt with yet, in ms. */
+  /** How long each ended task was RUNNING, by task ID. Kept until the loop has handled the task's end. */
   readonly #ranMs = new Map<string, number>()
 
-  /** @param view what is committed. @param underWay updates by service ID. */
+  /**
+   * @param view the committed state.
+   * @param underWay the running updates, by service ID.
+   */
   constructor(view: View, underWay: ReadonlyMap<string, Rollout>) {
     this.#view = view
     this.#underWay = underWay
@@ -47,11 +50,13 @@ export class DirtySet {
     return ref
   }
 
-  /** How long a task was RUNNING before it ended; undefined: it was not, or nobody saw it. */
+  /**
+   * Returns how long a task was RUNNING before it ended. Undefined if it never ran, or this leader did not see it run.
+   */
   ranMs(task: Task): number | undefined {
     const noted = this.#ranMs.get(task.id)
     if (noted !== undefined) return noted
-    // Its end is still in flight.
+    // The task's end may not be committed yet.
     const committed = this.#view.tasks.get(task.id)
     return committed?.status.state === TaskState.Running ? ranFor(committed, task) : undefined
   }
@@ -105,7 +110,8 @@ export class DirtySet {
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
       if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
-      // Its slot is moved when its service has room for that, or stays after all.
+      // A move needs a service plan, because it counts against the update parallelism. A cancelled move needs only the
+      // slot.
       if (before.moveTo !== after.moveTo) {
         if (after.moveTo === undefined) this.#markSlotOf(after)
         else this.services.add(serviceId)
@@ -130,7 +136,7 @@ export class DirtySet {
     return this.#isKeptOut(before, after, serviceId)
   }
 
-  /** No node takes it, as it now says. With start-first, its predecessor may be what keeps it from every node. */
+  /** Whether a task of an update has just become unschedulable. With start-first, its predecessor may be blocking it. */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
     const isNews = before?.status.err !== status.err
     return status.state === TaskState.Pending && isNews && this.#underWay.has(serviceId)
@@ -142,7 +148,7 @@ export class DirtySet {
     if (becameInvalid || isLostNode(after) !== isLostNode(before) || drains !== isDraining(before)) {
       for (const task of this.#view.tasks.by('node', id)) {
         if (isLive(task) || !isDead(task)) this.#markSlotOf(task)
-        // Its slot is moved when its service has room for that.
+        // A drain needs a service plan, because moving the slot counts against the update parallelism.
         if (drains && isLive(task) && task.serviceId !== undefined) this.services.add(task.serviceId)
       }
     }
@@ -171,7 +177,7 @@ export class DirtySet {
   }
 }
 
-/** By the node's own clock, unless that was set back meanwhile. */
+/** Returns how long a task ran. Uses the node's timestamps, unless the node's clock was set back meanwhile. */
 function ranFor(running: Task, ended: Task): number {
   const ranMs = ended.status.timestampMs - running.status.timestampMs
   return ranMs >= 0 ? ranMs : statusTimeMs(ended) - statusTimeMs(running)

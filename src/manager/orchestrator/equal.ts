@@ -1,6 +1,6 @@
 /**
- * Whether two JSON values say the same. An absent member, an empty list and `undefined` are one, as they
- * are once a spec has been through protobuf.
+ * Compares two JSON values deeply. A missing field, an empty list and `undefined` are equal, as they are after a round
+ * trip through protobuf.
  */
 export function sameValue(a: unknown, b: unknown): boolean {
   if (a === b) return true

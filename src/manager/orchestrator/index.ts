@@ -7,7 +7,7 @@ import { localDataLoop } from './local-data/local-data-loop.js'
 import { taskReaper } from './reaper/task-reaper.js'
 import { serviceLoop, type PlacementCheck } from './service-loop.js'
 
-/** Everything that turns services into tasks, to be run while this member leads. */
+/** Returns the control loops that turn services into tasks. They run on the leader. */
 export function createOrchestratorLoops(fitsInsteadOf: PlacementCheck): readonly LoopFactory[] {
   return [
     serviceLoop(fitsInsteadOf),

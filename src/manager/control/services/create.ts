@@ -14,13 +14,12 @@ import { checkIngressPresent, checkNoIngressAttachment, checkPortConflicts } fro
 import { checkReferencesExist } from './validate-references.js'
 import { isJob, validateServiceSpec } from './validate-spec.js'
 
-/** Random names that are tried before one gets a number. */
+/** Number of random names to try before appending a number to make the name unique. */
 const nameAttempts = 20
 
 /**
- * Makes a service.
- * @throws {SwarmError} with Docker's texts, in its order.
- * Behaviour: moby daemon/cluster/services.go; moby/swarmkit manager/controlapi/service.go, CreateService.
+ * Implements `Control.createService`. Runs its checks in Docker's order.
+ * Behaviour: moby daemon/cluster/services.go.
  */
 export async function createService(
   context: ControlContext,
@@ -42,10 +41,9 @@ export async function createService(
 }
 
 /**
- * The same inside of a transaction.
- * @param service its spec is normalised and valid, and names networks by ID.
+ * Creates a service inside an existing transaction. The spec must be normalised and valid, with networks given by ID.
  * @param checkPorts a caller that changes several services can postpone this check.
- * @throws as `createService`.
+ * @throws like `createService`.
  */
 export function addService(
   tx: Tx,
@@ -77,7 +75,7 @@ function checkNameIsFree(tx: Tx, spec: ServiceSpec): void {
   }
 }
 
-/** `desired`, or another name that no service has. */
+/** Returns `desired` if no service has that name, otherwise another unused name. */
 function freeName({ env }: ControlContext, tx: Tx, desired: string): string {
   const isFree = (name: string) => tx.services.by('name', name.toLowerCase()).length === 0
   let name = desired

@@ -17,10 +17,9 @@ import {
 } from '../../../model/spec/index.js'
 
 /**
- * Turns what a user sent into the spec that is stored: Docker's defaults filled in, members in canonical
- * form. Checks here what Docker's engine checks before its cluster sees the spec; such errors have no
- * `rpc error` prefix.
- * @throws {SwarmError} InvalidArgument.
+ * Converts a user's service spec to its stored form, with Docker's defaults and canonical fields. Also runs the checks
+ * that dockerd runs before it calls swarmkit; their errors have no `rpc error` prefix.
+ * @throws {SwarmError} InvalidArgument; Unknown for the plugin runtime.
  * Behaviour: moby daemon/cluster/convert/service.go, container.go.
  */
 export function normaliseServiceSpec(spec: ServiceSpec): ServiceSpec {
@@ -56,7 +55,7 @@ function normaliseRuntime(task: TaskSpec, mode: ServiceMode | undefined): TaskSp
     case 'plugin':
       if (task.PluginSpec === undefined) throw invalid('mismatched Runtime and *Spec fields')
       if (mode?.Replicated !== undefined) throw invalid('plugins must not use replicated mode')
-      // Docker has them behind its experimental switch, which Skep has not.
+      // Docker supports plugin services only in experimental mode, which Skep does not have.
       throw new SwarmError('Unknown', 'runtime type "plugin" only supported in experimental')
     default:
       throw invalid('unsupported runtime')
@@ -118,7 +117,7 @@ function normaliseMount(mount: Mount): Mount {
   if (propagation !== '' && !(mountPropagations as readonly string[]).includes(propagation.toLowerCase())) {
     throw invalid(`invalid MountPropagation: ${JSON.stringify(propagation)}`)
   }
-  // Docker forgets the consistency, which only macOS knew.
+  // Docker drops `Consistency`, which only ever applied to macOS.
   const { BindOptions: _options, Consistency: _consistency, ...rest } = mount
   const options = normaliseBindOptions(mount.BindOptions ?? {})
   return {
@@ -128,7 +127,7 @@ function normaliseMount(mount: Mount): Mount {
   }
 }
 
-/** Without any word they are as good as absent; with any, the propagation gets its default. */
+/** Drops bind options in which nothing is set. Otherwise, fills in the default propagation. */
 function normaliseBindOptions({
   Propagation: propagation = '',
   ...flags
@@ -145,7 +144,7 @@ function normaliseRestartPolicy(policy: RestartPolicy): RestartPolicy {
   return { ...policy, Condition: condition === '' ? 'any' : condition }
 }
 
-/** A preference of a kind that nobody knows is no preference. */
+/** Drops placement preferences other than `Spread`, the only known kind. */
 function normalisePlacement(placement: Placement): Placement {
   const { Preferences: preferences = [] } = placement
   return { ...placement, Preferences: preferences.filter(({ Spread: spread }) => spread !== undefined) }
@@ -176,7 +175,7 @@ function normaliseEndpointSpec(spec: EndpointSpec): EndpointSpec {
   }
 }
 
-/** Unlike all else, words that Docker does not know are read as its defaults here. */
+/** Replaces an unknown protocol or publish mode with the default. Docker refuses unknown values in other fields. */
 function normalisePort(port: PortConfig): PortConfig {
   const protocol = port.Protocol?.toLowerCase() ?? ''
   const publishMode = port.PublishMode?.toLowerCase() ?? ''

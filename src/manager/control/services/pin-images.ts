@@ -18,8 +18,8 @@ interface ImageFinder {
   readonly nodeId: string
   readonly images: {
     /**
-     * Looks for an image on this manager's engine.
-     * @param keep gives the image Skep's tag, so that it outlives its own tag.
+     * Looks up an image on this manager's engine.
+     * @param keep adds Skep's own tag, so that the image survives if its original tag is removed or moved.
      */
     find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
   }
@@ -66,7 +66,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
     const known = finder.view.localImages.get(digest ?? '')
     if (!usesLocalImage(spec.Labels)) {
       const [existing] = finder.view.services.by('name', (spec.Name ?? '').toLowerCase())
-      // The pin goes with the label, because no registry knows the digest of a config.
+      // Removing the label also removes the pinned digest, because no registry knows the digest of a local image.
       const losesLabel = digest !== undefined && digest === localDigestOf(existing?.spec)
       specs.push(losesLabel ? withImage(spec, name, []) : spec)
     } else if (known !== undefined) {
@@ -77,7 +77,7 @@ async function pinAll(finder: ImageFinder, sent: readonly ServiceSpec[], keep: b
       const shown = imageId.test(name) ? `${ownRegistry}/image` : name
       specs.push(withImage(spec, `${shown}@${image.digest}`, [image.platform]))
     } else {
-      // The leader refuses it, in Docker's words.
+      // The leader refuses the invalid image reference with Docker's error text.
       specs.push(spec)
     }
   }
@@ -90,7 +90,7 @@ async function find(
   { name, digest }: { readonly name: string; readonly digest: string | undefined },
   keep: boolean,
 ): Promise<FoundImage> {
-  // Docker's CLI appends the digest that a registry has for the tag. That may be a stranger's image, so the tag counts.
+  // Docker's CLI appends the registry's digest for the tag. That may be an unrelated image, so fall back to the tag.
   const hasTag = parseImageReference(name)?.tag !== undefined
   const references = digest === undefined ? [name] : [digest, hasTag ? name : `${name}@${digest}`]
   for (const reference of references) {

@@ -5,10 +5,7 @@ import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
-/**
- * Removes a service at once. Its tasks are stopped by the orchestrator, which sees it go.
- * @throws {SwarmError} NotFound; InvalidArgument when `id` is ambiguous.
- */
+/** Implements `Control.removeService`. */
 export async function removeService(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
@@ -21,7 +18,7 @@ export async function removeService(
   })
 }
 
-/** The same inside of a transaction, without the history of its stack. */
+/** Removes a service and its revisions inside an existing transaction. Leaves the stack's history unchanged. */
 export function deleteService(tx: Tx, id: string): void {
   removeRevisions(tx, id)
   tx.remove('services', id)

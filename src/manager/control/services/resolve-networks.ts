@@ -4,14 +4,13 @@ import type { View } from '../../../store/store.js'
 import type { ControlContext } from '../context.js'
 import { findNetwork } from '../lookup.js'
 
-/** Networks that every engine has. Some have a twin in the cluster's store. */
+/** Networks that every engine has. Some have a counterpart in the cluster's store. */
 const predefined: ReadonlySet<string> = new Set(['bridge', 'host', 'none', 'default'])
 
 /**
- * Puts IDs where a spec names its networks. The old place, beside the task template, is read only where
- * the template has none.
- * @throws {SwarmError} PermissionDenied for a network of this host; else Unknown `network x not found`,
- *   which clients see as HTTP 500.
+ * Replaces the network names in a spec with IDs. Reads the deprecated `Networks` field only if the task template has no
+ * networks.
+ * @throws {SwarmError} PermissionDenied for a local network of this host; Unknown (HTTP 500) for an unknown network.
  * Behaviour: moby daemon/cluster/services.go, populateNetworkID.
  */
 export async function resolveNetworks(context: ControlContext, spec: ServiceSpec): Promise<ServiceSpec> {
@@ -23,8 +22,9 @@ export async function resolveNetworks(context: ControlContext, spec: ServiceSpec
 }
 
 /**
- * The engine's own networks among those that a spec names and the cluster does not have: name or ID as the spec
- * has it, and name. For a write that another node will carry out.
+ * Finds the spec's networks that exist on this engine but not in the cluster. A follower sends them to the leader with
+ * a forwarded write.
+ * @returns network names, keyed by the name or ID in the spec.
  */
 export async function localNetworksIn(
   { store, findLocalNetwork }: Pick<ControlContext, 'store' | 'findLocalNetwork'>,
@@ -44,7 +44,7 @@ function isOfCluster(view: View, target: string): boolean {
     findNetwork(view, target)
     return true
   } catch {
-    // Not there, or not clear: who carries the write out says which.
+    // The network is missing or ambiguous. The leader reports the exact error.
     return false
   }
 }

@@ -21,14 +21,12 @@ type Args = Parameters<Control['updateService']>[0]
 type RollbackArgs = Parameters<Control['rollbackService']>[0]
 
 /**
- * Replaces the spec of a service, or goes back to the one before. The spec that is sent must be valid for
- * a rollback, too, though it is not used then.
- * @throws {SwarmError} with Docker's texts, in its order: a stale version comes last.
- * Behaviour: moby daemon/cluster/services.go; moby/swarmkit manager/controlapi/service.go, UpdateService.
+ * Implements `Control.updateService`. Runs its checks in Docker's order, with the version check last.
+ * Behaviour: moby daemon/cluster/services.go.
  */
 export async function updateService(context: ControlContext, args: Args): Promise<void> {
   const { store } = context
-  // As with Docker, no name is a made-up name, and so a new one.
+  // As in Docker, an empty name is replaced by a random one, which then fails as a rename.
   const named = (args.spec.Name ?? '') === '' ? { ...args.spec, Name: randomName(context.env) } : args.spec
   const spec = normaliseServiceSpec(await resolveNetworks(context, named))
   const { id } = findService(store.view, args.id)
@@ -38,10 +36,10 @@ export async function updateService(context: ControlContext, args: Args): Promis
 }
 
 /**
- * The same inside of a transaction.
- * @param args `id` is whole; `spec` is normalised and valid, and names networks by ID.
- * @param checkPorts as for `addService`.
- * @throws as `updateService`.
+ * Updates a service inside an existing transaction.
+ * @param args `id` is a full ID. `spec` is normalised and valid, with networks given by ID.
+ * @param checkPorts see `addService`.
+ * @throws like `updateService`.
  */
 export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflicts): void {
   const { id, spec } = args
@@ -65,12 +63,7 @@ export function changeService(tx: Tx, args: Args, checkPorts = checkPortConflict
   replace(tx, service, patch, args.rollback === 'previous' ? 'rollback' : 'update')
 }
 
-/**
- * Goes back to a spec that the service had before; as a rollback to the one before the present one does it.
- * @param args `revision`: its number, see `src/store/revisions.ts`.
- * @throws {SwarmError} NotFound for a revision that is not kept; InvalidArgument when what it refers to is gone,
- *   or its ports are taken.
- */
+/** Implements `Control.rollbackService`. See `src/store/revisions.ts` for revision numbers. */
 export async function rollbackService({ store }: ControlContext, args: RollbackArgs): Promise<void> {
   await store.update((tx) => {
     const service = findService(tx, args.id)
@@ -99,13 +92,16 @@ export async function rollbackService({ store }: ControlContext, args: RollbackA
   })
 }
 
-/** Gives a service another spec, and keeps the one it had. */
+/** Applies a new spec to a service, and saves the old spec as a revision. */
 function replace(tx: Tx, service: Service, patch: Patch<Service>, cause: RevisionCause): void {
   if (!isDeepStrictEqual(patch.spec, service.spec)) keepRevision(tx, service, cause)
   tx.update('services', service.id, { ...patch, ...nextIteration(tx, service) })
 }
 
-/** Credentials for pulls that the new spec keeps or gets. @throws {SwarmError} Unknown. */
+/**
+ * Returns the registry credentials to store with the new spec.
+ * @throws {SwarmError} Unknown if they must come from a previous spec that does not exist.
+ */
 function registryAuthOf(service: Service, args: Args): string | undefined {
   if (args.registryAuth !== undefined && args.registryAuth !== '') return args.registryAuth
   if (args.registryAuthFrom === 'spec') return service.registryAuth
@@ -120,10 +116,10 @@ function replacement(service: Service, spec: ServiceSpec, args: Args): Patch<Ser
     spec,
     specVersion: args.version,
     registryAuth: registryAuthOf(service, args),
-    // With `--force`, a user wants the service now, whatever its deployment waits for.
+    // `--force` starts the service immediately, even if its deployment still waits for dependencies.
     ...(forceOf(spec) !== forceOf(service.spec) && { waitsFor: undefined }),
   }
-  // It can still be turned back, unlike in Docker, which forgets the spec from before the update.
+  // A retry keeps the previous spec, so that the update can still be rolled back. Docker overwrites it.
   if (isTriedAgain(service, spec)) return { ...next, updateStatus: undefined }
   return {
     ...next,
@@ -138,7 +134,7 @@ function forceOf({ TaskTemplate: task }: ServiceSpec): number {
   return task?.ForceUpdate ?? 0
 }
 
-/** Whether the update under way, or paused, only goes on: with the same spec, or one that is forced. */
+/** Whether `next` only retries a running or paused update: it equals the current spec, except for `ForceUpdate`. */
 function isTriedAgain({ spec: current, previousSpec, updateStatus }: Service, next: ServiceSpec): boolean {
   const isUnfinished = updateStatus !== undefined && updateStatus.completedAtMs === undefined
   const unforced = (spec: ServiceSpec) => ({
@@ -148,13 +144,13 @@ function isTriedAgain({ spec: current, previousSpec, updateStatus }: Service, ne
   return previousSpec !== undefined && isUnfinished && isDeepStrictEqual(unforced(next), unforced(current))
 }
 
-/** Present and previous spec change places. */
+/** Swaps the current spec and the previous spec. */
 function rollback(tx: Tx, service: Service): Patch<Service> {
   const spec = service.previousSpec
   if (spec === undefined) {
     throw clusterError('FailedPrecondition', `service ${service.id} does not have a previous spec`)
   }
-  // swarmkit does not look: the tasks would then wait for what is gone.
+  // swarmkit skips this check, so its tasks would wait forever for a removed secret or config.
   checkReferencesExist(tx, spec)
   checkPortConflicts(tx, spec, service.id)
   return {
@@ -180,7 +176,7 @@ function nextIteration(tx: Tx, { spec, jobStatus }: Service): Patch<Service> {
   return { jobStatus: { iteration: (jobStatus?.iteration ?? 0) + 1, lastExecutionMs: tx.nowMs } }
 }
 
-/** Networks in the old place may move to the task template, but not change by themselves. */
+/** Refuses a change to the deprecated `Networks` field, unless the task template's networks change too. */
 function checkNetworksMigrated(current: ServiceSpec, next: ServiceSpec): void {
   const isSame = (a: ServiceSpec['Networks'], b: ServiceSpec['Networks']) =>
     isDeepStrictEqual(a ?? [], b ?? [])

@@ -16,7 +16,7 @@ export function ingressNetwork(view: View): Network | undefined {
 }
 
 /**
- * Refuses the routing mesh as an ordinary network: a service joins it by its ports.
+ * Refuses an explicit attachment to the ingress network. A service joins it by publishing ports.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkNoIngressAttachment(view: View, spec: ServiceSpec): void {
@@ -31,7 +31,7 @@ export function checkNoIngressAttachment(view: View, spec: ServiceSpec): void {
   }
 }
 
-/** @throws {SwarmError} FailedPrecondition. */
+/** @throws {SwarmError} FailedPrecondition if the service needs the ingress network and there is none. */
 export function checkIngressPresent(view: View, spec: ServiceSpec): void {
   if (needsIngress(spec) && ingressNetwork(view) === undefined) {
     throw clusterError(
@@ -42,9 +42,9 @@ export function checkIngressPresent(view: View, spec: ServiceSpec): void {
 }
 
 /**
- * Refuses ports that another service has, whether it asked for them or was given them. Two services may
- * publish one port in host mode: the scheduler keeps them on different nodes.
- * @param ownId the service itself, on update.
+ * Refuses ports that another service requested or was allocated. Two services may publish the same port in host mode,
+ * because the scheduler keeps them on different nodes.
+ * @param ownId ID of the service that is being updated.
  * @throws {SwarmError} InvalidArgument.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, checkPortConflicts.
  */

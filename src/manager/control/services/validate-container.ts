@@ -6,7 +6,7 @@ import { dummyTemplateContext, expandContainerSpec } from '../../../model/templa
 const msInNanos = 1e6
 
 /**
- * Checks the container of a service after its templates have been expanded for a made-up task.
+ * Validates a container spec, after expanding its templates for a dummy task.
  * @throws {SwarmError} InvalidArgument.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, validateContainerSpec.
  */

@@ -32,7 +32,7 @@ export function validateConfigReferences(container: ContainerSpec): void {
 }
 
 /**
- * Checks that all secrets and configs that a spec refers to are there, under both ID and name.
+ * Checks that each secret and config in a spec exists with the given ID and name.
  * @throws {SwarmError} InvalidArgument.
  */
 export function checkReferencesExist(view: View, spec: ServiceSpec): void {

@@ -5,12 +5,15 @@ import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
-/** Allocating a service writes its ports twice into one log entry: see `maxEntryBytes`. Some 8000 ports. */
+/**
+ * Allows about 8,000 ports. The allocator writes a service's ports twice in one log entry, which must fit
+ * `maxEntryBytes`.
+ */
 const maxEndpointBytes = 640 * 1024
 
 /**
- * Checks a normalised spec by itself, in Docker's order; what else is in the cluster is checked later.
- * @throws {SwarmError} InvalidArgument; Unknown for a constraint that cannot be read.
+ * Validates a normalised spec in Docker's order. Checks against other objects in the cluster come later.
+ * @throws {SwarmError} InvalidArgument; Unknown for a malformed constraint.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, validateServiceSpec.
  */
 export function validateServiceSpec(spec: ServiceSpec): void {
@@ -20,7 +23,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateMode(spec)
   if (isJob(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config')
   validateUpdateConfig('update', spec.UpdateConfig)
-  // swarmkit takes any rollback config, and stumbles over it when it is too late.
+  // swarmkit accepts an invalid rollback config, and fails only when a rollback needs it.
   validateUpdateConfig('rollback', spec.RollbackConfig)
   validateEndpointSpec(spec)
   checkSkepLabels(spec.Labels ?? {}, task.ContainerSpec?.Labels ?? {})
@@ -34,7 +37,7 @@ function invalid(description: string): SwarmError {
   return clusterError('InvalidArgument', description)
 }
 
-/** The counts are uint64 for those who decode JSON; other callers may still get them wrong. */
+/** Refuses negative counts. The HTTP API decodes them as uint64, but other callers can pass any number. */
 function validateMode({ Mode: mode }: ServiceSpec): void {
   if ((mode?.Replicated?.Replicas ?? 0) < 0) throw invalid('Number of replicas must be non-negative')
   if ((mode?.ReplicatedJob?.MaxConcurrent ?? 0) < 0) {

@@ -8,8 +8,8 @@ const leastNanoCpus = 1e6
 const leastMemoryBytes = 4 * 1024 * 1024
 
 /**
- * Checks the task template of a service, in Docker's order.
- * @throws {SwarmError} InvalidArgument; Unknown for a constraint that cannot be read.
+ * Validates the task template of a service, in Docker's order.
+ * @throws {SwarmError} InvalidArgument; Unknown for a malformed constraint.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, validateTaskSpec.
  */
 export function validateTaskSpec(task: TaskSpec): void {
@@ -39,8 +39,8 @@ function validateResources(resources: Resources | undefined): void {
   if (memory !== 0 && memory < leastMemoryBytes) {
     throw invalid(`invalid memory value ${memory}: Must be at least 4MiB`)
   }
-  // swarmkit looks at these and forgets the error. Clients count on names being taken (the scheduler sees
-  // a name as one of its kind); the rest could never be placed.
+  // swarmkit validates generic resources but discards the error. Clients rely on named resources being accepted; the
+  // scheduler counts each as one unit of its kind. Skep refuses only resources that could never be scheduled.
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of resources?.GenericResources ??
     []) {
     const kind = named?.Kind ?? discrete?.Kind ?? ''
@@ -56,7 +56,7 @@ function validateRestartPolicy({ RestartPolicy: policy }: TaskSpec): void {
   if ((policy?.Window ?? 0) < 0) throw invalid('TaskSpec: restart-window cannot be negative')
 }
 
-/** A number as Go's `%g` writes it: `1e-09`, `0.0005`. */
+/** Formats a number like Go's `%g`: `1e-09`, `0.0005`. */
 function goFloat(value: number): string {
   const exponent = value === 0 ? 0 : Math.floor(Math.log10(Math.abs(value)))
   if (exponent >= -4 && exponent < 21) return String(value)

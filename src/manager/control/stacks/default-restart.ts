@@ -5,7 +5,7 @@ import type { View } from '../../../store/store.js'
 import { isJob } from '../services/validate-spec.js'
 
 /**
- * Gives a service without a restart policy `on-failure`. Compose never restarts such a container, and Swarm always
+ * Sets the restart policy `on-failure` if a service has none. Compose never restarts such a container, and Swarm always
  * does. With `on-failure`, a one-shot service runs once, and a server survives a crash or a reboot. A service that
  * publishes a port is a server, so it keeps Swarm's default.
  */

@@ -19,7 +19,7 @@ import { checkVolumes } from './volumes.js'
 
 type Args = Parameters<Control['deployStack']>[0]
 
-/** Ends the transaction of a dry run, so that nothing of it stays. */
+/** Thrown to roll back the transaction of a dry run. */
 class DryRun extends Error {
   readonly plan: StackPlan
 
@@ -30,9 +30,8 @@ class DryRun extends Error {
 }
 
 /**
- * Creates and changes what a stack consists of in one transaction. A dry run does the same and takes it back, so a
- * plan has passed every check.
- * @throws {SwarmError} as the calls for the single objects; Aborted when the plan behind `basis` is out of date.
+ * Implements `Control.deployStack`. A dry run executes the same transaction and rolls it back, so a plan has passed
+ * every check.
  */
 export async function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
   try {
@@ -51,7 +50,7 @@ export async function deployStack(context: ControlContext, args: Args): Promise<
   }
 }
 
-/** New objects have other IDs each time, so only names and what was there before count. */
+/** Hashes a plan. New objects get different IDs in each run, so the hash covers only names, actions and old specs. */
 function basisOf(changes: readonly StackChange[]): string {
   const known = changes.map(({ kind, name, action, before = null }) => [kind, name, action, before])
   return createHash('sha256').update(JSON.stringify(known)).digest('hex')
@@ -61,7 +60,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const { name, stack } = args
   checkLabelled(name, stack)
   checkVolumes(tx, name, stack.services)
-  // Others may have changed the stack since its last deployment. Without this, nobody could go back to that.
+  // Records changes made since the last deployment, so that users can roll back to that state.
   keepState(tx, name)
   recordFoundVolumes(tx, args)
   recordImages(tx, args.images)
@@ -70,7 +69,7 @@ function* applyStack(context: ControlContext, tx: Tx, args: Args): Generator<Sta
   const secrets = placeFiles(context, tx, 'secret', name, stack.secrets)
   yield* configs.changes
   yield* secrets.changes
-  // First, so that other services can take their ports.
+  // Removes services first, so that other services can reuse their ports.
   const dropped = [...dropServices(tx, args)]
   yield* applyServices(
     context,

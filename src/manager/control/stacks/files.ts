@@ -14,9 +14,13 @@ import { isNamedAfter, nameConflict } from './ownership.js'
 
 export interface PlacedFiles {
   readonly changes: readonly StackChange[]
-  /** IDs. */
+  /** IDs of the configs or secrets in this deployment. */
   readonly placed: ReadonlySet<string>
-  /** @param name as the stack has it. @throws {SwarmError} NotFound. */
+  /**
+   * Returns the ID and stored name of a config or secret.
+   * @param name its name in the stack.
+   * @throws {SwarmError} NotFound.
+   */
   readonly find: (name: string) => { readonly id: string; readonly name: string }
 }
 
@@ -25,8 +29,8 @@ const hashedPattern = /\.[0-9a-f]{8}$/
 const longestName = 64
 
 /**
- * Finds or creates the configs or secrets of a stack. Their data never changes, so other data gets another object,
- * whose name ends with a hash of it. One that has the data already is taken, whatever its name.
+ * Finds or creates the configs or secrets of a stack. Their data is immutable, so new data gets a new object whose name
+ * ends with a hash of the data. An existing version with the same data is reused.
  */
 export function placeFiles(
   { env }: ControlContext,
@@ -44,7 +48,7 @@ export function placeFiles(
       .list()
       .filter((object) => stackOf(object) === stack && isVersionOf(object.spec.Name ?? '', base))
     const same = versions.find((object) => hasSameData(object.spec, spec))
-    // A name that the file gives must stay as it is.
+    // An explicit name from the Compose file gets no hash suffix.
     const name = same?.spec.Name ?? (isNamedAfter(stack, base) ? hashedName(tx, stack, spec) : base)
     if (same === undefined) {
       checkNameIsFree(tx[table].by('name', name.toLowerCase())[0], kind, stack)
@@ -82,10 +86,7 @@ function checkNameIsFree(
   )
 }
 
-/**
- * Removes configs or secrets of a stack that an earlier deployment has named, once neither a service nor one of the
- * specs to which it can go back uses them.
- */
+/** Removes a stack's configs or secrets with hashed names if no service and no rollback target uses them. */
 export function* dropUnusedFiles(
   tx: Tx,
   kind: 'config' | 'secret',
@@ -132,7 +133,9 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
   return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
 }
 
-/** With a key, since anyone who sees the name of a secret could otherwise try out passwords. */
+/**
+ * Appends a hash of the data to the name. The hash is keyed, so that a secret's name cannot be used to guess its value.
+ */
 function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
   const key = clusterOf(tx)?.joinTokens.manager ?? ''
   const hash = createHmac('sha256', key)

@@ -7,7 +7,7 @@ import type { Tx } from '../../../store/store.js'
 /** Whether a deployment gives the service new tasks although its spec is the same. */
 export function mustRunAgain(tx: Tx, service: Service): boolean {
   const { state, rollout: { slots = 1, idle = 0 } = {} } = service.updateStatus ?? {}
-  // No task served when this update began, so another attempt stops nothing that works.
+  // No task was serving when this update began, so a retry cannot stop a working task.
   const isPausedOneShot = state === 'paused' && idle >= slots && !isFailureOver(tx, service)
   return isPausedOneShot || hasGivenUp(tx, service)
 }

@@ -1,4 +1,4 @@
-/** Lists of a service's spec whose order means nothing. `docker service update` sorts some of them. */
+/** Lists in a service spec whose order is irrelevant. `docker service update` sorts some of them. */
 const sets: ReadonlySet<string> = new Set([
   'Aliases',
   'CapabilityAdd',
@@ -13,7 +13,7 @@ const sets: ReadonlySet<string> = new Set([
   'Ulimits',
 ])
 
-/** `next`, with such lists as they were in `before` if they have the same items: another order restarts tasks. */
+/** Returns `next`, but keeps the order from `before` in lists with the same items. A new order would restart tasks. */
 export function keepOrder<T>(next: T, before: T): T {
   return visit(next, before, '') as T
 }

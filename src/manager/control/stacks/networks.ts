@@ -58,7 +58,7 @@ function checkSameSettings({ spec: existing }: Network, desired: NetworkSpec): v
   )
 }
 
-/** All that is fixed when a network is created, by its keys in a Compose file. */
+/** Returns a network's immutable settings, under their Compose keys. */
 function settingsOf(spec: NetworkSpec): Readonly<Record<string, unknown>> {
   return {
     driver: spec.Driver,

@@ -12,8 +12,8 @@ export function checkLabelled(stack: string, { networks, configs, secrets, servi
 }
 
 /**
- * AlreadyExists: the stack wants a name that another stack has, or an object outside all stacks.
- * @param owner the other stack.
+ * Builds the AlreadyExists error for a name that is in use outside the stack.
+ * @param owner the stack that uses the name, if any.
  */
 export function nameConflict(
   kind: StackChange['kind'] | 'volume',

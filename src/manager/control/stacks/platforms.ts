@@ -5,7 +5,7 @@ import type { ServiceSpec, TaskSpec } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { View } from '../../../store/store.js'
 
-/** The task template of a spec, for comparisons. Other platforms alone replace no task. */
+/** Returns the task template without its platforms, because a change of platforms alone replaces no task. */
 export function withoutPlatforms({ TaskTemplate: task }: ServiceSpec): TaskSpec {
   return { ...task, Placement: { Preferences: [], ...task?.Placement, Platforms: [] } }
 }

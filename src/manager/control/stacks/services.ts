@@ -30,8 +30,8 @@ interface PlannedService {
 }
 
 /**
- * Creates and changes services of a stack.
- * @param specs name networks, configs and secrets by ID.
+ * Creates and updates the services of a stack.
+ * @param specs must refer to networks, configs and secrets by ID.
  */
 export function applyServices(
   context: ControlContext,
@@ -50,7 +50,7 @@ export function applyServices(
     const registryAuth = registryAuths[registryOf(service.spec)]
     return naming(service.name, () => applyService(context, tx, desired, { dependsOn, registryAuth }))
   })
-  // Ports may move between the services, so only the final state counts.
+  // Checks port conflicts after all changes, because a port may move from one service to another.
   return changes.map((change) => {
     const service = findService(tx, change.name)
     if (!isDeepStrictEqual(change.after?.EndpointSpec, change.before?.EndpointSpec))
@@ -59,7 +59,7 @@ export function applyServices(
   })
 }
 
-/** Docker's error texts are about a single service, and do not name it. */
+/** Runs `action` and prefixes its errors with the service name, which Docker's error texts omit. */
 function naming<T>(name: string | undefined, action: () => T): T {
   try {
     return action()
@@ -84,7 +84,7 @@ function nextSpec(tx: Tx, sent: ServiceSpec, existing: Service): ServiceSpec {
     keepOrder(normaliseServiceSpec(asBefore(spec, existing)), existing.spec)
   const keepsTasks = (spec: ServiceSpec) => !getsNewTasks({ existing, spec })
   const plain = complete(sent)
-  // The default alone is no reason to restart a server that `docker stack deploy` created.
+  // Skips the default restart policy if it alone would restart a server that `docker stack deploy` created.
   const spec =
     keepsTasks(plain) && !hasCompletedTask(tx, existing) ? plain : complete(withDefaultRestart(sent))
   const needsNewTasks = mustRunAgain(tx, existing) || isOnWrongPlatform(tx, existing, spec)
@@ -159,7 +159,7 @@ function applyService(
   const { id, version, spec: before } = existing
   if (isDeepStrictEqual(spec, before)) {
     const { registryAuth, updateStatus } = existing
-    // An unchanged service does not wait. But it may need the new login when a task moves to another node.
+    // An unchanged service does not wait for dependencies. It still stores new credentials, for pulls on other nodes.
     const next = {
       dependsOn: waits.dependsOn,
       registryAuth: more.registryAuth ?? registryAuth,
@@ -175,14 +175,16 @@ function applyService(
   return { kind: 'service', name, action: 'update', before, after: spec }
 }
 
-/** Keeps what no Compose file can say: forced updates, and the digest and platforms that were found for a bare tag. */
+/**
+ * Carries over values that a Compose file cannot set: `ForceUpdate`, and the digest and platforms resolved for a tag.
+ */
 function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''
   const sent = container?.Image ?? ''
   // No registry knows the digest of a local image.
   const keepsDigest = !sent.includes('@') && isSameTag(sent, former) && !usesLocalImage(before.Labels)
-  // Without a digest, no registry has answered, so the platforms came from the file.
+  // Without a digest, the old platforms came from the Compose file and not from a registry, so they are not kept.
   const Platforms =
     keepsDigest && former.includes('@') ? before.TaskTemplate?.Placement?.Platforms : undefined
   return {

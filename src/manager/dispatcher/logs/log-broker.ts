@@ -13,7 +13,7 @@ interface NodeSession {
 }
 
 /**
- * Brings readers of logs together with the nodes whose tasks write them.
+ * Connects log readers to the nodes that run the selected tasks.
  * Behaviour: moby/swarmkit manager/logbroker.
  */
 export class LogBroker {
@@ -22,7 +22,7 @@ export class LogBroker {
   readonly #nodes: LogNodes
   readonly #subscriptions = new Map<string, LogSubscription>()
 
-  /** @param session the open session of a node. */
+  /** @param session returns the open session of a node. */
   constructor(env: Env, view: View, session: (nodeId: string) => NodeSession | undefined) {
     this.#env = env
     this.#view = view
@@ -95,7 +95,7 @@ export class LogBroker {
 
   onFrame(nodeId: string, { subscriptionId, messages, positions = new Map() }: LogFrame): void {
     const subscription = this.#current(nodeId, subscriptionId)
-    // Frames that were on their way when the reader went are no fault.
+    // Frames may still be in flight after the reader has left.
     if (subscription === undefined) return
     const own = new Map<LogSource, boolean>()
     const isOwn = (source: LogSource) => {
@@ -124,7 +124,10 @@ export class LogBroker {
     return subscription?.isCurrent(nodeId, name) === true ? subscription : undefined
   }
 
-  /** A node speaks for its own tasks only. One that was removed meanwhile may have had more to say. */
+  /**
+   * Whether the node may send logs for this task: it must be the node's own. A removed task may still have logs in
+   * flight.
+   */
   #isOf(nodeId: string, place: TaskPlace, subscription: LogSubscription): boolean {
     if (place.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(place.taskId)
@@ -139,13 +142,13 @@ export class LogBroker {
       if (isChosen && !options.follow) subscription.missing(`task ${task.id} has not been scheduled`)
       return
     }
-    // A service's tasks that have not run have written nothing.
+    // A task that has not started has no logs.
     if (!options.follow && !isChosen && task.status.state < TaskState.Running) return
     subscription.addNode(task.nodeId)
   }
 }
 
-/** The tasks that there are of those that somebody wants to read. */
+/** Returns the existing tasks that match a log selector. */
 export function selectedTasks(view: View, { serviceIds, taskIds }: LogSelector): readonly Task[] {
   const tasks = [
     ...serviceIds.flatMap((serviceId) => view.tasks.by('service', serviceId)),

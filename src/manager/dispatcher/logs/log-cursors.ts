@@ -8,7 +8,7 @@ import {
   type LogStarts,
 } from '../../../model/logs.js'
 
-/** After so many more tasks it is time to look which of them are gone. */
+/** Number of new tasks after which the cursors of removed tasks are deleted. */
 const forgetEvery = 100
 
 interface Mark {
@@ -17,8 +17,8 @@ interface Mark {
 }
 
 /**
- * Where a reader is in one log: how many messages came since a time, and since a newer one, which takes its place when
- * there is an even newer one. So a place is exact where messages share a time, and seconds ago at most.
+ * A reader's position in one log: a timestamp, and the number of messages read since then. The count keeps the position
+ * exact when messages share a timestamp. The timestamp advances in steps, and lags by a few seconds at most.
  */
 class LogCursor {
   #mark: Mark
@@ -34,15 +34,15 @@ class LogCursor {
   }
 
   passed(timestampNs: bigint): void {
-    // An engine that knows whole seconds only begins with all of the second that it was asked for.
+    // An engine with one-second precision also returns earlier messages from the requested second.
     if (this.#mark.skip === 0 && timestampNs < this.#mark.sinceNs)
       this.#mark = { sinceNs: timestampNs, skip: 0 }
     if (timestampNs >= this.#mark.sinceNs) this.#mark.skip++
     if (this.#next !== undefined && timestampNs >= this.#next.sinceNs) this.#next.skip++
-    // What was skipped may be as new as the first message that came.
+    // Skipped messages may be as recent as the first message received.
     this.#newestNs ??= timestampNs
     if (timestampNs <= this.#newestNs + logDisorderNs) return
-    // All that came before is older than this.
+    // All earlier messages are older than this one, so it can start the next mark.
     this.#mark = this.#next ?? this.#mark
     this.#next = { sinceNs: timestampNs, skip: 1 }
     this.#newestNs = timestampNs
@@ -50,8 +50,8 @@ class LogCursor {
 }
 
 /**
- * Where a reader is in each of the logs that it was given: there it goes on when a node comes back, or another
- * manager leads. No message is lost, and none comes twice.
+ * Tracks a reader's position in each task's log. When a node reconnects or the leader changes, the reader resumes there
+ * without losing or repeating messages.
  */
 export class LogCursors {
   readonly #sinceNs: bigint
@@ -61,7 +61,7 @@ export class LogCursors {
   #gone: ReadonlySet<string> = new Set()
   #forgetAt = forgetEvery
 
-  /** @param isThere whether the swarm still has the task: others are forgotten some time. */
+  /** @param isThere whether the task still exists. Cursors of removed tasks are eventually deleted. */
   constructor(
     { options, starts }: Pick<LogRequest, 'options' | 'starts'>,
     isThere: (taskId: string) => boolean,
@@ -71,7 +71,7 @@ export class LogCursors {
     this.#isThere = isThere
   }
 
-  /** Something of the task's log has come. */
+  /** Whether any part of the task's log has arrived. */
   has(taskId: string): boolean {
     return this.#cursors.has(taskId)
   }
@@ -89,7 +89,7 @@ export class LogCursors {
     }
   }
 
-  /** Where to go on. */
+  /** Returns the position at which to resume each task's log. */
   starts(): LogStarts {
     const cursors = [...this.#cursors].map(([taskId, { position }]) => [taskId, position] as const)
     return new Map([...this.#starts, ...cursors])
@@ -108,8 +108,8 @@ export class LogCursors {
   }
 
   /**
-   * A reader that follows a service for months sees many tasks come and go. A replica may not know the newest ones yet,
-   * so only a task that is missing twice is gone.
+   * Deletes the cursors of removed tasks, which pile up when a reader follows a service for months. A follower's store
+   * may not have the newest tasks yet, so a task must be missing twice.
    */
   #forget(): void {
     const gone = new Set<string>()

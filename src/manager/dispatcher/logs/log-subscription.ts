@@ -12,11 +12,11 @@ import type { Task } from '../../../model/objects.js'
 import { encodeLogStarts, logMessageBytes, type ManagerMessage } from '../../../wire/index.js'
 import { LogCursors } from './log-cursors.js'
 
-/** The nodes as the leader knows them. */
+/** The leader's view of the nodes that send logs. */
 export interface LogNodes {
   /** The open session of a node. */
   session(nodeId: string): { send(message: ManagerMessage): void } | undefined
-  /** The node is known to be disconnected or down. */
+  /** Whether the node is known to be disconnected or down. */
   isAway(nodeId: string): boolean
   tasks(nodeId: string): readonly Task[]
   hasTask(taskId: string): boolean
@@ -24,27 +24,27 @@ export interface LogNodes {
 
 interface NodeStream {
   readonly nodeId: string
-  /** What the node calls the subscription: another name each time that it is asked. */
+  /** The subscription ID that the node uses. Each new request to the node gets a new ID. */
   name: string
   state: 'open' | 'away' | 'ended'
   readonly queue: LogQueue<TaskLogMessage>
   queuedBytes: number
-  /** What the reader took since the node was last given credit. */
+  /** Bytes that the reader consumed since the node last received credit. */
   takenBytes: number
   cancelTimer: () => void
 }
 
-/** What all nodes together may have sent ahead of the reader, and what each of them may whatever their number is. */
+/** Flow-control window that all nodes of a subscription share. `windowLimits` bounds each node's share. */
 const allWindowsBytes = 32 * 1024 * 1024
 const windowLimits = { leastBytes: 16 * 1024, mostBytes: 1024 * 1024 }
-/** A node that sends so many windows ahead of its reader does not keep to the protocol. */
+/** A node that sends this many windows ahead of the reader violates the protocol. */
 const mostWindows = 64
-/** As much as the reader is given at a time. */
+/** Approximate size limit of one batch for the reader. */
 const batchBytes = 64 * 1024
-/** How long a node may be away before something is said: after a change of leader all of them come again. */
+/** How long to wait before reporting a node as unavailable. All nodes reconnect after a leader change. */
 const waitTimeoutMs = 5000
 
-/** The reader of some tasks' logs, and the nodes that send them. */
+/** One reader's subscription to the logs of some tasks, with a stream from each of their nodes. */
 export class LogSubscription {
   readonly id: string
   readonly request: LogRequest
@@ -52,7 +52,7 @@ export class LogSubscription {
   readonly #host: LogNodes
   readonly #windowBytes: number
   readonly #nodes = new Map<string, NodeStream>()
-  /** Up to what the nodes have sent. */
+  /** The log positions up to which the nodes have sent messages. */
   readonly #cursors: LogCursors
   readonly #reasons = new Set<string>()
   #positions = new Map<string, LogPosition>()
@@ -62,7 +62,7 @@ export class LogSubscription {
   #asked = 0
   #wake: (() => void) | undefined
 
-  /** @param nodeCount how many nodes will have something to send, as far as is known. */
+  /** @param nodeCount the expected number of nodes that will send logs. */
   constructor(env: Env, id: string, request: LogRequest, host: LogNodes, nodeCount: number) {
     this.#env = env
     this.id = id
@@ -78,25 +78,25 @@ export class LogSubscription {
     return taskIds.includes(task.id) || (task.serviceId !== undefined && serviceIds.includes(task.serviceId))
   }
 
-  /** Something of the task's log has come. */
+  /** Whether any part of the task's log has arrived. */
   knows(taskId: string): boolean {
     return this.#cursors.has(taskId)
   }
 
   /**
-   * Whether the node answers the last request. It repeats everything that it sent before. Its earlier end, which a
-   * relaying manager may deliver late, is not the end.
+   * Whether `name` is the ID of the latest request to the node. Frames and end markers of earlier requests, which a
+   * relay may deliver late, must be ignored.
    */
   isCurrent(nodeId: string, name: string): boolean {
     return this.#nodes.get(nodeId)?.name === name
   }
 
-  /** Something that will not be in the stream. */
+  /** Records why some logs will be missing from the stream. */
   missing(reason: string): void {
     this.#reasons.add(reason)
   }
 
-  /** Asks the node for its part, once. */
+  /** Requests the logs from a node, unless they are already requested. */
   addNode(nodeId: string): void {
     if (this.#nodes.has(nodeId)) return
     const stream: NodeStream = {
@@ -113,7 +113,7 @@ export class LogSubscription {
     if (stream.state === 'away') this.#await(stream, 'is not available')
   }
 
-  /** The reader goes on where it was. */
+  /** Resumes a node's stream at its last position after the node reconnects. */
   nodeOpened(nodeId: string): void {
     const stream = this.#nodes.get(nodeId)
     if (stream?.state === 'away') this.#ask(stream)
@@ -131,7 +131,7 @@ export class LogSubscription {
     if (stream?.state === 'open') this.#end(stream, errors)
   }
 
-  /** What the node sent, oldest first. */
+  /** Queues a batch from a node. Its messages are ordered oldest first. */
   take(nodeId: string, batch: LogBatch): void {
     const stream = this.#nodes.get(nodeId)
     if (stream?.state !== 'open') return
@@ -146,7 +146,7 @@ export class LogSubscription {
     this.#wakeUp()
   }
 
-  /** What came and nobody wants is as good as read. */
+  /** Returns flow-control credit to the node for discarded messages. */
   dropped(nodeId: string, bytes: number): void {
     const stream = this.#nodes.get(nodeId)
     if (stream !== undefined) this.#giveCredit(stream, bytes)
@@ -168,7 +168,7 @@ export class LogSubscription {
     this.#wakeUp()
   }
 
-  /** @throws {SwarmError} at the end, when something is missing. */
+  /** @throws {SwarmError} at the end of the stream, if some logs are missing. */
   async *read(): AsyncGenerator<LogBatch, void, undefined> {
     while (!this.#cancelled) {
       if (this.#failure !== undefined) throw this.#failure
@@ -207,8 +207,8 @@ export class LogSubscription {
   }
 
   /**
-   * The oldest messages at hand. Each node sends its own in order, so that without following the whole is in
-   * order, if nothing is taken while a node may still have an older one.
+   * Returns the oldest queued messages. Each node sends its messages in order. Without `follow`, this waits while any
+   * node may still send an older message, so the merged stream is in order too.
    */
   #nextMessages(): TaskLogMessage[] {
     const messages: TaskLogMessage[] = []
@@ -242,14 +242,14 @@ export class LogSubscription {
     stream.takenBytes = 0
   }
 
-  /** Has the node send its part from where the reader is, if it is there. */
+  /** Asks the node to send its logs from the last position. Does nothing if the node has no session. */
   #ask(stream: NodeStream): void {
     const session = this.#host.session(stream.nodeId)
     if (session === undefined) return
     stream.cancelTimer()
     stream.state = 'open'
     stream.name = `${this.id}.${++this.#asked}`
-    // What waits here was sent with credit that is not given again.
+    // The node gets a full new window, so messages that are already queued must not earn credit.
     stream.takenBytes = -stream.queuedBytes
     const { selector, options } = this.request
     const own = new Set(this.#host.tasks(stream.nodeId).map(({ id }) => id))
@@ -264,7 +264,10 @@ export class LogSubscription {
     })
   }
 
-  /** A follower is told that a node is away, and waits on; another reader has to do without it. */
+  /**
+   * Handles a node without a session. With `follow`, notifies the reader and keeps waiting; otherwise gives up on the
+   * node.
+   */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
     stream.cancelTimer = this.#env.after(this.#host.isAway(nodeId) ? 0 : waitTimeoutMs, () => {

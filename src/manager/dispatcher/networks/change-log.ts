@@ -3,16 +3,16 @@ interface Entry {
   readonly id: string
 }
 
-/** Entries kept at least; twice as many at most. A node that is further behind gets the whole table. */
+/** The log keeps between this many entries and twice as many. A node that is further behind gets the whole table. */
 const keptEntries = 512
 
-/** What has changed in a table, and when. Remembers the latest changes only. */
+/** Records the most recent changes to a table, by revision. */
 export class ChangeLog {
   readonly #entries: Entry[] = []
   /** Changes up to this revision may be missing. */
   #forgotten: number
 
-  /** @param revision of the table as it is now. */
+  /** @param revision the table's current revision. */
   constructor(revision: number) {
     this.#forgotten = revision
   }
@@ -24,7 +24,7 @@ export class ChangeLog {
     this.#forgotten = gone.at(-1)?.revision ?? this.#forgotten
   }
 
-  /** What has changed after `revision`; undefined where that is no longer known. */
+  /** Returns the IDs that changed after `revision`, or undefined if the log no longer reaches back that far. */
   since(revision: number): ReadonlySet<string> | undefined {
     if (revision < this.#forgotten) return undefined
     const changed = new Set<string>()

@@ -3,21 +3,21 @@ import type { Node } from '../../../model/objects.js'
 import type { View } from '../../../store/store.js'
 import { seenAddress } from './rows.js'
 
-/** A node that says that something of another node is its own. */
+/** A conflict in which a node claims an address or key that another node owns. */
 export interface Dispute {
   readonly nodeId: string
   readonly ownerId: string
-  /** An address, or a public key. */
+  /** The disputed address or public key. */
   readonly claim: string
 }
 
 /**
- * Whose are the addresses and keys on the data path? Nodes say that themselves, and a node that takes another one's
- * would cut it off. So each belongs to one node: the first that named it, as long as that node is there.
+ * Decides which node owns each address and key on the data path. Nodes report their own, so one node could cut off
+ * another by claiming its address. Normally the first claimant is the owner, as long as it is not down.
  */
 export class Claims {
   readonly #view: View
-  /** Nodes by what they say is theirs. */
+  /** Node IDs, by the address or key that they claim. */
   readonly #claimants = new Map<string, Set<string>>()
   readonly #claims = new Map<string, readonly string[]>()
 
@@ -26,12 +26,13 @@ export class Claims {
   }
 
   /**
-   * @param row what the node says of itself; undefined for one without a part in the data path.
-   * @returns the other nodes that claim the same, now or before.
+   * Replaces a node's claims.
+   * @param row the node's reported address and keys; undefined if it is not on the data path.
+   * @returns the other nodes that share one of its old or new claims.
    */
   set(nodeId: string, row: DataPathNode | undefined): ReadonlySet<string> {
     const before = this.#claims.get(nodeId) ?? []
-    // Simulated nodes share their host's address, and nobody sends them anything.
+    // Simulated nodes claim nothing, because they share their host's address and receive no traffic.
     const now = row === undefined || row.simulated === true ? [] : claimsOf(row)
     for (const claim of before) {
       const claimants = this.#claimants.get(claim)
@@ -49,7 +50,7 @@ export class Claims {
     return others
   }
 
-  /** What the node claims and another one owns, if there is anything. */
+  /** Returns the node's first claim that another node owns, if any. */
   disputeOf(nodeId: string): Dispute | undefined {
     for (const claim of this.#claims.get(nodeId) ?? []) {
       const owner = this.#ownerOf(claim)
@@ -67,7 +68,7 @@ export class Claims {
   }
 }
 
-/** What no two nodes can have. */
+/** Returns the values that must be unique to a node: its address and public keys. */
 export function claimsOf({
   addr,
   publicKeys = [],
@@ -75,10 +76,10 @@ export function claimsOf({
   return [addr, ...publicKeys]
 }
 
-/** Whether the claim is rather `a`'s than `b`'s. */
+/** Whether node `a` has a better right to the claim than node `b`. */
 function precedes(a: Node, b: Node, claim: string): boolean {
   const ranks = [
-    // A host that was set up again joins as another node, at the address of the one that is gone.
+    // Nodes that are down rank last, because a reinstalled host joins as a new node with the same address.
     (node: Node) => (node.status.state === 'down' ? 1 : 0),
     (node: Node) => (seenAddress(node) === claim ? 0 : 1),
     (node: Node) => node.claimedSince?.[claim] ?? 0,

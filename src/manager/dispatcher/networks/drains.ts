@@ -1,8 +1,8 @@
 import type { Env } from '../../../env/env.js'
 
 /**
- * How long the nodes have to take a container out of their balancing. A busy node needs seconds, and connections are lost
- * when the container stops earlier.
+ * How long nodes get to remove a container from their load balancing. A busy node needs seconds, and connections are
+ * lost if the container stops earlier.
  */
 const acknowledgeMs = 5000
 
@@ -10,20 +10,20 @@ const acknowledgeMs = 5000
 interface Wave {
   readonly revision: number
   readonly tasks: readonly DrainingTask[]
-  /** Nodes that may still open connections to them. */
+  /** Nodes that may still open connections to these containers. */
   readonly waitsFor: Set<string>
   readonly cancelTimer: () => void
 }
 
 export interface DrainingTask {
   readonly id: string
-  /** How long it goes on after no node sends it new connections. */
+  /** How long the container keeps running after all nodes have stopped sending it new connections. */
   readonly delayMs: number
 }
 
 /**
- * Containers that must stop, but not yet, because other nodes still open connections to them. The wait is bounded, so
- * that a node that does not answer delays nothing for long.
+ * Delays stopping containers while other nodes still open connections to them. The wait has a timeout, so an
+ * unresponsive node cannot block it.
  */
 export class Drains {
   readonly #env: Env
@@ -68,7 +68,7 @@ export class Drains {
     }
   }
 
-  /** The node is down: nothing waits for it. */
+  /** Stops waiting for a node that is down. */
   lost(nodeId: string): void {
     this.acknowledged(nodeId, Infinity)
   }
@@ -80,7 +80,9 @@ export class Drains {
     this.#delays.clear()
   }
 
-  /** No node opens connections to these containers now. */
+  /**
+   * Releases a wave's tasks after their drain delay. Called when nodes no longer send them connections, or on timeout.
+   */
   #unbalanced(wave: Wave): void {
     wave.cancelTimer()
     this.#waves.delete(wave)

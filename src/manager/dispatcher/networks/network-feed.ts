@@ -8,8 +8,8 @@ import { isStopping, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
 /**
- * Changes are gathered for longer when they concern more nodes: published ports concern all of them, and each message
- * costs the leader some 30 µs.
+ * Changes are batched longer the more nodes they affect. Published ports affect all nodes, and each message costs the
+ * leader about 30 µs.
  */
 const gatherMsPerNode = 0.1
 const maxGatherMs = 250
@@ -18,13 +18,15 @@ const disputeText =
   "a node says that another node's address or key on the data path is its own: its containers are cut off from other nodes"
 
 export interface NetworkListener {
-  /** The node's network tables have changed. */
+  /** Called when the node's network tables have changed. */
   onTables(nodeId: string): void
-  /** The task can be stopped now. */
+  /** Called when the task has drained and can be stopped. */
   onDrained(taskId: string): void
 }
 
-/** What nodes are told of the traffic between containers, and which containers have to wait for that before they stop. */
+/**
+ * Distributes the network tables to nodes, and delays stopping a container until the nodes have removed it from them.
+ */
 export class NetworkFeed {
   readonly #env: Env
   readonly #view: View
@@ -34,7 +36,7 @@ export class NetworkFeed {
   readonly #stopping = new AbortController()
   readonly #concerned = new Set<string>()
   #cancelGathering: (() => void) | undefined
-  /** Tasks that had to stop before the tables were there. */
+  /** Tasks that were told to stop before the tables were built. */
   readonly #early = new Set<string>()
 
   constructor(env: Env, store: Store, listener: NetworkListener) {
@@ -46,12 +48,12 @@ export class NetworkFeed {
     void this.#build()
   }
 
-  /** What one session tells its node. */
+  /** Creates the tracker of the tables that one session has sent to its node. */
   newSet(nodeId: string): NetworkSet {
     return new NetworkSet(this.#index, nodeId)
   }
 
-  /** Whether the node of a task that has to stop must not hear of that yet. */
+  /** Whether the task's stop request must still be withheld from its node. */
   holds(task: Task): boolean {
     if (this.#index.isBuilt) return this.#drains.holds(task.id)
     return task.networks.length > 0 && isStopping(task)
@@ -92,7 +94,10 @@ export class NetworkFeed {
     this.#drains.stop()
   }
 
-  /** Looks at each object as it is by then; commits meanwhile are noted as always. */
+  /**
+   * Builds the tables in slices. Reads the latest version of each object; `onCommit` handles concurrent commits as
+   * usual.
+   */
   async #build(): Promise<void> {
     const { signal } = this.#stopping
     const { services, nodes, tasks } = this.#view
@@ -116,19 +121,22 @@ export class NetworkFeed {
     if (task.networks.length > 0 && isStopping(task)) this.#early.add(id)
   }
 
-  /** These no longer serve, by the tables of this very revision. */
+  /** Starts draining tasks that the current revision of the tables marks as no longer serving. */
   #drain(tasks: readonly Task[]): void {
     if (tasks.length === 0) return
     const waitsFor = new Set<string>()
     for (const { id, serviceId } of tasks) {
-      // Nothing balances over the containers of a service that is gone.
+      // A removed service has no load balancing, so there is no node to wait for.
       if (this.#view.services.get(serviceId ?? '') === undefined) continue
       for (const nodeId of this.#index.nodesThatKnow(id)) if (this.#isUp(nodeId)) waitsFor.add(nodeId)
     }
     this.#beginDrain(tasks, waitsFor)
   }
 
-  /** The node was away while its tasks were replaced. Until it has the new tables, it sends connections to them. */
+  /**
+   * Drains tasks that were replaced while their node was down. The node still routes to them until it has the new
+   * tables.
+   */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
     const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))

@@ -12,24 +12,24 @@ import { Claims, type Dispute } from './claims.js'
 import { endpointRow, networkRow, networksOfService, nodeRow, serviceRow, usesAddresses } from './rows.js'
 import { TrackedTable } from './tracked-table.js'
 
-/** What a commit means for the nodes. */
+/** The effect of a commit on the nodes' network tables. */
 export interface Effect {
-  /** Nodes that have something new to hear. */
+  /** Nodes whose tables have changed. */
   readonly nodeIds: Set<string>
-  /** Tasks that served until now and have to stop. */
+  /** Tasks that were serving and must now stop. */
   readonly draining: Task[]
-  /** Nodes that claim what is another one's, from now on. */
+  /** New conflicts over an address or key. */
   readonly disputes: Dispute[]
 }
 
 const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], disputes: [] })
 
 /**
- * The network tables of the whole cluster, kept up to date from commits. It looks at what a commit changed, never at all
- * tasks; `setTask` and the like may be called with what is known already.
+ * The network tables of the whole cluster, updated incrementally from commits. `setTask` and the other setters are
+ * idempotent.
  */
 export class NetworkIndex {
-  /** Whether all that the store held at the start is in the tables. Before, nobody may be told of them. */
+  /** True once the tables contain the store's initial state. Until then, they must not be sent to nodes. */
   isBuilt = false
   readonly #view: View
   /** Index of the last log entry that is in the tables. */
@@ -38,7 +38,7 @@ export class NetworkIndex {
   #ingressId: string | undefined
   readonly #nodes = new Map<string, DataPathNode>()
   readonly #nodeLog: ChangeLog
-  /** The networks in which a task or service has a row, by its ID. */
+  /** IDs of the networks in which a task or service has a row, by task or service ID. */
   readonly #networksOf = new Map<string, readonly string[]>()
   /** The networks in which a node has endpoints. */
   readonly #networksOfNode = new Map<string, Set<string>>()
@@ -72,7 +72,9 @@ export class NetworkIndex {
     return this.#nodes
   }
 
-  /** Whether nobody may send the node anything: its address or key is another one's, or its address is a loopback address. */
+  /**
+   * Whether other nodes must not send to this node, because it has a loopback address or another node's address or key.
+   */
   isCutOff(nodeId: string): boolean {
     return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
   }
@@ -82,8 +84,8 @@ export class NetworkIndex {
   }
 
   /**
-   * The networks of which a node has the table. Nodes probe each other through the ingress network, so a node with any
-   * network needs that one too, even if no port is published.
+   * Returns the networks whose tables a node needs. Nodes probe each other through the ingress network, so a node with
+   * any network needs that one too, even if no port is published.
    */
   tablesOf(nodeId: string): ReadonlySet<string> {
     const own = this.#networksOfNode.get(nodeId) ?? new Set<string>()
@@ -91,7 +93,9 @@ export class NetworkIndex {
     return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
   }
 
-  /** A node that runs published containers gets connections from every other node. */
+  /**
+   * Whether a node must know all other nodes. It must if it runs published containers, which any node may connect to.
+   */
   needsAllNodes(nodeId: string): boolean {
     return this.#ingress?.members.has(nodeId) === true
   }
@@ -102,19 +106,22 @@ export class NetworkIndex {
     return false
   }
 
-  /** Changes of nodes after `revision`; undefined where they are no longer known. */
+  /** Returns the nodes that changed after `revision`, or undefined if the change log no longer reaches back that far. */
   nodesSince(revision: number): ReadonlySet<string> | undefined {
     return this.#nodeLog.since(revision)
   }
 
-  /** The nodes that have the table of one of the networks in which the task has a row. */
+  /** Returns the nodes whose network tables include this task. */
   nodesThatKnow(taskId: string): ReadonlySet<string> {
     const nodeIds = new Set<string>()
     for (const networkId of this.#networksOf.get(taskId) ?? []) this.#addAudience(networkId, nodeIds)
     return nodeIds
   }
 
-  /** @returns what has changed since the last call, this commit included. */
+  /**
+   * Applies a commit.
+   * @returns the effect of all changes since the last call, including this commit.
+   */
   onCommit({ index, changes }: Commit): Effect {
     this.#revision = index
     for (const change of changes) {
@@ -153,7 +160,7 @@ export class NetworkIndex {
     if (row === undefined) return
     this.#addTable(row)
     this.#concern(id)
-    // No spec names the ingress network; but there is one, which comes once.
+    // No spec names the ingress network, so all services must be checked. This is rare, because there is only one.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
     for (const service of users) this.setService(service.id, service)
@@ -252,7 +259,7 @@ export class NetworkIndex {
     else this.#networksOf.set(id, networkIds)
   }
 
-  /** After a change of the table's endpoints on that node. */
+  /** Updates a node's network membership after its endpoints in the table have changed. */
   #joinOrLeave(nodeId: string, { network: { id }, members }: TrackedTable): void {
     const networkIds = this.#networksOfNode.get(nodeId)
     if (members.has(nodeId)) {
@@ -264,9 +271,9 @@ export class NetworkIndex {
     }
   }
 
-  /** The table has changed. */
+  /** Marks all nodes that have this network's table as needing an update. */
   #concern(networkId: string): void {
-    // Until then nobody is told, and afterwards everybody.
+    // Skipped during the initial build, after which all nodes are updated anyway.
     if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
   }
 
@@ -279,7 +286,7 @@ export class NetworkIndex {
   }
 }
 
-/** It runs and takes connections, but must stop. */
+/** Whether the task is running and serving, but has been told to stop. */
 export function isStopping({ status, desiredState }: Task): boolean {
   return status.state === TaskState.Running && status.serving !== false && desiredState > TaskState.Complete
 }

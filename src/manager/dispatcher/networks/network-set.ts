@@ -8,15 +8,15 @@ export type TableChanges = Pick<
 >
 
 /**
- * How much of the networks one node has been told. Keeps only the revision, because the tables know the changes since
- * then. So any number of changes in between become one, and a set costs next to no memory.
+ * Tracks which network tables one node has received. It stores only a revision, and the tables supply the changes since
+ * then. So changes coalesce, and a set needs almost no memory.
  */
 export class NetworkSet {
   readonly #index: NetworkIndex
   readonly #nodeId: string
-  /** The tables that the node has. */
+  /** IDs of the networks whose tables the node has. */
   #told = new Set<string>()
-  /** Undefined: the node has nothing, or what it has is unknown. */
+  /** The revision last sent. Undefined if the node needs a complete set. */
   #revision: number | undefined
   #port = 0
   #self: DataPathNode | undefined
@@ -27,12 +27,12 @@ export class NetworkSet {
     this.#nodeId = nodeId
   }
 
-  /** Forgets what was told. */
+  /** Forgets what was sent, so that the next message is a complete set. */
   reset(): void {
     this.#revision = undefined
   }
 
-  /** What became different since the last call; undefined where nothing did, or the node can carry no traffic. */
+  /** Returns the changes since the last call. Undefined if there are none, or if the node is not on the data path. */
   takeChanges(): TableChanges | undefined {
     const self = this.#index.nodes.get(this.#nodeId)
     if (self === undefined || !this.#index.isBuilt) {
@@ -58,7 +58,7 @@ export class NetworkSet {
     return { kind: 'complete', revision, port, nodes, removedNodes: [], networks, removedNetworks: [] }
   }
 
-  /** Undefined where only a complete set will do. */
+  /** Returns the incremental changes, or undefined if the node needs a complete set. */
   #changes(self: DataPathNode): TableChanges | undefined {
     const since = this.#revision
     if (since === undefined || this.#port !== this.#index.port) return undefined

@@ -24,12 +24,14 @@ import type { PortConfig } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../../model/template.js'
 
-/** Rows of the network tables, each made of the store's objects alone. */
+/** Pure functions that convert the store's objects into rows of the network tables. */
 
-/** The node reports the ID. Any other text would let it choose a name in the network, such as `example.com`. */
+/**
+ * Accepts only a hex container ID. Otherwise a node could register any DNS name in the network, such as `example.com`.
+ */
 const shortId = /^[0-9a-f]{12}/
 
-/** Undefined for networks that Skep does not carry, and for those that the allocator has not seen yet. */
+/** Returns undefined if the network is not an overlay, or is not allocated yet. */
 export function networkRow(network: Network): DataPathNetwork | undefined {
   const { spec, driverState } = network
   const row = dataPathNetwork(network)
@@ -37,11 +39,11 @@ export function networkRow(network: Network): DataPathNetwork | undefined {
   return driverState?.name !== 'overlay' || isPredefined || !(row.vxlanId > 0) ? undefined : row
 }
 
-/** Undefined for a node that cannot carry traffic, or has no number yet. */
+/** Returns undefined if the node cannot carry traffic, or has no index yet. */
 export function nodeRow(node: Node): DataPathNode | undefined {
   const { id, index, dataPath, witness } = node
   if (index === undefined || dataPath === undefined || dataPath.problem !== undefined) return undefined
-  // It has no containers, whatever it says.
+  // A witness runs no containers, so its reported data path is ignored.
   if (witness === true) return undefined
   const addr = dataPathAddress(node)
   if (addr === undefined) return undefined
@@ -57,18 +59,18 @@ export function nodeRow(node: Node): DataPathNode | undefined {
   }
 }
 
-/** Where other nodes send packets for this one's containers. */
+/** Returns the address to which other nodes send packets for this node's containers. */
 export function dataPathAddress(node: Node): string | undefined {
   const named = node.dataPath?.addr ?? ''
   return named === '' ? seenAddress(node) : hostAddress(named)
 }
 
-/** Where managers see the node. Undefined before its first session. */
+/** Returns the node's address as the managers see it. Undefined before its first session. */
 export function seenAddress(node: Node): string | undefined {
   return hostAddress(statusAddress(node.managerAddr, node.status.addr))
 }
 
-/** Undefined where the task has no container that uses addresses: not yet, or no longer. */
+/** Returns undefined if the task does not use its addresses yet, or no longer does. */
 export function endpointRow(
   task: Task,
   { addresses, aliases }: TaskNetwork,
@@ -110,7 +112,7 @@ function hostnameOf(task: Task, node: Node | undefined): string {
     const context = taskTemplateContext(task, { id: node.id, hostname, platform })
     return expandContainerSpec({ Hostname }, context).Hostname ?? ''
   } catch (error) {
-    // The node refuses such a task, and says why.
+    // The node rejects a task with an invalid template and reports the error.
     if (error instanceof TemplateError) return ''
     throw error
   }
@@ -124,7 +126,7 @@ export function networksOfService({ spec, endpoint }: Service): ReadonlySet<stri
   ])
 }
 
-/** Undefined until the allocator has looked at the service. */
+/** Returns undefined until the allocator has processed the service. */
 export function serviceRow(
   { id, spec, endpoint }: Service,
   { id: networkId, ingress }: DataPathNetwork,

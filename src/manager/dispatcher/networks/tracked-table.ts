@@ -3,16 +3,16 @@ import type { DataPathEndpoint, DataPathNetwork, DataPathService } from '../../.
 import type { NetworkChange } from '../../../wire/index.js'
 import { ChangeLog } from './change-log.js'
 
-/** The table of one network, with what has changed in it lately. */
+/** The table of one network, with a log of its recent changes. */
 export class TrackedTable {
   readonly network: DataPathNetwork
   readonly #endpoints = new Map<string, DataPathEndpoint>()
   readonly #services = new Map<string, DataPathService>()
-  /** How many endpoints each node has here. */
+  /** Number of endpoints in this network, by node ID. */
   readonly #members = new Map<string, number>()
   readonly #rowLog: ChangeLog
   readonly #memberLog: ChangeLog
-  /** What was told last: many nodes are told the same. */
+  /** Caches the last result of `changeSince`, because many nodes need the same change. */
   #told: { readonly since: number; readonly change: NetworkChange } | undefined
 
   constructor(network: DataPathNetwork, revision: number) {
@@ -33,7 +33,7 @@ export class TrackedTable {
     return this.#services.size > 0
   }
 
-  /** @returns whether anything is different now. */
+  /** @returns whether the table changed. */
   setEndpoint(revision: number, id: string, endpoint: DataPathEndpoint | undefined): boolean {
     const before = this.#endpoints.get(id)
     if (isDeepStrictEqual(before, endpoint)) return false
@@ -46,7 +46,7 @@ export class TrackedTable {
     return true
   }
 
-  /** @returns whether anything is different now. */
+  /** @returns whether the table changed. */
   setService(revision: number, id: string, service: DataPathService | undefined): boolean {
     if (isDeepStrictEqual(this.#services.get(id), service)) return false
     if (service === undefined) this.#services.delete(id)
@@ -55,12 +55,14 @@ export class TrackedTable {
     return true
   }
 
-  /** What other nodes need to know of a member has changed. */
+  /** Records that a member node's row has changed, for example its address. */
   noteMember(revision: number, nodeId: string): void {
     this.#memberLog.note(revision, nodeId)
   }
 
-  /** Nodes that became members, left, or changed after `revision`; undefined where that is no longer known. */
+  /**
+   * Returns the nodes that joined, left or changed after `revision`. Undefined if the log does not reach back that far.
+   */
   membersSince(revision: number): ReadonlySet<string> | undefined {
     return this.#memberLog.since(revision)
   }
@@ -76,7 +78,7 @@ export class TrackedTable {
     }
   }
 
-  /** What has changed after `revision`; the whole table where that is no longer known. */
+  /** Returns the changes after `revision`, or the whole table if the log does not reach back that far. */
   changeSince(revision: number): NetworkChange | undefined {
     if (this.#told?.since === revision) return this.#told.change
     const ids = this.#rowLog.since(revision)

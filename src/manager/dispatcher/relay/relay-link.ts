@@ -11,14 +11,14 @@ import {
   type RelayFrame,
 } from '../../../wire/index.js'
 
-/** What the leader does with the sessions that another manager relays. */
+/** The leader's callbacks for sessions that another manager relays. */
 export interface RelayLinkHost {
   accept(connection: Connection, peer: RelayedPeer): void
   onLost(nodes: readonly LostNode[]): void
   onClosed(link: RelayLink): void
 }
 
-/** The leader's end of a connection with a manager that relays: each channel is the connection of one node. */
+/** The leader's end of a connection from a relaying manager. Each channel in it carries the connection of one node. */
 export class RelayLink {
   readonly #env: Env
   readonly #connection: Connection
@@ -82,7 +82,7 @@ export class RelayLink {
   }
 }
 
-/** One node's connection as the leader sees it: a channel of a link. */
+/** One node's connection on the leader, carried by a channel of a relay link. */
 class RelayedConnection implements Connection {
   readonly #link: Connection
   readonly #channel: number
@@ -107,7 +107,7 @@ class RelayedConnection implements Connection {
     if (this.#closed !== undefined) return
     const message = typeof data === 'string' ? data : Buffer.from(data.buffer, data.byteOffset, data.length)
     const frame = encodeRelayFrame({ kind: 'message', channel: this.#channel, data: message })
-    // It would end the link, and with it the sessions of all other nodes.
+    // Closes only this channel, because an oversized frame would close the link and all its other sessions.
     if (frame.length > maxManagerMessageBytes)
       this.close(
         CloseCode.TooLong,
@@ -137,7 +137,7 @@ class RelayedConnection implements Connection {
     else this.#onMessage(data)
   }
 
-  /** What the other manager could not send yet. */
+  /** Records how many bytes the relaying manager still has to send to the node. */
   buffered(bytes: number): void {
     this.#unsentBytes = bytes
   }

@@ -15,11 +15,14 @@ import { helloTimeoutMs } from '../session.js'
 
 /** What a manager needs to relay sessions. */
 export interface SessionRelayHost {
-  /** This manager leads, and serves sessions itself. */
+  /** Whether this manager is the leader, which serves sessions itself. */
   readonly leads: () => boolean
-  /** A connection to the leader's `Dispatcher.acceptRelay`. @throws where there is no leader, or no way to it. */
+  /**
+   * Opens a connection to the leader's `Dispatcher.acceptRelay`.
+   * @throws if there is no leader, or it is unreachable.
+   */
   readonly dial: () => Promise<Connection>
-  /** Where sessions go once this manager leads. */
+  /** Takes over a relayed session once this manager is the leader. */
   readonly serve: (connection: Connection, peer: RelayedPeer) => void
 }
 
@@ -27,20 +30,20 @@ export interface SessionRelayHost {
 const dialBackoff = { firstMs: 20, maxMs: 250 }
 /** A node whose session alone was turned away comes back to the leader within this. */
 const reopenMs = 1000
-/** Without a leader for so long, nodes had better look for another manager. */
+/** After this long without a leader, the relay closes its sessions so that agents try another manager. */
 const waitTimeoutMs = 5000
-/** With more than this unsent to a node the leader is told. */
+/** The relay reports a node as slow to the leader if more than this many bytes are unsent. */
 const slowBytes = 256 * 1024
 const slowPollMs = 200
-/** A new leader is told of connections that broke so long ago at most. */
+/** How long the relay remembers broken connections, to report them to a new leader. */
 const rememberLostMs = 20_000
 
 interface RelayedAgent {
   readonly connection: Connection
   readonly peer: RelayedPeer
-  /** The first message, said again to each leader. */
+  /** The agent's `hello` message, which is resent to each new leader. */
   greeting: string | undefined
-  /** Undefined while the leader does not have this session. */
+  /** The session's channel on the link. Undefined while the session is not open on the leader. */
   channel: number | undefined
   cancelTimer: () => void
 }
@@ -48,26 +51,26 @@ interface RelayedAgent {
 interface Link {
   readonly connection: Connection
   readonly closed: Promise<void>
-  /** Does not wait for the other side, which may be gone. */
+  /** Closes the link without waiting for the leader, which may be gone. */
   readonly close: (code: number, reason: string) => void
 }
 
 /**
- * A manager that does not lead, between agents and the leader. All its sessions share one connection. When
- * the leader changes, they are opened again with the next one, and the agents' connections stay as they are.
+ * Relays agent sessions from a follower to the leader, over one shared connection. When the leader changes, the relay
+ * reopens the sessions with the new leader, and the agents stay connected.
  */
 export class SessionRelay {
   readonly #env: Env
   readonly #host: SessionRelayHost
   readonly #agents = new Set<RelayedAgent>()
   readonly #byChannel = new Map<number, RelayedAgent>()
-  /** When connections broke, monotonic, by node. */
+  /** When each node's connection broke, in monotonic time. */
   readonly #lost = new Map<string, number>()
   readonly #stopping = new AbortController()
   #link: Link | undefined
   #lastChannel = 0
   #running: Promise<void> | undefined
-  /** Since when no leader is at hand. */
+  /** Monotonic time since which the relay has had no link to a leader. */
   #leaderlessMs: number
 
   constructor(env: Env, host: SessionRelayHost) {
@@ -76,12 +79,12 @@ export class SessionRelay {
     this.#leaderlessMs = env.monotonicMs()
   }
 
-  /** How many sessions are relayed. */
+  /** The number of relayed sessions. */
   get size(): number {
     return this.#agents.size
   }
 
-  /** Takes the connection of a node, until this manager leads or the connection ends. */
+  /** Relays a node's connection until it closes or this manager becomes the leader. */
   accept(connection: Connection, peer: RelayedPeer): void {
     if (this.#stopping.signal.aborted || this.#isLeaderless()) {
       connection.close(CloseCode.NotLeader, 'the swarm has no leader')
@@ -103,13 +106,13 @@ export class SessionRelay {
     this.#start()
   }
 
-  /** There may be another leader than the one that the sessions are with. */
+  /** Closes the current link and reconnects, because the leader may have changed. */
   leaderChanged(): void {
     this.#link?.close(CloseCode.GoingAway, 'another manager leads')
     this.#start()
   }
 
-  /** Nodes whose connections broke a short while ago: the one who begins to lead must know. */
+  /** Returns the nodes whose connections broke recently, which a new leader needs to know. */
   recentlyLost(): readonly LostNode[] {
     const nowMs = this.#env.monotonicMs()
     for (const [nodeId, atMs] of this.#lost) if (nowMs - atMs > rememberLostMs) this.#lost.delete(nodeId)
@@ -131,19 +134,19 @@ export class SessionRelay {
 
   #start(): void {
     if (this.#running !== undefined || this.#stopping.signal.aborted || !this.#isNeeded()) return
-    // The relay does not look for a leader while it has no sessions.
+    // Restarts the timeout, because the relay does not look for a leader while it has no sessions.
     this.#leaderlessMs = this.#env.monotonicMs()
     this.#running = this.#run().finally(() => {
       this.#running = undefined
     })
   }
 
-  /** There are sessions to relay, or lost nodes to report. */
+  /** Whether there are sessions to relay, or lost nodes to report. */
   #isNeeded(): boolean {
     return this.#agents.size > 0 || this.recentlyLost().length > 0
   }
 
-  /** Keeps a link to whoever leads. */
+  /** Maintains a link to the current leader. */
   async #run(): Promise<void> {
     const { signal } = this.#stopping
     let failures = 0
@@ -154,7 +157,7 @@ export class SessionRelay {
       }
       try {
         const connection = await this.#host.dial()
-        // It may have become the leader while it looked for one.
+        // This manager may have become the leader while it was dialling.
         if (this.#host.leads()) connection.close(CloseCode.GoingAway, 'this manager leads')
         else {
           const link = this.#open(connection)
@@ -209,7 +212,7 @@ export class SessionRelay {
     this.#link?.connection.send(encodeRelayFrame(frame))
   }
 
-  /** Opens a session with the leader for an agent that has said who it is. */
+  /** Opens a session on the leader for an agent that has sent its `hello`. */
   #attach(agent: RelayedAgent): void {
     if (this.#link === undefined || agent.channel !== undefined || agent.greeting === undefined) return
     const channel = ++this.#lastChannel
@@ -222,7 +225,7 @@ export class SessionRelay {
   #fromAgent(agent: RelayedAgent, data: string | Buffer): void {
     if (agent.greeting === undefined) this.#greet(agent, data)
     else if (agent.channel !== undefined) this.#send({ kind: 'message', channel: agent.channel, data })
-    // What is said while there is no leader is said again, or moot, when the next one opens the session.
+    // Messages are dropped while there is no leader. The agent resends what matters when its session reopens.
   }
 
   #greet(agent: RelayedAgent, data: string | Buffer): void {
@@ -254,7 +257,7 @@ export class SessionRelay {
     if (agent.connection.bufferedAmount > slowBytes) this.#watchDrain(agent)
   }
 
-  /** The leader leaves a slow worker alone until it has taken what was sent. */
+  /** Reports a slow worker's send buffer to the leader until it is empty. The leader sends it no changes meanwhile. */
   #watchDrain(agent: RelayedAgent): void {
     const { channel } = agent
     if (channel === undefined) return
@@ -265,7 +268,9 @@ export class SessionRelay {
     agent.cancelTimer = this.#env.after(slowPollMs, () => this.#watchDrain(agent))
   }
 
-  /** The leader ended one session: with a reason that is for the agent, or because it leads no longer. */
+  /**
+   * Handles a session that the leader closed. Reopens it after `NotLeader`, and passes any other code on to the agent.
+   */
   #leaderClosed(agent: RelayedAgent, code: number, reason: string): void {
     this.#detach(agent)
     if (code !== CloseCode.NotLeader) {
@@ -277,7 +282,8 @@ export class SessionRelay {
 
   #agentClosed(agent: RelayedAgent, code: number, reason: string): void {
     if (!this.#agents.delete(agent)) return
-    // A node that closes its session is alive: it looks for another manager, or stops in order.
+    // Only a broken connection counts as lost. A node that closes its session is switching managers or stopping
+    // gracefully.
     if (code === CloseCode.Broken) this.#lost.set(agent.peer.nodeId, this.#env.monotonicMs())
     if (agent.channel !== undefined) this.#send({ kind: 'close', channel: agent.channel, code, reason })
     this.#detach(agent)
@@ -295,7 +301,7 @@ export class SessionRelay {
     agent.connection.close(code, reason)
   }
 
-  /** This manager leads now: the agents keep their connections. */
+  /** Hands all agent connections to the local dispatcher after this manager becomes the leader. */
   #handOver(): void {
     for (const agent of this.#agents) {
       this.#agents.delete(agent)
@@ -305,14 +311,17 @@ export class SessionRelay {
   }
 }
 
-/** @throws {SwarmError} InvalidArgument when no session begins so: the leader would say the same, each time. */
+/**
+ * Validates an agent's first message, because the leader would refuse an invalid one on every reopen.
+ * @throws {SwarmError} InvalidArgument.
+ */
 function greeting(data: string | Buffer): string {
   if (typeof data !== 'string') throw new SwarmError('InvalidArgument', 'the first message must be a hello')
   checkDescription(data)
   return data
 }
 
-/** A connection whose first message was taken already: its next receiver gets it, too. */
+/** Wraps a connection so that its next listener first receives the `hello` that the relay has already consumed. */
 function greetingAgain(connection: Connection, greeting: string | undefined): Connection {
   return {
     send: (data) => connection.send(data),

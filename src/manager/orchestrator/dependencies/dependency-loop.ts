@@ -7,8 +7,8 @@ import { Work } from '../../../store/work.js'
 import { unmetDependencies } from './unmet.js'
 
 /**
- * Lets deployed services go on once the services that they depend on are ready. `waitsFor` says what is left; the
- * scheduler and the rollouts only look at that.
+ * Unblocks deployed services once their dependencies are ready. It keeps `Service.waitsFor` up to date, and the
+ * scheduler and rollouts read only that field.
  */
 class DependencyLoop implements Loop {
   readonly name = 'dependencies'
@@ -53,7 +53,7 @@ class DependencyLoop implements Loop {
     await work.end()
   }
 
-  /** Writes what a service waits for, if that has changed. @returns the number of writes. */
+  /** Updates a service's `waitsFor` if it has changed. Returns the number of writes. */
   #refresh(work: Work, id: string): number {
     const { view, clock } = this.#store
     const service = view.services.get(id)

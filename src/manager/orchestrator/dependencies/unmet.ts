@@ -8,11 +8,10 @@ import { serviceState } from '../status/service-state.js'
 import { isSeenRunning } from '../status/slot-state.js'
 
 /**
- * The dependencies for which a deployment of `service` still has to wait.
+ * Returns the dependencies that a deployment of `service` must still wait for.
  *
- * One replica is enough: others can reach the service then. While a service is being updated, it counts as not there,
- * because its new version may be what the deployment needs. A service that was removed or has no replicas keeps nobody
- * waiting.
+ * One ready replica is enough, because it makes the service reachable. A service that is being updated is not ready,
+ * because the deployment may need its new version. A service that was removed or has no replicas blocks nothing.
  * @param nowMs cluster time.
  */
 export function unmetDependencies(view: View, service: Service, nowMs: number): readonly Dependency[] {
@@ -41,7 +40,7 @@ function isMet(
   return view.tasks.by('service', other.id).some((task) => isLive(task) && isReady(task))
 }
 
-/** An update that failed before the deployment has nothing to do with it. */
+/** Whether the service's last update began with or after the deployment. An earlier failed update is irrelevant. */
 function hasChangedSince({ updateStatus }: Service, deployedAtMs: number): boolean {
   return (updateStatus?.startedAtMs ?? 0) >= deployedAtMs
 }

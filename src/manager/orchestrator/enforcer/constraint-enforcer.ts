@@ -10,10 +10,10 @@ import { planEnforcement } from './plan.js'
 import { stopTask } from './stop.js'
 
 /**
- * Takes tasks from nodes that no longer meet their constraints or have less than they reserved.
+ * Stops tasks whose node no longer meets their constraints or reservations.
  *
- * The task is told to stop and its slot is filled again. swarmkit reports it as REJECTED instead, and so
- * frees what its container still uses.
+ * The task is told to stop, and its slot gets a new task. swarmkit marks it as REJECTED instead, which frees resources
+ * that its container still uses.
  */
 class ConstraintEnforcer implements Loop {
   readonly name = 'constraint enforcer'
@@ -55,7 +55,7 @@ function mayMatter(before: Node | undefined, after: Node | undefined): boolean {
   return !sameValue(before.description?.Resources, after.description?.Resources)
 }
 
-/** @returns how many tasks were looked at. */
+/** @returns the number of tasks checked. */
 function enforce(tx: Tx, nodeId: string): number {
   const node = tx.nodes.get(nodeId)
   if (node === undefined) return 0

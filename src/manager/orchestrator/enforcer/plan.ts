@@ -4,11 +4,10 @@ import type { GenericResource } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 
 /**
- * Tasks that may no longer stay on their node: constraints of their service fail, or the node has become
- * too small for all of them. Where there is not enough for all, those that run stay before those that do
- * not, and older ones before newer ones. Writes nothing.
+ * Returns the IDs of tasks that must leave the node, because it fails their constraints or lacks resources for all of
+ * them. If resources are short, running tasks are kept first, then older ones.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/constraintenforcer, which picks its victims in no order.
+ * Behaviour: moby/swarmkit manager/orchestrator/constraintenforcer, which evicts tasks in arbitrary order.
  */
 export function planEnforcement(
   node: Node,
@@ -47,7 +46,7 @@ interface FreeResources {
   readonly discrete: Map<string, number>
 }
 
-/** Undefined where the node has not said what it has. */
+/** Returns undefined if the node has not reported its resources. */
 function freeResources({ description }: Node): FreeResources | undefined {
   const resources = description?.Resources
   if (resources === undefined) return undefined
@@ -66,7 +65,7 @@ function nameOf({ Kind, Value }: NonNullable<GenericResource['NamedResourceSpec'
   return `${Kind ?? ''}=${Value ?? ''}`
 }
 
-/** Takes what the task holds out of what is free. @returns false, and takes nothing, if it is not there. */
+/** Subtracts the task's reservations from `free`. Returns false, and subtracts nothing, if they do not fit. */
 function take(free: FreeResources, task: Task): boolean {
   const { NanoCPUs = 0, MemoryBytes = 0 } = task.spec.Resources?.Reservations ?? {}
   const assigned = task.assignedGenericResources ?? []

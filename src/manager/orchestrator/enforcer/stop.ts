@@ -2,8 +2,8 @@ import { TaskState } from '../../../model/task-state.js'
 import type { Tx } from '../../../store/transaction.js'
 
 /**
- * Tells a task to stop, and users why: what its node reports later does not hide the reason.
- * @param enforcer for the message: `constraint enforcer`.
+ * Tells a task to stop, and records the reason so that later status reports do not overwrite it.
+ * @param enforcer its name for the status message, such as `constraint enforcer`.
  */
 export function stopTask(tx: Tx, taskId: string, enforcer: string, reason: string): void {
   const task = tx.tasks.get(taskId)

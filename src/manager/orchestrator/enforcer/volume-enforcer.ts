@@ -9,9 +9,9 @@ import { Work } from '../../../store/work.js'
 import { stopTask } from './stop.js'
 
 /**
- * Takes tasks off cluster volumes that are being drained, and volumes off nodes that no longer use them.
- * Behaviour: moby/swarmkit manager/orchestrator/volumeenforcer, manager/scheduler/scheduler.go. What a CSI
- * plugin has published is for the plugin to take back; what it never did is simply not wanted any more.
+ * Stops tasks that use a draining cluster volume, and unpublishes volumes from nodes that no longer use them. A
+ * published volume waits for its CSI plugin to unpublish it; a pending publication is simply dropped.
+ * Behaviour: moby/swarmkit manager/orchestrator/volumeenforcer, manager/scheduler/scheduler.go.
  */
 class VolumeEnforcer implements Loop {
   readonly name = 'volume enforcer'
@@ -64,7 +64,7 @@ function enforce(tx: Tx, volumeId: string): void {
   if (publishStatus !== undefined) tx.update('volumes', volumeId, { publishStatus })
 }
 
-/** IDs of the tasks that may not stay. */
+/** Returns the IDs of the tasks that must stop because their volume is being drained. */
 export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly string[] {
   if (spec.Availability !== 'drain') return []
   return tasks
@@ -74,7 +74,7 @@ export function tasksToStop({ spec }: Volume, tasks: readonly Task[]): readonly 
     .map(({ id }) => id)
 }
 
-/** Where the volume is wanted; undefined where that is as it is. */
+/** Returns the volume's new publish status after releasing nodes that no longer use it. Undefined if nothing changes. */
 export function stillDesired(
   { publishStatus = [] }: Volume,
   tasks: readonly Task[],

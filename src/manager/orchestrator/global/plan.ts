@@ -8,18 +8,18 @@ import { isDead, isLive } from '../spec.js'
 import type { NewTaskOptions } from '../task.js'
 
 export interface GlobalPlan extends SlotPlan {
-  /** The node has no task of the service and should. */
+  /** Set if the node needs a new task of the service. */
   readonly create?: NewTaskOptions
-  /** Tasks that are to stop and then vanish. */
+  /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
 }
 
 /**
  * Plans the tasks of a global service on one node. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/global. Different from there: a node's change never
- * replaces tasks past the update settings, constraints hold on every change of a node, and a node that
- * comes back from DRAIN gets its task back whatever the restart policy says.
+ * Behaviour: moby/swarmkit manager/orchestrator/global. Unlike in swarmkit, a node change never bypasses the update
+ * settings, constraints are checked on every node change, and a node that returns from DRAIN gets a task regardless of
+ * the restart policy.
  */
 export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPlan {
   const { service, tasks, nodeOf } = view
@@ -40,7 +40,7 @@ export function planGlobalSlot(view: SlotView, node: Node | undefined): GlobalPl
     }
   }
   if (fillingTasks(service, tasks).length > 0) return { ...planSlot(view), removeTaskIds: [] }
-  // Docker's CLI waits for every node that has a task, even after that node has gone down.
+  // Creates no task on a disconnected node, because Docker's CLI would wait for it even after the node goes down.
   if (node.status.state === 'disconnected') return nothing
   const waits = tasks.some((task) => isStopping(task, nodeOf))
   return { ...nothing, create: { desiredState: waits ? TaskState.Ready : TaskState.Running } }

@@ -13,7 +13,7 @@ import { Work } from '../../../store/work.js'
 import { TaskWriter } from '../write.js'
 import { planJob } from './plan.js'
 
-/** Brings jobs to their end: each tick looks once at every job that something has happened to. */
+/** Runs jobs to completion. Each tick reconciles the jobs that commits have affected. */
 class JobLoop implements Loop {
   readonly name = 'job orchestrator'
   readonly #env: Env
@@ -101,7 +101,7 @@ class JobLoop implements Loop {
     return isInvalidNode(this.#store.view.nodes.get(nodeId ?? ''))
   }
 
-  /** @returns how much work it was. */
+  /** @returns the number of objects read and written, as a measure of the work done. */
   #reconcile(tx: Tx, id: string): number {
     this.#timers.clear(id)
     const service = tx.services.get(id)
