@@ -3,10 +3,10 @@ import type { Node } from '../model/objects.js'
 import type { Commit, View } from '../store/store.js'
 
 /**
- * The role in which a node may act now. Certificates live on after a node was demoted or removed, so the store has a
- * say, too.
- * @param shown the node's certificate, where this store may be older: the node may be new, or have a new role.
- * @returns undefined for a node that may do nothing: it was removed, or is of another life of the swarm.
+ * Returns the role in which a node may act now. It checks the store too, because a certificate stays valid after its
+ * node is demoted or removed.
+ * @param shown the node's certificate. Pass it if this store may lag and miss a new node or a promotion.
+ * @returns undefined if the node has no rights, because it was removed or is unknown.
  */
 export function presentRole(
   { clusters, nodes }: Pick<View, 'clusters' | 'nodes'>,
@@ -17,7 +17,7 @@ export function presentRole(
     return undefined
   const node = nodes.get(nodeId)
   if (node === undefined) {
-    // Removed nodes are forgotten once their certificates have run out.
+    // An unknown node with an expired certificate may be a removed node whose blacklist entry has expired.
     return shown === undefined || shown.certificate.notAfterMs < shown.nowMs ? undefined : role
   }
   if (node.witness === true) return 'witness'
@@ -25,14 +25,19 @@ export function presentRole(
   return shown !== undefined && isNews(shown.certificate, node) ? 'manager' : 'worker'
 }
 
-/** Whether the node got the certificate after the one that the store knows. External CAs may round the time. */
+/**
+ * Whether the certificate is newer than the one in the store. Equal times count, because external CAs may round them.
+ */
 function isNews({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
   if (certificate?.certificatePem === undefined) return false
   const known = parseCertificate(certificate.certificatePem)
   return known.notBeforeMs <= notBeforeMs && !known.der.equals(der)
 }
 
-/** Nodes that the commit removed, or gave another role. A new node has no connection that could be the wrong one. */
+/**
+ * Returns the nodes that a commit removed or gave a new role. New nodes are omitted, because they have no connections
+ * yet.
+ */
 export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
   return new Set(
     changes.flatMap((change) => {

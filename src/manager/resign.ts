@@ -3,14 +3,15 @@ import type { Env } from '../env/env.js'
 import { clusterError } from '../model/errors.js'
 import type { Store } from '../store/store.js'
 
-/** How long the leader lets a manager that leaves wait for an answer. It may ask again. */
+/** How long the leader waits for a resignation to complete before it responds. The leaving manager can then retry. */
 const answerWithinMs = 3000
 
 /**
- * Turns a manager that leaves the swarm into a worker outside of raft. Writes the wanted role first, so the change
- * happens as soon as enough managers answer, even if the leader changes or the node is already gone.
- * @param ownId the leader's own node, which its successor has to take out.
- * @throws {SwarmError} NotFound; FailedPrecondition for the last manager; Unavailable, DeadlineExceeded: ask again.
+ * Demotes a manager that is leaving the swarm, and waits until it is out of Raft. Writes the desired role first, so the
+ * demotion completes as soon as there is a quorum, even if the leader changes or the node is already gone.
+ * @param ownId the leader's node ID. If the leader itself resigns, its successor removes it.
+ * @throws {SwarmError} NotFound; FailedPrecondition for the last manager; Unavailable or DeadlineExceeded if the caller
+ * should retry.
  */
 export async function resign(
   env: Env,

@@ -4,12 +4,12 @@ import type { Node } from '../model/objects.js'
 import type { Change, Store } from '../store/store.js'
 import type { ManagerMembers } from './manager-members.js'
 
-/** What could not be done yet is tried again so soon. */
+/** Delay before retrying a role change that could not complete. */
 const retryMs = 250
 
 /**
- * Makes nodes what their specs ask for, on the leader. A promoted node is a manager at once, and joins raft by
- * itself when it has the certificate; a demoted one first leaves raft, and is a worker only then.
+ * Reconciles each node's role with its spec, on the leader. A promoted node becomes a manager immediately, and joins
+ * Raft itself once it has a manager certificate. A demoted node leaves Raft first, and only then becomes a worker.
  * Behaviour: moby/swarmkit manager/role_manager.go.
  */
 export class RoleManager {
@@ -23,7 +23,7 @@ export class RoleManager {
   #again = false
   #isStopped = false
 
-  /** @param nodeId of the node that this leader runs on. */
+  /** @param nodeId the ID of this leader's node. */
   constructor(env: Env, store: Store, members: ManagerMembers, nodeId: string) {
     this.#env = env
     this.#store = store
@@ -36,7 +36,7 @@ export class RoleManager {
     this.kick()
   }
 
-  /** Something may have to be done. */
+  /** Starts a reconciliation, or queues another one if one is running. */
   kick(): void {
     if (this.#isStopped) return
     this.#cancelTimer()
@@ -98,7 +98,7 @@ export class RoleManager {
   async #demote(node: Node): Promise<void> {
     if (this.#members.has(node.id)) {
       if (node.id === this.#nodeId) {
-        // The successor finds the same wish, and takes this node out.
+        // The next leader sees the same desired role, and removes this node from Raft.
         await this.#members.transferLeadership()
         return
       }
@@ -125,7 +125,9 @@ export class RoleManager {
   }
 }
 
-/** Most changes of nodes are not about their roles. A new manager joins raft later, which `onJoined` tells. */
+/**
+ * Whether a change affects a node's role. A new manager is handled later, when `onJoined` reports that it joined Raft.
+ */
 function concernsRoles(change: Change): boolean {
   if (change.table !== 'nodes') return false
   const { before, after } = change

@@ -7,16 +7,16 @@ import { errorText } from '../model/errors.js'
 import type { Cluster, Node, RootCa } from '../model/objects.js'
 import type { Change, Store, View } from '../store/store.js'
 
-/** So many nodes renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
+/** Number of nodes that renew their certificates at a time. Behaviour: moby/swarmkit ca/reconciler.go. */
 const nodesAtOnce = 30
-/** What changes within so long is looked at once. */
+/** Changes within this period are handled in one pass. */
 const settleMs = 100
-/** A node that has renewed and shows the wrong issuer still is asked again so late. */
+/** Delay before asking a node to renew again if it still reports the wrong issuer. */
 const askAgainMs = 5000
 
 /**
- * Moves all nodes to certificates of the cluster's present issuer, on the leader: asks those that show another
- * one to renew, some at a time, and, when all show the target of a rotation, makes it the root.
+ * Moves all nodes to certificates from the cluster's current issuer, on the leader. It asks nodes with another issuer
+ * to renew, a few at a time. Once all nodes use the rotation's new root, it completes the rotation.
  * Behaviour: moby/swarmkit ca/reconciler.go, without its pauses.
  */
 export class RootRotator {
@@ -24,10 +24,10 @@ export class RootRotator {
   readonly #store: Store
   readonly #unwatch: () => void
   readonly #askedAtMs = new Map<string, number>()
-  /** Certificate of the issuer that the nodes were asked for. */
+  /** Certificate of the issuer that the nodes were last asked to switch to. */
   #desiredPem = ''
   #cancelTimer: (() => void) | undefined
-  /** When that timer fires. */
+  /** Monotonic time of the next scheduled pass. */
   #lookAtMs = Infinity
   readonly #looks = new SerialQueue()
   #waitsFor = ''
@@ -49,7 +49,10 @@ export class RootRotator {
     await this.#looks.idle()
   }
 
-  /** Nodes change all the time; which certificates they show they say in their descriptions. */
+  /**
+   * Whether a change needs a pass. Outside a rotation, a node matters only if its description, with the issuer,
+   * changed.
+   */
   #concerns(change: Change): boolean {
     if (change.table !== 'nodes') return change.table === 'clusters'
     const isRotating = clusterOf(this.#store.view)?.rootCa.rotation !== undefined
@@ -89,15 +92,15 @@ export class RootRotator {
     if (rotation !== undefined) this.#report(others)
   }
 
-  /** Nodes that are there, and have not been asked or do not hear. */
+  /** Returns the next ready nodes to ask for a renewal: those not asked yet, or due to be asked again. */
   #nextToAsk(others: readonly Node[], isRotating: boolean): readonly Node[] {
     const nowMs = this.#env.monotonicMs()
     const there = others.filter(({ status }) => status.state === 'ready')
     const underWay = there.filter(({ certificate }) => certificate?.status === 'rotate').length
     const idle = there.filter(({ id, certificate }) => {
       const askedAtMs = this.#askedAtMs.get(id)
-      // Without a rotation, one who shows another issuer was moved by a rotation that was called off: it is
-      // asked once, as an external CA may sign with an intermediate all the time.
+      // Outside a rotation, a different issuer is left over from a cancelled rotation. The node is asked only once,
+      // because an external CA that signs with an intermediate never matches.
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })
@@ -136,7 +139,7 @@ export class RootRotator {
     if (isDone) this.#env.log.info({}, 'completed root rotation')
   }
 
-  /** Says for whom the rotation waits, whenever that changes: nodes that are down do not come by themselves. */
+  /** Logs the down nodes that block the rotation, whenever that set changes, because an operator may need to act. */
   #report(others: readonly Node[]): void {
     const down = others.filter(({ status }) => status.state !== 'ready').map(({ id }) => id)
     if (this.#waitsFor === down.join()) return
@@ -146,7 +149,7 @@ export class RootRotator {
   }
 }
 
-/** The nodes whose certificates are not of the issuer that the cluster is to have, sorted by ID. */
+/** Returns the nodes whose certificates are not from the cluster's desired issuer, sorted by ID. */
 export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readonly Node[] {
   const cluster = clusterOf(view)
   if (cluster === undefined) return []
@@ -163,7 +166,7 @@ export function unconvergedNodes(view: Pick<View, 'clusters' | 'nodes'>): readon
     .toSorted((a, b) => (a.id < b.id ? -1 : 1))
 }
 
-/** What `GET /swarm` shows of the root: the one that nodes trust, and the one that signs. */
+/** Returns the `TLSInfo` of `GET /swarm`: the root that nodes trust, and the issuer of new certificates. */
 export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<typeof tlsInfo> {
   const known = tlsInfos.get(rootCa)
   if (known !== undefined) return known
@@ -172,5 +175,5 @@ export function clusterTlsInfo({ rootCa }: Pick<Cluster, 'rootCa'>): ReturnType<
   return made
 }
 
-/** Parsing takes longer than a look at a thousand nodes. */
+/** A cache, because parsing a certificate takes longer than checking a thousand nodes. */
 const tlsInfos = new WeakMap<RootCa, ReturnType<typeof tlsInfo>>()

@@ -19,17 +19,15 @@ type DirtyTask = Pick<
 type DirtyService = Pick<Service, 'spec' | 'specVersion' | 'registryAuth'>
 
 /**
- * Whether a task must be replaced so that its service is as its spec says.
- * `node` is the task's node; undefined where it has none or it is gone.
+ * Whether a task must be replaced to match its service's spec. `node` is the task's node, or undefined if it has none.
  *
- * One difference from Docker: there a change of the placement that the task's node satisfies hides a
- * change of the endpoint made with it.
+ * Unlike Docker, this detects an endpoint change that comes with a placement change that the task's node satisfies.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node | undefined): boolean {
   if (task.specVersion === service.specVersion) return false
   if (task.endpoint !== undefined && !sameEndpoint(service.spec.EndpointSpec, task.endpoint.spec)) return true
-  // Of all labels only those that say what containers are made of.
+  // Only the labels that set container options make a task outdated.
   if (!sameContainerOptions(service.spec.Labels, task.serviceAnnotations.labels)) return true
   const desired: TaskSpec = service.spec.TaskTemplate ?? {}
   if (task.spec === desired) return authDiffers(service, task)
@@ -40,7 +38,7 @@ export function isTaskDirty(service: DirtyService, task: DirtyTask, node: Node |
   return true
 }
 
-/** Credentials alone are no reason to stop a task whose image is there already. */
+/** Whether changed registry credentials require a new task. They do not if the task has already pulled its image. */
 function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   if (service.registryAuth === task.registryAuth) return false
   const { state } = task.status
@@ -48,7 +46,7 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
   return !(task.desiredState <= TaskState.Running && hasImage)
 }
 
-/** Same spec objects are compared again and again, one task after the other: the answer is kept. */
+/** Caches comparisons, because every task of a service compares the same two spec objects. */
 const compared = new WeakMap<TaskSpec, WeakMap<TaskSpec, boolean>>()
 
 function sameButPlacement(a: TaskSpec, b: TaskSpec): boolean {
@@ -67,7 +65,7 @@ function satisfiesConstraints(spec: TaskSpec, node: Node | undefined): boolean {
   return nodeMatches(tryParseConstraints(spec.Placement?.Constraints) ?? [], node)
 }
 
-/** Mode and ports with their defaults filled in. */
+/** Compares the mode and ports of two endpoint specs, after filling in their defaults. */
 function sameEndpoint(desired: EndpointSpec | undefined, actual: EndpointSpec): boolean {
   return sameValue(withDefaults(desired ?? {}), withDefaults(actual))
 }

@@ -2,7 +2,7 @@ import type { Task } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { isDead } from './spec.js'
 
-/** The scheduler's answer: whether `task` would fit on the node of `old` if `old` were gone. */
+/** Asks the scheduler whether `task` would fit on the node of `old` if `old` were gone. */
 export type FitsInsteadOf = (task: Task, old: Task) => boolean
 
 /**
@@ -13,7 +13,7 @@ export function isInTheWay(old: Task, desired: Task, fitsInsteadOf: FitsInsteadO
   return isRefused(desired) && !isDead(old) && fitsInsteadOf(desired, old)
 }
 
-/** The scheduler has looked for a node, and found none. */
+/** Whether the scheduler has tried to place the task and found no node. */
 export function isRefused({ status }: Task): boolean {
   return status.state === TaskState.Pending && status.err !== undefined && status.err !== ''
 }

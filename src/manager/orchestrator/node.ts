@@ -2,33 +2,33 @@ import { isOnDataPath } from '../../model/data-path.js'
 import type { Node } from '../../model/objects.js'
 import { sameValue } from './equal.js'
 
-/** Tasks on such a node must go elsewhere: it is gone, down, or being emptied. PAUSE is none of these. */
+/** Whether tasks must leave the node because it is removed, down or drained. A paused node keeps its tasks. */
 export function isInvalidNode(node: Node | undefined): boolean {
   return isLostNode(node) || node?.spec.Availability === 'drain'
 }
 
 /**
- * Nothing that runs there can be seen to stop. A node that vanished together with many others counts only when
- * the brake is released.
+ * Whether the node is removed or down, so it cannot report that its tasks have stopped. A node that vanished with many
+ * others counts only after the brake is released.
  */
 export function isLostNode(node: Node | undefined): boolean {
   if (node === undefined) return true
   return node.status.state === 'down' && node.status.tasksHeldUntilMs === undefined
 }
 
-/** Is being emptied, and can still be talked to: what runs there may be moved with care. */
+/** Whether the node is being drained and is not down, so its tasks can be moved gradually. */
 export function isDraining(node: Node | undefined): boolean {
   return node?.spec.Availability === 'drain' && node.status.state !== 'down'
 }
 
-/** Connects its containers with those of other nodes, and takes new tasks. */
+/** Whether the node is on the data path and accepts new tasks. */
 export function canConnect(node: Node | undefined): boolean {
   return node !== undefined && isOnDataPath(node) && (node.spec.Availability ?? 'active') === 'active'
 }
 
 /**
- * Whether a service with one task per node may now want a task on the node, or no longer. Nodes report
- * their description each time they connect: that alone is nothing new.
+ * Whether a node change may affect which services can run on it. Nodes resend their description on each connection, so
+ * only the parts that constraints use count.
  */
 export function mayChangeEligibility(before: Node | undefined, after: Node | undefined): boolean {
   if (before === undefined || after === undefined) return true

@@ -3,10 +3,9 @@ import { TaskState } from '../../model/task-state.js'
 import { isDead, restartRules, statusTimeMs } from './spec.js'
 
 /**
- * Whether a task that has ended, or is about to, is followed by another one.
+ * Whether the restart policy replaces a task that has ended, or is about to.
  *
- * How often its slot was restarted stands in the task itself, so that a new leader knows it as well as
- * the old one did.
+ * The task itself stores its slot's restart count, so the count survives a leader change.
  * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go.
  */
 export function shouldRestart(task: Task): boolean {
@@ -24,13 +23,19 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
   return timesMs.filter((timeMs) => timeMs > endMs - windowMs && timeMs < endMs)
 }
 
-/** A task that ran for so long, or for its restart delay where that is longer, was stable. */
+/** A task counts as stable after running this long, or for its restart delay if that is longer. */
 export const stableMs = 60_000
-/** Many programs exit until their database is up. They must start soon after it, however long it was away. */
+/**
+ * Limit of the restart backoff. It is low, because a program that exits until its database is up must start soon after
+ * it.
+ */
 const maxBackOffMs = 20_000
-/** A rejected task usually lacks its image, and registries limit the rate of pulls. */
+/**
+ * Backoff limit for rejected tasks. It is higher, because they usually lack their image and registries rate-limit
+ * pulls.
+ */
 const maxRejectedBackOffMs = 300_000
-/** Restarts after the policy's own delay before the delay begins to grow. */
+/** Number of quick failures that use the policy's own delay, before the backoff starts. */
 const patience = 3
 
 export interface NextRestart {
@@ -39,11 +44,12 @@ export interface NextRestart {
 }
 
 /**
- * Restart data and delay for the successor of `task`. The delay is the policy's. From the fourth failure in a row soon
- * after the start it doubles each time, up to a limit, less up to a tenth, whereas Docker's stays as it is. A delay
- * of 0 stays 0. A task with another spec has not failed yet, so it does not wait: a rollback repairs the service at
- * once.
- * @param ranMs how long the task was RUNNING; undefined: not known.
+ * Returns the restart counters and the delay for the task that replaces `task`.
+ *
+ * The delay starts at the policy's value. From the fourth consecutive quick failure, it doubles up to a limit, minus up
+ * to 10% jitter; Docker keeps it constant. A delay of 0 stays 0. A replacement with a different spec does not wait, so
+ * a rollback repairs the service immediately.
+ * @param ranMs how long the task was RUNNING; undefined if unknown.
  */
 export function nextRestart(
   service: Pick<Service, 'spec' | 'specVersion'>,
@@ -79,7 +85,7 @@ export function nextRestart(
 }
 
 /**
- * Took the place of a task that failed soon after its start, and has not run for long itself.
+ * Whether the task replaced one that failed quickly, and has not yet run long enough to be stable.
  * @param nowMs cluster time.
  */
 export function isUnstable(task: Task, nowMs: number): boolean {
@@ -88,14 +94,16 @@ export function isUnstable(task: Task, nowMs: number): boolean {
   return (task.restart?.quickFailures ?? 0) > 0 && ranMs < Math.max(stableMs, delayMs)
 }
 
-/** From 0 to 0.1: keeps tasks that failed together from starting together forever. */
+/**
+ * Returns a fraction from 0 to 0.1, derived from the task ID, so that tasks that fail together do not restart together.
+ */
 function jitter(id: string): number {
   let sum = 0
   for (const char of id) sum = (sum * 31 + char.charCodeAt(0)) % 101
   return sum / 1000
 }
 
-/** A task that was moved, not ended: its successor inherits its past, and waits only as long as it had to. */
+/** Returns the restart state for the replacement of a moved task. It inherits the counters and any remaining delay. */
 export function movedRestart(
   service: Pick<Service, 'specVersion'>,
   task: Task,

@@ -31,7 +31,7 @@ import { Work } from '../../store/work.js'
 const costToReconcileSlot = 10
 const tasksPerSlice = 1000
 
-/** Slots that one step looks at, and how much work each of them is. */
+/** Number of slots that one step examines. */
 const slotsPerStep = 100
 const costPerSlot = 5
 
@@ -39,10 +39,10 @@ const costPerSlot = 5
 export type PlacementCheck = (view: View, task: Task, old: Task) => boolean
 
 /**
- * Keeps replicated and global services as their specs say: number of tasks, restarts, updates.
+ * Reconciles replicated and global services with their specs: number of tasks, restarts and updates.
  *
- * Commits mark services, slots and rollouts as dirty; a tick looks at each of them once, on the newest
- * state, and writes. See DESIGN.md.
+ * Commits mark services, slots and rollouts as dirty. A tick reconciles each of them once, against the newest state.
+ * See DESIGN.md.
  */
 class ServiceLoop implements Loop {
   readonly name = 'service orchestrator'
@@ -54,7 +54,7 @@ class ServiceLoop implements Loop {
   readonly #rollouts = new Map<string, Rollout>()
   readonly #marks: DirtySet
   #slots: { readonly tasks: readonly Task[]; readonly bySlot: ReturnType<typeof groupBySlot> } | undefined
-  /** Tasks that were there at the start and have yet to be looked at. */
+  /** Tasks that existed at the start and have not been scanned yet. */
   #unscanned: readonly Task[] = []
 
   constructor(env: Env, store: Store, wake: () => void, fitsInsteadOf: PlacementCheck) {
@@ -101,7 +101,7 @@ class ServiceLoop implements Loop {
     await work.end()
   }
 
-  /** Finds what a former leader left: tasks of services that are gone. */
+  /** Scans one slice of tasks for those of removed services, which a previous leader may have left behind. */
   #scanSome(): number {
     for (const { serviceId } of this.#unscanned.slice(0, tasksPerSlice)) {
       if (serviceId === undefined || this.#store.view.services.get(serviceId) !== undefined) continue
@@ -117,7 +117,7 @@ class ServiceLoop implements Loop {
     await writeSteps(this.#env, work, steps, (serviceId) => this.#marks.services.add(serviceId))
   }
 
-  /** For each service, a step that plans it, and then the steps of its plan. */
+  /** Yields, for each service, a step that computes its plan, followed by the steps of that plan. */
   *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
     for (const serviceId of serviceIds) {
       let planned: readonly PlanStep[] = []
@@ -126,7 +126,7 @@ class ServiceLoop implements Loop {
         if (this.#marks.services.delete(serviceId)) planned = this.#planService(tx, serviceId)
       }
       const cost = this.#store.view.tasks.countBy('service', serviceId) + 1
-      // To group the tasks of a large service takes a turn of its own.
+      // Grouping the tasks of a large service is slow, so it gets its own event-loop turn.
       if (cost > costPerTransaction) yield { owner: serviceId, step: { cost, run: look } }
       yield { owner: serviceId, step: { cost, run: plan } }
       for (const step of planned) yield { owner: serviceId, step }
@@ -152,7 +152,7 @@ class ServiceLoop implements Loop {
     }
   }
 
-  /** Tasks by slot number. Remembers the latest answer, which holds for as long as the list is the same. */
+  /** Groups tasks by slot number. Caches the last result, keyed by the identity of the list. */
   #slotsOf(tasks: readonly Task[]): ReadonlyMap<number, readonly Task[]> {
     if (this.#slots?.tasks !== tasks) this.#slots = { tasks, bySlot: groupBySlot(tasks) }
     return this.#slots.bySlot
@@ -193,10 +193,7 @@ class ServiceLoop implements Loop {
     return this.#planRollout(service, places)
   }
 
-  /**
-   * Finds out whether slots have to be updated or moved, or what is under way has changed: a large service
-   * has too many of them for one turn.
-   */
+  /** Returns steps that find the slots to update or move. A large service has too many slots for one event-loop turn. */
   #planRollout(planned: Service, places: readonly Place[]): readonly PlanStep[] {
     const { id } = planned
     if (places.length === 0 && !isUpdating(planned)) {
@@ -206,7 +203,7 @@ class ServiceLoop implements Loop {
     const known = this.#rollouts.get(id)
     const rollout = known?.matches(planned) === true ? known : new Rollout(planned)
     rollout.beginLook()
-    // A service that has changed meanwhile is planned again for that.
+    // Steps are skipped if the service has changed meanwhile, because that change triggers a new plan.
     const current = (tx: Tx) => {
       const service = tx.services.get(id)
       return service !== undefined && rollout.matches(service) ? service : undefined
@@ -235,7 +232,7 @@ class ServiceLoop implements Loop {
   #lookAt(tx: Tx, service: Service, rollout: Rollout, places: readonly Place[]): void {
     const slots = places.map((place) => ({ place, tasks: tx.tasks.by('slot', placeKey(service.id, place)) }))
     for (const { place, tasks } of slots) {
-      // Those of global services are marked anyway.
+      // Marks only replicated slots, because `#planGlobal` has already marked all global ones.
       if ('slot' in place && needsAttention(fillingTasks(service, tasks), tx))
         this.#marks.markSlot({ serviceId: service.id, place })
     }
@@ -251,7 +248,7 @@ class ServiceLoop implements Loop {
     await writeSteps(this.#env, work, this.#slotSteps(), (ref) => this.#marks.markSlot(ref))
   }
 
-  /** In the order of the commits that marked the slots. */
+  /** Yields one step per dirty slot, in the order in which commits marked them. */
   *#slotSteps(): Generator<OwnedStep<SlotRef>> {
     for (const key of Array.from(this.#marks.slots.keys())) {
       const ref = this.#marks.takeSlot(key)
@@ -338,7 +335,7 @@ class ServiceLoop implements Loop {
     for (const { place, shutdownTaskIds, create } of step.updates) {
       write.raise(shutdownTaskIds, TaskState.Shutdown)
       if (create !== undefined) write.create(service, place, create)
-      // A new task is there already: what keeps it waiting may concern the update only from now on.
+      // The slot already has its new task. Replan the slot, because the old task may be blocking the new one.
       else this.#marks.markSlot({ serviceId: id, place })
     }
     write.note(step.waitingTaskIds, waitsToLeave)
@@ -359,7 +356,7 @@ export function serviceLoop(fitsInsteadOf: PlacementCheck): LoopFactory {
   return (env, store, wake) => new ServiceLoop(env, store, wake, fitsInsteadOf)
 }
 
-/** Says that a slot is not updated in the order that was asked for. */
+/** Notes in the update status that a slot fell back from start-first to stop-first. */
 function noteStopFirst(tx: Tx, service: Service, place: Place): void {
   const status = service.updateStatus
   if (status === undefined || !isUpdating(service)) return
@@ -369,7 +366,7 @@ function noteStopFirst(tx: Tx, service: Service, place: Place): void {
   tx.update('services', service.id, { updateStatus: { ...status, message } })
 }
 
-/** Gives a slot a task unless it has one by now. */
+/** Creates a task in a slot, unless the slot has been filled meanwhile. */
 function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): void {
   const service = tx.services.get(serviceId)
   if (service === undefined) return
@@ -379,7 +376,10 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
   write.create(service, place, { desiredState: waits ? TaskState.Ready : TaskState.Running })
 }
 
-/** Whether somebody has to look at the slot itself. */
+/**
+ * Whether the slot needs its own plan: it has several tasks, or one that has ended, is waiting, or is on an invalid
+ * node.
+ */
 function needsAttention(filling: readonly Task[], tx: Tx): boolean {
   if (filling.length > 1) return true
   return filling.some((task) => {

@@ -6,12 +6,12 @@ import { shouldRestart } from './restart-policy.js'
 import { isDead, isLive } from './spec.js'
 import type { Place } from './task.js'
 
-/** Name of a slot in indexes and dirty sets. */
+/** Returns the key of a slot in indexes and dirty sets. */
 export function placeKey(serviceId: string, place: Place): string {
   return 'slot' in place ? `${serviceId}/slot/${place.slot}` : `${serviceId}/node/${place.nodeId}`
 }
 
-/** Where a task of a replicated or global service belongs. */
+/** Returns a task's slot: its number for a replicated service, or its node for a global one. */
 export function placeOf(task: Pick<Task, 'slot' | 'nodeId'>): Place {
   return task.slot === 0 && task.nodeId !== undefined ? { nodeId: task.nodeId } : { slot: task.slot }
 }
@@ -26,7 +26,7 @@ export function groupByNode(tasks: readonly Task[]): ReadonlyMap<string, readonl
   return groupBy(tasks, (task) => task.nodeId ?? '')
 }
 
-/** The task that was made last. */
+/** Returns the most recently created task. */
 export function newestTask(tasks: readonly Task[]): Task | undefined {
   let newest: Task | undefined
   for (const task of tasks) if (newest === undefined || isNewer(task, newest)) newest = task
@@ -39,11 +39,11 @@ function isNewer(a: Task, b: Task): boolean {
 }
 
 /**
- * The tasks that make a slot count as filled: those meant to run; without any, the last one where the
- * restart policy leaves it at that ("held"). Empty: the slot is dead and wants a new task.
+ * Returns the tasks that make a slot count as filled: those meant to run, or else the last task if the restart policy
+ * does not replace it. An empty result means that the slot needs a new task.
  */
 export function fillingTasks(service: Service, tasks: readonly Task[]): readonly Task[] {
-  // By far the most slots have one task: they are worth no new list.
+  // Most slots have only one task, so avoid allocating a new list.
   const live = tasks.every(isLive) ? tasks : tasks.filter(isLive)
   if (live.length > 0) return live
   const last = newestTask(tasks)
@@ -51,9 +51,8 @@ export function fillingTasks(service: Service, tasks: readonly Task[]): readonly
 }
 
 /**
- * Whether nothing follows on a task that is the last of its slot. A task that was stopped by the cluster
- * (drained, its node lost) was not done, whatever the policy says; Docker never replaces it where the
- * condition is `none`.
+ * Whether the last task of a slot ended and is not replaced. A task that the cluster stopped (drain, lost node) is
+ * always replaced; Docker does not replace it if the restart condition is `none`.
  */
 function isHeld(service: Service, last: Task): boolean {
   if (last.desiredState >= TaskState.Remove) return false
@@ -62,13 +61,13 @@ function isHeld(service: Service, last: Task): boolean {
   return endedByItself(last) && !shouldRestart(last)
 }
 
-/** As opposed to: was told to stop, or was lost with its node. */
+/** Whether the task completed, failed or was rejected, rather than being stopped or lost with its node. */
 export function endedByItself(task: Task): boolean {
   const { state } = task.status
   return state === TaskState.Complete || state === TaskState.Failed || state === TaskState.Rejected
 }
 
-/** Was told to stop and may still run: who follows in its slot has to wait for it. */
+/** Whether the task was told to stop but may still be running. The next task in its slot must wait for it. */
 export function isStopping(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   if (task.desiredState < TaskState.Shutdown || isDead(task)) return false
   if (task.status.state < TaskState.Assigned) return false
@@ -84,12 +83,12 @@ export function isLeaving(task: Task, nodeOf: (id: string) => Node | undefined):
   return isMoving || isDrained(task, nodeOf) || isReconnecting(task, nodeOf)
 }
 
-/** Serves without the networks between the nodes, though its node has them by now. */
+/** Whether the task runs without its overlay networks although its node now supports them, so it must be restarted. */
 export function isReconnecting(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return task.status.isolated === true && isServing(task) && canConnect(nodeOf(task.nodeId ?? ''))
 }
 
-/** Serves on a node that is being drained. */
+/** Whether the task is running on a node that is being drained. */
 export function isDrained(task: Task, nodeOf: (id: string) => Node | undefined): boolean {
   return isServing(task) && task.nodeId !== undefined && isDraining(nodeOf(task.nodeId))
 }

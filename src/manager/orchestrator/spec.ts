@@ -22,7 +22,7 @@ export function isJob(spec: ServiceSpec): boolean {
   return mode === 'replicated-job' || mode === 'global-job'
 }
 
-/** How many replicas a replicated service wants. */
+/** Returns the desired number of replicas of a replicated service. */
 export function replicasOf(spec: ServiceSpec): number {
   return spec.Mode?.Replicated?.Replicas ?? 1
 }
@@ -30,9 +30,9 @@ export function replicasOf(spec: ServiceSpec): number {
 export interface RestartRules {
   readonly condition: 'none' | 'on-failure' | 'any'
   readonly delayMs: number
-  /** 0: no limit. */
+  /** 0 means no limit. */
   readonly maxAttempts: number
-  /** 0: attempts count forever. */
+  /** The window in which restart attempts are counted. 0 means forever. */
   readonly windowMs: number
 }
 
@@ -49,7 +49,7 @@ export function restartRules(policy: RestartPolicy | undefined): RestartRules {
 }
 
 export interface UpdateRules {
-  /** 0: all at once. */
+  /** Number of slots to update at a time. 0 means all. */
   readonly parallelism: number
   readonly delayMs: number
   readonly failureAction: 'pause' | 'continue' | 'rollback'
@@ -58,13 +58,13 @@ export interface UpdateRules {
   readonly order: 'stop-first' | 'start-first'
 }
 
-/** The rules of the update under way: a rollback has its own. */
+/** Returns the settings of the current update: `RollbackConfig` during a rollback, otherwise `UpdateConfig`. */
 export function updateRules(service: Pick<Service, 'spec' | 'updateStatus'>): UpdateRules {
   const { spec } = service
   const config = isRollingBack(service) ? spec.RollbackConfig : spec.UpdateConfig
   const action = config?.FailureAction
   return {
-    // Without any configuration one task after the other; a configuration without it means all at once.
+    // Without a config, tasks are updated one at a time. A config without `Parallelism` updates all at once.
     parallelism: config === undefined ? 1 : (config.Parallelism ?? 0),
     delayMs: (config?.Delay ?? 0) / nanosPerMs,
     failureAction: action === 'continue' || action === 'rollback' ? action : 'pause',
@@ -86,22 +86,22 @@ export function isUpdating({ updateStatus }: Pick<Service, 'updateStatus'>): boo
   return updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started'
 }
 
-/** Has ended, or never will begin: observed beyond RUNNING. */
+/** Whether the task's observed state is past RUNNING, so it has ended or will never start. */
 export function isDead(task: Pick<Task, 'status'>): boolean {
   return task.status.state > TaskState.Running
 }
 
-/** The task runs and accepts connections, or its predecessor accepted none either. */
+/** Whether the task runs and accepts connections. Running is enough if its predecessor accepted none either. */
 export function isServing({ status, replacesPortless }: Pick<Task, 'status' | 'replacesPortless'>): boolean {
   return status.state === TaskState.Running && (status.serving !== false || replacesPortless === true)
 }
 
-/** Is meant to run, now or soon. */
+/** Whether the task is meant to run, now or after a delay. */
 export function isLive(task: Pick<Task, 'desiredState'>): boolean {
   return task.desiredState <= TaskState.Running
 }
 
-/** When the status was taken: by the leader's clock where it is known, else by the node's. */
+/** Returns the time of the task's status, by the leader's clock if known, otherwise by the node's. */
 export function statusTimeMs({ status }: Pick<Task, 'status'>): number {
   return status.appliedAtMs ?? status.timestampMs
 }

@@ -3,7 +3,7 @@ import type { Tx } from '../../store/transaction.js'
 import type { Work } from '../../store/work.js'
 import { TaskWriter } from './write.js'
 
-/** A transaction takes no more steps when their costs add up to this. */
+/** A transaction accepts no more steps once their total cost reaches this value. */
 export const costPerTransaction = 1000
 
 /** A part of a plan. It must check that it is still needed, because it may run in a later turn. */
@@ -20,8 +20,8 @@ export interface OwnedStep<Owner> {
 }
 
 /**
- * Runs steps in as few transactions as possible. Takes each step only after the one before it has run.
- * @param retry gets the owners of steps that were taken, but not committed.
+ * Runs steps in as few transactions as possible. Reads each step from the iterator only after the previous one has run.
+ * @param retry called with the owner of each step that was read but not committed.
  */
 export async function writeSteps<Owner>(
   env: Env,

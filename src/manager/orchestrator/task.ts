@@ -4,7 +4,7 @@ import type { Cluster, Service, Task, TaskRestart } from '../../model/objects.js
 import type { NewObject } from '../../store/action.js'
 import { TaskState } from '../../model/task-state.js'
 
-/** Which replica of a service a task is: a slot number, or a node. */
+/** Identifies a replica of a service: by slot number, or by node for a global service. */
 export type Place = { readonly slot: number } | { readonly nodeId: string }
 
 export interface NewTaskOptions {
@@ -13,15 +13,15 @@ export interface NewTaskOptions {
   readonly restart?: TaskRestart
   readonly notBeforeMs?: number
   readonly replacesPortless?: true
-  /** A node that was chosen already. */
+  /** Set if the task's node is already chosen. */
   readonly nodeId?: string
 }
 
 export type NewTask = Omit<NewObject<Task>, 'createdAtMs' | 'updatedAtMs'>
 
 /**
- * A task that has yet to be given addresses and a node. Its spec is the service's own object, so that
- * the log and the memory hold it once.
+ * Builds a task in state NEW, without addresses. It shares the service's spec object, so that the log and the memory
+ * hold only one copy.
  * Behaviour: moby/swarmkit manager/orchestrator/task.go.
  */
 export function newTask(

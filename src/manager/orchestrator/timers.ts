@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import type { ClusterClock } from '../../store/cluster-clock.js'
 
-/** One timer for each of many things: setting it again moves it. */
+/** Keeps one timer per key. Setting a key again replaces its timer. */
 export class KeyedTimers {
   readonly #env: Env
   readonly #clock: ClusterClock
@@ -12,7 +12,7 @@ export class KeyedTimers {
     this.#clock = clock
   }
 
-  /** Runs `fn` at `atMs` of the cluster's clock, at once when that has passed. */
+  /** Runs `fn` at cluster time `atMs`, or as soon as possible if that time has passed. */
   set(key: string, atMs: number, fn: () => void): void {
     this.clear(key)
     const cancel = this.#env.after(Math.max(0, atMs - this.#clock.nowMs()), () => {

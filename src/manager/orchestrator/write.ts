@@ -6,7 +6,7 @@ import type { TaskState } from '../../model/task-state.js'
 import type { Tx } from '../../store/transaction.js'
 import { newTask, type NewTaskOptions, type Place } from './task.js'
 
-/** Changes and bytes that one transaction holds, more or less; an entry of the log takes 1.5 MB. */
+/** Approximate limits of one transaction. A Raft log entry can hold 1.5 MB. */
 const maxChanges = 100
 const maxBytes = 512 * 1024
 /** Size in the log of the part of a new task that does not come from its service. */
@@ -15,7 +15,9 @@ const updateBytes = 150
 
 const sizes = new WeakMap<ServiceSpec, number>()
 
-/** About how long a new task of the service is in the log: it has the labels, but shares the spec. */
+/**
+ * Estimates the size of a new task in the log. It copies the service's labels and endpoint, but shares the task spec.
+ */
 function newTaskBytes({ spec, registryAuth }: Service): number {
   let size = sizes.get(spec)
   if (size === undefined) {
@@ -25,12 +27,12 @@ function newTaskBytes({ spec, registryAuth }: Service): number {
   return size + (registryAuth ?? '').length
 }
 
-/** How many new tasks of the service one transaction takes, at least one. */
+/** Returns how many new tasks of the service fit in one transaction, at least one. */
 export function tasksPerTransaction(service: Service): number {
   return Math.max(1, Math.min(maxChanges, Math.floor(maxBytes / newTaskBytes(service))))
 }
 
-/** Writes of one transaction, counted so that transactions stay small. */
+/** Writes tasks in one transaction, and counts the writes so that the transaction stays small. */
 export class TaskWriter {
   readonly #env: Env
   readonly #tx: Tx
@@ -42,7 +44,7 @@ export class TaskWriter {
     this.#tx = tx
   }
 
-  /** Nothing more should be written here. */
+  /** Whether the transaction has reached its size limit. */
   get isFull(): boolean {
     return this.changes >= maxChanges || this.#bytes >= maxBytes
   }
@@ -61,7 +63,7 @@ export class TaskWriter {
     this.#bytes += updateBytes
   }
 
-  /** Raises the desired state; it never goes back. Tasks that are gone are none of our business. */
+  /** Raises the desired state of tasks, and never lowers it. Ignores tasks that no longer exist. */
   raise(taskIds: readonly string[], desiredState: TaskState): void {
     for (const id of taskIds) {
       const task = this.#tx.tasks.get(id)
@@ -72,7 +74,7 @@ export class TaskWriter {
     }
   }
 
-  /** Sets the reason why a running task waits, or clears it. */
+  /** Sets the status message of tasks, to show or clear the reason why they wait. */
   note(taskIds: readonly string[], message: string): void {
     for (const id of taskIds) {
       const task = this.#tx.tasks.get(id)

@@ -19,16 +19,16 @@ interface Selection {
 }
 
 /**
- * Facts about the cluster besides nodes and tasks: drivers of networks, and the placement labels of services. Reads the
- * store when asked. Remembers only what would need a look at every service, so it must be told of each change.
+ * Gives the scheduler the cluster state other than nodes and tasks, such as network drivers and placement labels. It
+ * reads the store on demand, but caches results that need a scan of all services, so `note` must see every change.
  */
 export class ClusterFacts {
   readonly view: View
-  /** Services by selector. */
+  /** Cached IDs of the matching services, by selector. */
   readonly #selections = new Map<string, Selection>()
-  /** Services that keep others away from their nodes. */
+  /** IDs of the services that have a required anti-affinity. */
   #keepingAway: Set<string> | undefined
-  /** Must be told of tasks that use volumes. */
+  /** Tracks cluster volumes. The caller must report the tasks that use them. */
   readonly volumes: VolumeSet
 
   constructor(view: View) {
@@ -36,7 +36,7 @@ export class ClusterFacts {
     this.volumes = new VolumeSet(view.volumes)
   }
 
-  /** A network's driver with its options, or undefined where it has none yet. */
+  /** Returns a network's driver and options, or undefined if the network is not allocated yet. */
   networkDriver(networkId: string): Network['driverState'] {
     return this.view.networks.get(networkId)?.driverState
   }
@@ -49,12 +49,12 @@ export class ClusterFacts {
     return serviceId === undefined ? undefined : this.view.services.get(serviceId)
   }
 
-  /** How nodes are ranked for a service that says nothing itself; undefined: as Swarm does. */
+  /** The ranking strategy for services that set none. Undefined means Swarm's ranking. */
   get defaultStrategy(): Strategy | undefined {
     return placementOf(clusterOf(this.view)?.spec.Labels).strategy
   }
 
-  /** The services that a selector means, by ID. The set follows later changes. */
+  /** Returns the IDs of the services that match a selector. The set is updated as services change. */
   selected(selector: ServiceSelector): ReadonlySet<string> {
     const key = JSON.stringify(selector)
     let selection = this.#selections.get(key)
@@ -69,7 +69,7 @@ export class ClusterFacts {
     return selection.ids
   }
 
-  /** The services whose anti-affinity means this one, by ID. */
+  /** Returns the IDs of the services whose required anti-affinity selects this service. */
   keptAwayBy(service: Service): ReadonlySet<string> {
     this.#keepingAway ??= new Set(
       this.view.services
@@ -85,7 +85,10 @@ export class ClusterFacts {
     return ids
   }
 
-  /** Takes note of a change. @returns whether tasks may have a place now that had none. */
+  /**
+   * Updates the caches for a change.
+   * @returns whether tasks that were unschedulable may now fit.
+   */
   note(change: Change): boolean {
     switch (change.table) {
       case 'services':

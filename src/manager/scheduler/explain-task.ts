@@ -13,20 +13,20 @@ import { requirementsOf } from './requirements.js'
 import { taskNameIn, verdictOf, type NodeVerdict } from './verdict.js'
 
 export interface TaskExplanation {
-  /** In one sentence: where the task is, or what keeps it from running. */
+  /** One sentence that says where the task runs, or why it does not. */
   readonly summary: string
-  /** How nodes that fit are ranked; `swarm`: as Docker does. */
+  /** How the nodes that fit are ranked. `swarm` is Docker's ranking. */
   readonly strategy: Strategy | 'swarm'
-  /** Where the data is that the task follows: `volume db_data is on node-2`. */
+  /** The locations of the task's local data, such as `volume db_data is on node-2`. */
   readonly localData: readonly string[]
   readonly dataLeftBehind: readonly LeftData[]
-  /** Sorted by hostname and ID; of a global service only the task's own node. */
+  /** Sorted by hostname and ID. For a global service, contains only the task's own node. */
   readonly nodes: readonly NodeVerdict[]
 }
 
 /**
- * Every node's current verdict on a task. Needs only the store, so any manager can answer. The task's own reservations
- * do not count against it.
+ * Explains for each node whether the task fits there now. It reads only the store, so it works on any manager. The
+ * task's own reservations do not count against it.
  */
 export async function explainTask(
   env: Env,
@@ -79,7 +79,7 @@ export async function explainTask(
   }
 }
 
-/** Why a node could not run the task, even if the task's data and its neighbours moved there. */
+/** Returns the reasons why a node cannot run the task, ignoring local data, affinity and the node's readiness. */
 export async function obstaclesOn(
   env: Env,
   view: View,
@@ -94,7 +94,7 @@ export async function obstaclesOn(
     .map(({ text }) => text)
 }
 
-/** Tasks of global services are made for one node. */
+/** Whether the task is tied to one node, as the tasks of global services are. */
 function isBound({ slot, nodeId }: Task, service: Service | undefined): boolean {
   const { Global, GlobalJob } = service?.spec.Mode ?? {}
   return nodeId !== undefined && slot === 0 && (Global !== undefined || GlobalJob !== undefined)
@@ -124,9 +124,9 @@ function summaryOf(task: Task, view: View, nowMs: number): string {
   return `${what}${where}${more === '' ? '' : ` (${more})`}`
 }
 
-/** Reason why a ready task has not started: its restart delay, or the task before it still runs. */
+/** Explains why a READY task has not started: it waits for its restart delay, or for its predecessor to stop. */
 function startOf(task: Task, view: View, nowMs: number): string {
-  // Both of these are cluster time.
+  // Converts the end of the delay from cluster time to wall-clock time.
   const delayMs = (task.notBeforeMs ?? 0) - madeAtMs(task)
   const waitMs = task.createdAtMs + delayMs - nowMs
   if (waitMs <= 0) return 'and starts when the task before it has stopped'
@@ -135,7 +135,7 @@ function startOf(task: Task, view: View, nowMs: number): string {
   return err === '' ? when : `${when}, since the task before it ended with: ${err}`
 }
 
-/** The one that had the slot of a replicated service, or the node of a global one, until this task was made. */
+/** Returns the task's predecessor in the same slot or, for a global service, on the same node. */
 function taskBefore({ id, serviceId, slot, nodeId }: Task, view: View): Task | undefined {
   return view.tasks
     .by('service', serviceId ?? '')

@@ -2,7 +2,7 @@ import { failingFilter, filters, type Filter } from './filters/index.js'
 import type { NodeInfo } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
-/** How many nodes each filter keeps the task off. */
+/** The number of nodes that each filter rejects. */
 export type FilterCounts = ReadonlyMap<Filter, number>
 
 /** Counts every node once, under the first filter that it fails. Nodes that fit are not counted. */
@@ -16,8 +16,9 @@ export function countFilters(nodes: Iterable<NodeInfo>, requirements: Requiremen
 }
 
 /**
- * The filters in words, the one with the most nodes first: `insufficient resources on 2 nodes; 1 node not
- * available for new tasks`. Texts: moby/swarmkit manager/scheduler/filter.go.
+ * Describes the failing filters, most nodes first: `insufficient resources on 2 nodes; 1 node not available for new
+ * tasks`.
+ * Texts: moby/swarmkit manager/scheduler/filter.go.
  */
 export function explain(counts: FilterCounts): string {
   return filters

@@ -1,13 +1,13 @@
-/** A node on which a service failed so often of late is a last resort for it. */
+/** After this many recent failures of a service on a node, that node becomes the service's last choice. */
 const manyFailures = 5
 const memoryMs = 5 * 60_000
 
 /**
- * Remembers which nodes tasks of a service and spec version have failed on.
+ * Remembers the nodes on which tasks have failed, per service and spec version.
  * Behaviour: moby/swarmkit manager/scheduler/nodeinfo.go.
  */
 export class Failures {
-  /** By service and spec version, then by node: when, in monotonic ms, oldest first. */
+  /** Monotonic failure times in ms, oldest first. Keyed by service and spec version, then by node. */
   readonly #times = new Map<string, Map<string, number[]>>()
 
   record(key: string, nodeId: string, nowMs: number): void {
@@ -17,7 +17,7 @@ export class Failures {
     byNode.set(nodeId, [...times.slice(-99), nowMs])
   }
 
-  /** The nodes with many failures, and how many. Forgets what is too old. */
+  /** Returns the failure counts of nodes with at least `manyFailures` recent failures. Drops expired entries. */
   of(key: string, nowMs: number): ReadonlyMap<string, number> {
     const byNode = this.#times.get(key)
     const many = new Map<string, number>()

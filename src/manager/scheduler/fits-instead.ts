@@ -14,7 +14,8 @@ import { requirementsOf } from './requirements.js'
 export function fitsInsteadOf(view: View, task: Task, old: Task): boolean {
   const { nodeId = '' } = old
   if (!hasDataMounts(task)) return fitsWithout(view, task, nodeId, [old])
-  // Such a task may also wait for its data, or for another task to stop. Then stopping `old` would not help.
+  // A task with local data may instead be waiting for its data, or for another task to stop. Stopping `old` would not
+  // help.
   const stopping = stoppingOn(view, nodeId)
   if (belongsElsewhere(view, task, nodeId) || fitsWithout(view, task, nodeId, stopping)) return false
   return fitsWithout(view, task, nodeId, [old, ...stopping])
@@ -27,7 +28,7 @@ export function stoppingOn(view: View, nodeId: string): readonly Task[] {
 
 /**
  * Whether `task` would pass all filters on a node if `others` were gone. Reads only the nodes and tasks that can change
- * the answer, so it is fast enough for a transaction.
+ * the result, so it is fast enough for a transaction.
  */
 export function fitsWithout(view: View, task: Task, nodeId: string, others: readonly Task[]): boolean {
   const facts = new ClusterFacts(view)
@@ -36,7 +37,7 @@ export function fitsWithout(view: View, task: Task, nodeId: string, others: read
   const stays = ({ id }: Task) => !gone.has(id)
   const isActive = (other: Task) => stays(other) && loadOf(other)?.active === true
 
-  // Affinity asks whether a service runs anywhere, so one task of each is enough.
+  // Affinity only checks whether a service runs anywhere, so one task per service is enough.
   const partners = requirements.affinity
     .flatMap(({ services }) => [...services])
     .flatMap((serviceId) => view.tasks.by('service', serviceId).find(isActive) ?? [])

@@ -1,9 +1,6 @@
 import type { GenericResource } from '../../model/spec/index.js'
 
-/**
- * Generic resources of one kind that a node has left: a number, or names. A node that offers names of a
- * kind offers no number of it.
- */
+/** A node's free generic resources, by kind. Each kind is either a count or a list of names, never both. */
 export type GenericPool = ReadonlyMap<string, number | readonly string[]>
 
 /** Generic resources of a node, by kind. */
@@ -22,15 +19,15 @@ export function poolOf(resources: readonly GenericResource[]): GenericPool {
   return pool
 }
 
-/** How many of a kind are left. */
+/** Returns the number of free resources of a kind. */
 export function genericCount(pool: GenericPool, kind: string): number {
   const left = pool.get(kind) ?? 0
   return typeof left === 'number' ? left : left.length
 }
 
 /**
- * Takes `requirements` out of `pool`: numbers from numbers, the first names from names.
- * @returns what was taken, as a task carries it; undefined when something is short.
+ * Chooses generic resources from `pool` for a task. For a named kind, it picks the first names.
+ * @returns the resources in the form that the task stores; undefined if there are not enough.
  * Behaviour: moby/swarmkit api/genericresource/resource_management.go.
  */
 export function claimGenerics(
@@ -50,7 +47,7 @@ export function claimGenerics(
   return claimed
 }
 
-/** `pool` without what `claims` hold. Claims of what is not offered any more count for nothing. */
+/** Subtracts `claims` from `pool`. Ignores claims on resources that the node no longer offers. */
 export function remainingPool(pool: GenericPool, claims: Iterable<readonly GenericResource[]>): GenericPool {
   const remaining = new Map(pool)
   for (const claim of claims) {

@@ -9,7 +9,7 @@ import { rankingOf } from './ranking.js'
 import type { Requirements } from './requirements.js'
 import { branchAt, distribute, newBranch } from './spread.js'
 
-/** One task and the node it goes to. */
+/** A task and the node chosen for it. */
 export interface TaskPlacement {
   readonly task: Task
   readonly nodeId: string
@@ -18,8 +18,8 @@ export interface TaskPlacement {
 }
 
 /**
- * Places the tasks of one group: same service, same spec version, so same requirements. May be called in
- * slices; what it knows of the nodes stays good as long as nothing but its own placements changes them.
+ * Places a group of tasks that share a service and spec version, and so have the same requirements. It can be called
+ * repeatedly, as long as only its own placements change the nodes.
  */
 export class GroupPlan {
   readonly #nodes: NodeSet
@@ -49,14 +49,14 @@ export class GroupPlan {
     this.#version = nodes.version
   }
 
-  /** False once something else has changed the nodes: then a new plan is needed. */
+  /** False once something else has changed the nodes. A new plan is then needed. */
   get isCurrent(): boolean {
     return this.#version === this.#nodes.version
   }
 
   /**
-   * Finds nodes for as many of `tasks` as it can, in their order, and counts them there.
-   * @returns the placements; tasks without one found no node.
+   * Places as many of `tasks` as possible, in order, and adds them to their nodes' load.
+   * @returns the placements. Tasks that are missing from it found no node.
    */
   place(tasks: readonly Task[]): readonly TaskPlacement[] {
     this.#queue = tasks.toReversed()
@@ -97,7 +97,7 @@ export class GroupPlan {
 
 const noVolumes: readonly TaskVolume[] = []
 
-/** Sorts nodes by leaf, once, when first asked. */
+/** Returns a function that groups nodes by leaf on its first call, and caches the result. */
 function byLeaf(nodeClass: NodeClass, states: () => readonly NodeInfo[]) {
   let sorted: Map<Leaf, NodeInfo[]> | undefined
   return (): ReadonlyMap<Leaf, readonly NodeInfo[]> => {

@@ -1,4 +1,4 @@
-/** A binary heap: `pop` gives the least element by `less`. */
+/** A binary min-heap, ordered by `less`. */
 export class Heap<T> {
   readonly #items: T[]
   readonly #less: (a: T, b: T) => boolean

@@ -10,25 +10,25 @@ import type { NewTaskOptions, Place } from '../task.js'
 
 export interface JobView {
   readonly service: Service
-  /** All tasks of the job, of earlier iterations too. */
+  /** All tasks of the job, including those of earlier iterations. */
   readonly tasks: readonly Task[]
   readonly nodes: readonly Node[]
   readonly nodeOf: (id: string) => Node | undefined
   readonly nowMs: number
-  /** Tasks to be kept for each slot; negative: all. */
+  /** Number of tasks to keep per slot. A negative value keeps all. */
   readonly historyLimit: number
 }
 
 export interface JobPlan {
-  /** Tasks that are to stop, and what follows on them. */
+  /** Tasks to stop, each group with the new task that replaces it. */
   readonly replacements: readonly JobReplacement[]
   readonly create: readonly { readonly place: Place; readonly options: NewTaskOptions }[]
   readonly shutdownTaskIds: readonly string[]
-  /** To be stopped, then forgotten. */
+  /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
-  /** Waited long enough: they may run to their end. */
+  /** Tasks in desired state READY whose wait is over, so they can start. */
   readonly promoteTaskIds: readonly string[]
-  /** History of which there is too much. */
+  /** Ended tasks to delete because they exceed the history limit. */
   readonly forgetTaskIds: readonly string[]
   readonly recheckAtMs?: number
 }
@@ -51,9 +51,9 @@ interface SlotOutcome {
 /**
  * Plans the tasks of a job. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/jobs. Different from there: a task on a node that is lost
- * or drained is moved at once, a slot whose attempts are used up stays failed instead of being begun
- * again, global jobs obey the number of attempts, and old tasks go with the history limit.
+ * Behaviour: moby/swarmkit manager/orchestrator/jobs. Unlike in swarmkit, a task on a lost or drained node moves
+ * immediately, a slot without attempts left stays failed, global jobs obey the attempt limit, and old tasks are subject
+ * to the history limit.
  */
 export function planJob(view: JobView): JobPlan {
   const iteration = view.service.jobStatus?.iteration ?? 0
@@ -64,7 +64,7 @@ export function planJob(view: JobView): JobPlan {
   const replaced = new Set(replacements.flatMap(({ taskIds }) => taskIds))
   const shutdown = outcomes.flatMap((outcome) => outcome.shutdown.map(({ id }) => id))
   const due = outcomes.flatMap(({ recheckAtMs }) => recheckAtMs ?? [])
-  // Those of a replicated job that finished stay to be seen.
+  // A replicated job keeps the finished tasks of earlier iterations, so that users can still see them.
   const keeps = modeOf(view.service.spec) === 'replicated-job'
   const stale = old.filter((task) => task.desiredState < TaskState.Remove && !(keeps && isDead(task)))
   return {
@@ -173,7 +173,10 @@ function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?:
   return notBeforeMs === undefined ? {} : { recheckAtMs: Math.max(notBeforeMs, nowMs + 1) }
 }
 
-/** Ended tasks beyond the limit of their slot, oldest first; never what tells how the slot stands now. */
+/**
+ * Returns the ended tasks that exceed their slot's history limit, oldest first. Keeps those that record a slot's
+ * outcome.
+ */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
   const groups = modeOf(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)

@@ -9,10 +9,10 @@ import { stopTask } from '../enforcer/stop.js'
 import { isLostNode } from '../node.js'
 import { isUnused, recordTask, surplusRecords } from './records.js'
 
-/** Each task rewrites the user lists of its records, which can be long. */
+/** Kept small, because each task rewrites the `users` lists of its volume records, which can be long. */
 const tasksPerBatch = 10
 
-/** Keeps the table `localVolumes` up to date, and stops the tasks that use a held copy. */
+/** Keeps the `localVolumes` table up to date, and stops tasks that use a volume that is on hold for a move. */
 class LocalDataLoop implements Loop {
   readonly name = 'local data'
   readonly #store: Store
@@ -106,7 +106,10 @@ class LocalDataLoop implements Loop {
     }
   }
 
-  /** Gives records that became unused a new version, so that those unused for the longest time go first. */
+  /**
+   * Deletes the least recently used records beyond the limit. First bumps the version of records that just became
+   * unused.
+   */
   async #prune(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
     const ifUnused = (write: (tx: Tx, id: string) => void) => (tx: Tx, id: string) => {

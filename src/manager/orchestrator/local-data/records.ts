@@ -21,15 +21,15 @@ import type { Tx } from '../../../store/transaction.js'
 import { isLostNode } from '../node.js'
 import { newestTask, placeKey } from '../slot.js'
 
-/** Records that are kept although no service or task mounts their volume. */
+/** Maximum number of records kept for volumes that no service or task mounts. */
 export const maxUnusedRecords = 10_000
-/** Users that a record keeps although their service was removed. */
+/** Maximum number of replicas of removed services that one volume record still lists. */
 export const maxRemovedUsers = 100
 
-/** Records where a task keeps its data, as soon as that is known. The task's object may be gone already. */
+/** Records which node holds a task's local data, as soon as that is known. The task may already be deleted. */
 export function recordTask(tx: Tx, task: Task): void {
   const { nodeId = '' } = task
-  // The record was a guess, or the path has since moved to a network file system.
+  // Deletes records of mounts that the node reports as not local: the record was a guess, or the path has moved to NFS.
   for (const mount of isSuperseded(tx, task) ? [] : nonLocalMounts(task)) {
     const copy = copyOn(tx, mount, nodeId)
     if (copy !== undefined && copy.hold === undefined) tx.remove('localVolumes', copy.id)
@@ -45,7 +45,7 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   const mounts = dataMountsOf(task)
   const { localMounts } = task.status
   if (localMounts !== undefined) return mounts.filter(({ index }) => localMounts.includes(index))
-  // A node that was lost before it reported the start may run the task all the same.
+  // A node that was lost before it reported the start may still be running the task.
   if (!hasStarted(task) && stickinessOf(view, task) !== 'require') return []
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
@@ -58,7 +58,7 @@ function isSuperseded(view: View, task: Task): boolean {
   return newestTask([task, ...started]) !== task
 }
 
-/** Makes the copy on a node the data of the task's slot. Its former copy counts as left behind. */
+/** Records that the task's slot uses the copy on this node, and marks the slot's previous copy as left behind. */
 function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   const user = userOf(task)
   const former = copyUsedBy(tx, user, volumeKey(volume))
@@ -72,7 +72,7 @@ function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
 }
 
-/** Drops the oldest users of removed services beyond the limit. */
+/** Drops the oldest replicas of removed services from a list, beyond `maxRemovedUsers`. */
 function trimmed(view: View, users: readonly string[]): readonly string[] {
   const removed = users.filter(
     (user) => view.services.countBy('name', serviceOfUser(user).toLowerCase()) === 0,
@@ -81,7 +81,7 @@ function trimmed(view: View, users: readonly string[]): readonly string[] {
   return users.filter((user) => !surplus.has(user))
 }
 
-/** The oldest unused records beyond the limit. */
+/** Returns the oldest unused records beyond `maxUnusedRecords`. */
 export function surplusRecords(view: View): readonly LocalVolume[] {
   if (view.localVolumes.size <= maxUnusedRecords) return []
   return view.localVolumes

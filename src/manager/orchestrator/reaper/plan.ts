@@ -5,38 +5,38 @@ import type { View } from '../../../store/schema.js'
 import { newestTask } from '../slot.js'
 import { isDead, isLive, restartRules, statusTimeMs } from '../spec.js'
 
-/** Tasks that are kept for each slot where the cluster does not say, the live one included. */
+/** Default number of tasks kept per slot, including the current one. */
 export const defaultHistoryLimit = 5
 
-/** Tasks that the cluster keeps for each slot. Negative: all. */
+/** Returns the number of tasks that the cluster keeps per slot. A negative value keeps all. */
 export function historyLimit(view: Pick<View, 'clusters'>): number {
   return clusterOf(view)?.spec.Orchestration?.TaskHistoryRetentionLimit ?? defaultHistoryLimit
 }
 
-/** Whether the task's object is to go whatever the history limit. */
+/** Whether the task can be deleted regardless of the history limit. */
 export function isRemovable(task: Task): boolean {
   if (task.serviceId === undefined) return task.status.state === TaskState.Orphaned
   return task.desiredState === TaskState.Remove && isOver(task)
 }
 
-/** Does not run and never will again. */
+/** Whether the task has ended, or was stopped before it got a node. */
 export function isOver(task: Task): boolean {
   return isDead(task) || (task.status.state < TaskState.Assigned && !isLive(task))
 }
 
 export interface HistoryPlan {
   readonly removeTaskIds: readonly string[]
-  /** More could go once tasks that are being stopped have stopped. */
+  /** True if more tasks may become deletable once the stopping ones have stopped. */
   readonly waits: boolean
 }
 
 /**
- * Which tasks of a slot are history of which there is too much. Writes nothing.
+ * Selects the tasks of a slot that exceed the history limit. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Different from there: the last task of a slot
- * that is not restarted stays, or it would be made again; and so does one that ended before its start was
- * due, until somebody follows on it.
- * @param limit negative: everything is kept.
+ * Behaviour: moby/swarmkit manager/orchestrator/taskreaper. Unlike swarmkit, it keeps the last task of a slot that is
+ * not restarted, because the slot would otherwise be filled again. It also keeps a task that ended before its start was
+ * due, until that task is replaced.
+ * @param limit a negative value keeps all tasks.
  */
 export function planHistory(service: Service, tasks: readonly Task[], limit: number): HistoryPlan {
   const { maxAttempts } = restartRules(service.spec.TaskTemplate?.RestartPolicy)

@@ -8,7 +8,7 @@ import { isDead, isJob, isLive } from '../spec.js'
 import { Work } from '../../../store/work.js'
 import { defaultHistoryLimit, historyLimit, isOver, isRemovable, planHistory } from './plan.js'
 
-/** History is tidied in batches: so long after the first thing to do, or once there is much. */
+/** The reaper works in batches: this long after the first item is queued, or as soon as `maxBatch` is exceeded. */
 const batchDelayMs = 250
 const maxBatch = 1000
 const keysPerTransaction = 50
@@ -22,7 +22,7 @@ class TaskReaper implements Loop {
   readonly #wake: () => void
   /** Slots, by key, whose history may have become too long. */
   readonly #dirtySlots = new Set<string>()
-  /** Slots whose history is too long while tasks in them are being stopped. */
+  /** Slots to check again once their stopping tasks have stopped. */
   readonly #waitingSlots = new Set<string>()
   readonly #removable = new Set<string>()
   #unscanned: readonly Task[] = []
@@ -87,7 +87,7 @@ class TaskReaper implements Loop {
     if (mayHaveHistory) this.#dirtySlots.add(key)
   }
 
-  /** A lower limit holds for what is there already. */
+  /** Rescans all tasks if the history limit changes, because a lower limit also applies to existing tasks. */
   #noteLimit(): void {
     const limit = historyLimit(this.#store.view)
     if (limit === this.#limit) return
@@ -96,7 +96,7 @@ class TaskReaper implements Loop {
   }
 
   #scanSome(): number {
-    // A slot without anything to delete is as it should be.
+    // Only slots with an ended task can have anything to delete.
     for (const task of this.#unscanned.slice(0, tasksPerSlice))
       if (isOver(task)) this.#noteTask(undefined, task)
     this.#unscanned = this.#unscanned.slice(tasksPerSlice)
@@ -136,7 +136,7 @@ function serviceOf(tx: Tx, tasks: readonly Task[]): Service | undefined {
   return tx.services.get(tasks[0]?.serviceId ?? '')
 }
 
-/** Whether the change may have made the task history. */
+/** Whether the change may have made the task eligible for deletion. */
 function mayBeOver(before: Task, after: Task): boolean {
   return isDead(before) !== isDead(after) || isLive(before) !== isLive(after)
 }

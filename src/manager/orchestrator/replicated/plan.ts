@@ -4,29 +4,31 @@ import { TaskState } from '../../../model/task-state.js'
 import { fillingTasks } from '../slot.js'
 import { isLive, replicasOf } from '../spec.js'
 
-/** One replica as it is. */
+/** The current state of one replica. */
 export interface Slot {
   readonly slot: number
-  /** All its tasks. */
+  /** All tasks of the slot, including ended ones. */
   readonly tasks: readonly Task[]
-  /** Those that make it count: see `fillingTasks`. Never empty here. */
+  /** The tasks that make the slot count as filled (see `fillingTasks`). Never empty. */
   readonly filling: readonly Task[]
 }
 
 export interface ReplicatedPlan {
   /** Slot numbers that get a new task. */
   readonly createSlots: readonly number[]
-  /** Tasks that are to stop and then vanish. */
+  /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
   /** The slots that stay. */
   readonly slots: readonly Slot[]
 }
 
-/** Where tasks are, and how they were placed. */
+/** The placement facts that decide which replicas to remove when scaling down. */
 export interface ReplicatedView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly strategy: Strategy | undefined
-  /** The slots have local data. The lowest ones stay then, because a new deployment would use their data. */
+  /**
+   * True if the slots have local data. Scaling down then keeps the lowest slots, whose data a new deployment would use.
+   */
   readonly hasLocalData?: boolean
 }
 
@@ -34,9 +36,9 @@ export interface ReplicatedView {
  * Plans how a service reaches its number of replicas. Writes nothing.
  * @param tasks all tasks of the service by slot number.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/replicated. Different from there: tasks of slots that are
- * given up are never deleted while they may still run, only asked to stop; and what is left is spread, or
- * packed, as it was placed.
+ * Behaviour: moby/swarmkit manager/orchestrator/replicated. Unlike in swarmkit, tasks of removed slots are told to
+ * stop, and are never deleted while they may still run. The remaining replicas stay spread, or packed, as they were
+ * placed.
  */
 export function planReplicated(
   service: Service,
@@ -54,7 +56,7 @@ export function planReplicated(
   const ordered = filled.length > replicas ? inOrderOfKeeping(filled, service, view) : filled
   const slots = ordered.slice(0, replicas).sort((a, b) => a.slot - b.slot)
   const createSlots = freeSlots(filled, replicas - slots.length)
-  // The history of a slot that is filled again stays.
+  // A slot that is filled again keeps its old tasks as history.
   for (const slot of createSlots) dead.delete(slot)
   const surplus = [...ordered.slice(replicas).map(({ tasks }) => tasks), ...dead.values()].flat()
   return {
@@ -81,10 +83,12 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 }
 
 /**
- * Slots in the order in which they are kept when there are too many: those in the middle of a change or
- * without a node go first, then those in branches of the labels to spread over, and on nodes, with most of
- * them, then those that do not run, then those whose node takes no tasks, then those with the highest
- * numbers. Where tasks are packed, those on nodes with the fewest of them go instead.
+ * Sorts slots for scaling down; the last ones are removed. It removes, in this order, slots that:
+ * 1. have several tasks, or no node;
+ * 2. are in the spread branch, then on the node, with the most replicas (with `binpack`, step 4 prefers emptier nodes);
+ * 3. do not run;
+ * 4. are on a node that accepts no tasks;
+ * 5. have the highest numbers.
  */
 function inOrderOfKeeping(
   slots: readonly Slot[],
@@ -118,14 +122,13 @@ function inOrderOfKeeping(
 
 interface PlacedSlot {
   readonly slot: Slot
-  /** Undefined where the slot has several tasks, or none with a node. */
+  /** Undefined if the slot has several tasks, or its task has no node. */
   readonly nodeId: string | undefined
   readonly node: Node | undefined
 }
 
 /**
- * The first of each branch, in the order given, then the second of each, and so on; within a branch the same
- * by the next level.
+ * Orders slots round-robin over the branches of the first level, and recursively within each branch by the next level.
  */
 function inTurns(
   slots: readonly PlacedSlot[],

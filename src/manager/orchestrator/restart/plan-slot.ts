@@ -16,7 +16,7 @@ export interface SlotView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly fitsInsteadOf: FitsInsteadOf
   readonly nowMs: number
-  /** How long a task was RUNNING before it ended; undefined: not known. */
+  /** Returns how long a task was RUNNING before it ended, or undefined if that is unknown. */
   readonly ranMs: (task: Task) => number | undefined
   /** Tasks that have just been counted as failures of the update. */
   readonly failedUpdate: ReadonlySet<string>
@@ -25,19 +25,19 @@ export interface SlotView {
 export interface SlotPlan {
   readonly shutdownTaskIds: readonly string[]
   readonly promoteTaskIds: readonly string[]
-  /** A new task with the service's present spec. */
+  /** Options for a new task with the service's current spec. */
   readonly replacement?: NewTaskOptions
-  /** When to look again, even if nothing changes. */
+  /** Cluster time at which to plan the slot again, even if nothing changes. */
   readonly recheckAtMs?: number
-  /** Tasks among those to be stopped that leave no room for their successor beside them. */
+  /** The tasks in `shutdownTaskIds` that must stop early because their replacement does not fit beside them. */
   readonly inTheWay: readonly Task[]
-  /** Tasks that waited to leave a node which is no longer being drained. */
+  /** Tasks that were waiting to leave a node that is no longer being drained. */
   readonly stayingTaskIds: readonly string[]
   /** The slot has no task. Whether it needs one is decided for the whole service. */
   readonly empty: boolean
 }
 
-/** How long a task waits for the one before it to stop: a minute, or what that one may take. */
+/** How long a new task waits for its predecessor to stop. A longer stop grace period extends this. */
 const oldTaskTimeoutMs = 60_000
 const stopMarginMs = 10_000
 
@@ -45,10 +45,9 @@ const stopMarginMs = 10_000
  * Plans one slot: replaces tasks that ended or lost their node, starts those whose delay or predecessor has ended, and
  * stops the old task once the new one runs. Writes nothing.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Different from there: one slot never
- * gets two replacements, whoever is lost with a node is replaced whatever the restart policy says, a
- * successor waits at least for the old task's grace period, and who serves on a node that is being drained
- * stays until its slot is moved (see `Rollout`).
+ * Behaviour: moby/swarmkit manager/orchestrator/restart/restart.go. Unlike in swarmkit, a slot never gets two
+ * replacements, a task on a lost node is replaced regardless of the restart policy, a new task waits at least for the
+ * old task's grace period, and a serving task on a draining node stays until its slot is moved (see `Rollout`).
  */
 export function planSlot(view: SlotView): SlotPlan {
   const { tasks, nowMs } = view
@@ -57,7 +56,7 @@ export function planSlot(view: SlotView): SlotPlan {
   const ended: Task[] = []
   for (const task of live) {
     if (!isDead(task) && (!isOnInvalidNode(task, view) || isLeaving(task, view.nodeOf))) continue
-    // It ended before its start was due: who follows waits from then on. Stops tight loops.
+    // A task that failed before its restart delay ended is replaced only after that delay. This prevents tight loops.
     const waitsMs = isDead(task) ? remainingMs(task.notBeforeMs, nowMs) : 0
     if (waitsMs > 0) due.push(nowMs + waitsMs)
     else ended.push(task)
@@ -85,7 +84,7 @@ export function planSlot(view: SlotView): SlotPlan {
   }
 }
 
-/** Whether the slot counts as filled once the tasks that ended are told to stay so. */
+/** Whether the slot still counts as filled after the ended tasks get the desired state SHUTDOWN. */
 function staysFilled(ended: readonly Task[], { service, tasks }: SlotView): boolean {
   const after = tasks.map((task) =>
     ended.includes(task) ? { ...task, desiredState: TaskState.Shutdown } : task,
@@ -97,20 +96,20 @@ function isOnInvalidNode(task: Task, { nodeOf }: SlotView): boolean {
   return task.nodeId !== undefined && isInvalidNode(nodeOf(task.nodeId))
 }
 
-/** Runs, is up to date, and so makes every other task of the slot superfluous. */
+/** Whether the task is serving, up to date and staying, so that all other tasks of its slot can stop. */
 function isSettled(task: Task, view: SlotView): boolean {
   if (!isServing(task) || task.desiredState !== TaskState.Running) return false
   return !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view)
 }
 
-/** Message of a running task on a draining node, until its slot is moved. */
+/** Status message of a running task on a draining node, until its slot is moved. */
 export const waitsToLeave = 'waits to be moved off its node, which is being drained'
 
 function isStaying(task: Task, { nodeOf }: SlotView): boolean {
   return task.status.message === waitsToLeave && !isDead(task) && !isLeaving(task, nodeOf)
 }
 
-/** With start-first, old tasks whose successor finds no other place than theirs. */
+/** Returns the old tasks that block their start-first replacement, which fits only in their place. */
 function tasksInTheWay(left: readonly Task[], view: SlotView): readonly Task[] {
   const { service, nodeOf, fitsInsteadOf } = view
   const isReplacing = isUpdating(service) || left.some((task) => isReconnecting(task, nodeOf))
@@ -133,7 +132,7 @@ function replacementFor(
   if (last === undefined) return undefined
   const { service, nowMs } = view
   const upToDate = left.some((task) => !isLeaving(task, view.nodeOf) && !isDirtyTask(task, view))
-  // With an old task that still serves, nothing new is tried while the update is paused.
+  // While the update is paused, a slot whose old task still serves gets no new task.
   if (upToDate || (left.length > 0 && isPaused(service))) return undefined
   const desiredState = TaskState.Ready
   if (!endedByItself(last)) return { desiredState, ...movedRestart(service, last) }
@@ -142,14 +141,14 @@ function replacementFor(
   return { desiredState, restart: next.restart, notBeforeMs: nowMs + next.delayMs }
 }
 
-/** Whether a restart delay of the task is over. */
+/** Whether the task's restart delay has elapsed. */
 export function isDue(task: Task, nowMs: number): boolean {
   return remainingMs(task.notBeforeMs, nowMs) === 0
 }
 
 /**
- * How long a task with desired state READY has to wait yet, for its delay or for tasks of its slot that
- * are being stopped. 0: it may start.
+ * Returns how much longer a task in desired state READY must wait, for its restart delay or for stopping tasks in its
+ * slot. 0 means that it can start.
  */
 export function promotionDelayMs(
   task: Task,
@@ -164,8 +163,8 @@ export function promotionDelayMs(
 }
 
 /**
- * When the predecessor of `task` begins to stop on `node`. A node without a session cannot know that it must. It soon
- * returns or is down, so the wait ends.
+ * Returns when the predecessor of `task` begins to stop on `node`. A disconnected node has not received the stop
+ * request, so the timeout does not start until it reconnects or is marked as down.
  */
 function stopBeginsMs(task: Task, node: Node | undefined, nowMs: number): number {
   if (node?.status.state === 'disconnected') return nowMs

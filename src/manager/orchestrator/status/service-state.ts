@@ -6,7 +6,7 @@ import { groupByNode, groupBySlot } from '../slot.js'
 import { isJob, isPaused, isRollingBack, isUpdating, modeOf, replicasOf } from '../spec.js'
 import { slotState, type SlotState } from './slot-state.js'
 
-/** From the best to the worst, for those who sort. */
+/** Service states, ordered from best to worst. */
 export const serviceStateNames = [
   'converged',
   'complete',
@@ -20,27 +20,27 @@ export const serviceStateNames = [
 
 export type ServiceStateName = (typeof serviceStateNames)[number]
 
-/** How a service stands: the one answer for `skep status`, the metrics and `skep deploy`. */
+/** The summary of a service's state that `skep status`, `skep deploy` and the metrics all use. */
 export interface ServiceState {
   /**
-   * - `converged`: every replica runs with the present spec.
+   * - `converged`: every replica runs with the current spec.
    * - `complete`: a job, or a service that is not restarted, has done all its work.
-   * - `stopped`: the service wants no tasks.
-   * - `updating`: an update, a rollback or a job is under way.
-   * - `pending`: tasks are missing, and none of them has failed.
-   * - `failing`: tasks end soon after their start.
-   * - `paused`: an update failed, and waits for somebody.
-   * - `rolled-back`: an update failed, and the service is as it was before. Until its next update.
+   * - `stopped`: the service is scaled to zero.
+   * - `updating`: an update, a rollback or a job is in progress.
+   * - `pending`: tasks are missing, but none has failed.
+   * - `failing`: tasks end soon after they start.
+   * - `paused`: an update failed and waits for an operator.
+   * - `rolled-back`: an update failed and was undone. This state lasts until the next update.
    */
   readonly state: ServiceStateName
-  /** Why it is not converged, in a sentence; else empty. */
+  /** A sentence that explains why the service has not converged. Empty if it has. */
   readonly reason: string
-  /** Replicas that run. Of a job: those that are done. */
+  /** Number of running or completed replicas. For a job, only completed ones. */
   readonly running: number
   readonly desired: number
 }
 
-/** Nothing is left to be done, and nobody has to look. */
+/** Whether the service has reached its desired state and needs no attention. */
 export function isSettled({ state }: Pick<ServiceState, 'state'>): boolean {
   return state === 'converged' || state === 'complete' || state === 'stopped'
 }
@@ -51,19 +51,19 @@ interface Known {
   readonly state: ServiceState
 }
 
-/** By the list of a service's tasks, which is the same object for as long as none of them changes. */
+/** Caches states by the service's task list, which stays the same object until one of its tasks changes. */
 const known = new WeakMap<readonly Task[], Known>()
 
 /**
- * Decides from the tasks that are meant to run now; earlier ones only tell why the present ones wait.
- * @param view of any manager.
+ * Computes a service's state from the tasks that are meant to run. Earlier tasks only supply the reason for a wait.
+ * @param view the store of any manager.
  * @param nowMs cluster time.
  */
 export function serviceState(view: View, service: Service, nowMs: number): ServiceState {
   const tasks = view.tasks.by('service', service.id)
   const nodes = view.nodes.list()
   const last = known.get(tasks)
-  // Only failures are forgotten as time passes.
+  // `failing` is never cached, because it is the only state that can change just by time passing.
   const isCurrent = last?.service === service && last.nodes === nodes && last.state.state !== 'failing'
   if (isCurrent) return last.state
   const state = determine(view, service, nowMs)
@@ -79,7 +79,7 @@ function determine(view: View, service: Service, nowMs: number): ServiceState {
   return { ...judge(view, service, slots, { running, desired }), running, desired }
 }
 
-/** The tasks of each slot. For a job, only those of its present run. */
+/** Returns the tasks of each slot. For a job, only those of the current iteration. */
 export function slotsOf(view: View, service: Service): readonly (readonly Task[])[] {
   const iteration = service.jobStatus?.iteration
   const tasks = view.tasks.by('service', service.id).filter((task) => task.jobIteration === iteration)

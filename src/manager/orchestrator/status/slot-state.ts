@@ -6,27 +6,26 @@ import { endedByItself, fillingTasks, newestTask } from '../slot.js'
 import { isLive, modeOf } from '../spec.js'
 import { isTaskDirty } from '../dirty.js'
 
-/** How one replica stands. */
+/** The state of one replica. */
 export interface SlotState {
   /**
-   * `failing`: its last task failed, and none has run for long since.
-   * `done`: its task ended well, and the restart policy leaves it at that.
+   * `failing`: the last task failed, and no task has run stably since. `done`: the task completed and is not restarted.
    */
   readonly state: 'running' | 'done' | 'waiting' | 'failing'
-  /** Why it is failing or waiting; else empty. */
+  /** Why the slot is failing or waiting. Empty otherwise. */
   readonly reason: string
-  /** Its task is still to be replaced by one with the present spec. */
+  /** True if the slot's task must still be replaced by one with the current spec. */
   readonly isOutdated: boolean
 }
 
 export interface SlotFacts {
   readonly service: Service
   readonly nodeOf: (id: string) => Node | undefined
-  /** Cluster time. */
+  /** The current cluster time. */
   readonly nowMs: number
 }
 
-/** Undefined where the slot is to get a new task, or to go. */
+/** Returns a slot's state, or undefined if the slot is about to get a new task or be removed. */
 export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState | undefined {
   const desired = tasks.filter(isDesired)
   const filling = desired.length > 0 ? desired : fillingTasks(facts.service, tasks)
@@ -40,38 +39,38 @@ export function slotState(tasks: readonly Task[], facts: SlotFacts): SlotState |
   if (running !== undefined && (failed === undefined || !isUnstable(running, facts.nowMs))) {
     return { state: 'running', reason: '', isOutdated }
   }
-  // The scheduler's message about the next attempt is more recent.
+  // A placement error of the new task takes precedence, because it is more recent than the failure.
   if (failed === undefined || hasPlacementError(task)) {
     return { state: 'waiting', reason: waitingReason(task, facts), isOutdated }
   }
   return { state: 'failing', reason: failureReason(failed, task, facts), isOutdated }
 }
 
-/** Nothing is known of what runs on a node that is down. */
+/** Whether the task is known to be running. The last status from a node that is down does not count. */
 export function isSeenRunning(task: Task, nodeOf: SlotFacts['nodeOf']): boolean {
   return task.status.state === TaskState.Running && !isOutOfService(nodeOf(task.nodeId ?? ''))
 }
 
-/** Is meant to run, or to run to its end. */
+/** Whether the task is meant to run, either indefinitely or to completion. */
 export function isDesired({ desiredState }: Task): boolean {
   return desiredState <= TaskState.Complete
 }
 
-/** The task itself, or the one whose place it took. Failures of another spec tell nothing about this one. */
+/** Returns `task` if it failed, or else its predecessor if that failed with the same spec. */
 function lastFailure(tasks: readonly Task[], task: Task): Task | undefined {
   const last = endedByItself(task) ? task : newestTask(tasks.filter((other) => !isDesired(other)))
   if (last === undefined || last.specVersion !== task.specVersion) return undefined
   return endedByItself(last) && last.status.state !== TaskState.Complete ? last : undefined
 }
 
-/** A global service leaves the tasks on a paused node as they are. */
+/** Whether the task is outdated. A global service does not update its tasks on paused nodes. */
 function mustBeReplaced(task: Task, { service, nodeOf }: SlotFacts): boolean {
   const node = nodeOf(task.nodeId ?? '')
   const isLeft = modeOf(service.spec) === 'global' && node?.spec.Availability === 'pause'
   return !isLeft && isTaskDirty(service, task, node)
 }
 
-/** The scheduler has found no node for it. */
+/** Whether the task has no node yet, and the allocator or scheduler has reported why. */
 export function hasPlacementError({ status }: Task): boolean {
   return status.state < TaskState.Assigned && (status.err ?? '') !== ''
 }

@@ -8,21 +8,24 @@ import { statusTimeMs } from '../spec.js'
 import { slotsOf, type ServiceState } from './service-state.js'
 import { hasPlacementError, isSeenRunning, isDesired, slotState, type SlotFacts } from './slot-state.js'
 
-/** From the best to the worst. */
+/** Stability levels, ordered from best to worst. */
 export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting', 'given-up'] as const
 
 /**
- * Whether the replicas stay up with the present spec. The worst replica decides.
- * - `stable`: it has completed, or has run for the monitor period. After a failure, it must also outlast the task that
- *   failed.
+ * Whether a service's replicas stay up with the current spec. The worst replica decides:
+ * - `stable`: it has completed, or has run for the monitor period. After a failure, it must also outlast the failed
+ * task.
  * - `monitoring`: it runs, but not yet for that long, or its node has no session.
- * - `starting`: it does not run with the present spec yet.
+ * - `starting`: it does not run with the current spec yet.
  * - `restarting`: its task has ended, and the next one has not started.
  * - `given-up`: its task has failed, and the restart policy does not start it again.
  */
 export type Stability = (typeof stabilityNames)[number]
 
-/** @param nowMs cluster time. */
+/**
+ * Returns the stability of a service's worst replica.
+ * @param nowMs cluster time.
+ */
 export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
   const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
   const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])
@@ -34,7 +37,7 @@ export function stabilityOf(view: View, service: Service, state: ServiceState, n
 function slotStability(tasks: readonly Task[], facts: SlotFacts): Stability | undefined {
   const slot = slotState(tasks, facts)
   if (slot === undefined) return undefined
-  // During a start-first update, the newest task is the one that has to prove itself.
+  // Judges the newest task, because a start-first update runs the old and the new task together.
   const task = newestTask(tasks.filter(isDesired))
   if (slot.isOutdated && task?.specVersion !== facts.service.specVersion) return 'starting'
   if (slot.state === 'done') return 'stable'

@@ -4,10 +4,10 @@ import { TaskState } from '../../../model/task-state.js'
 import { isDead, isRollingBack, isUpdating, updateRules } from '../spec.js'
 
 /**
- * Whether the end of a task is a failure of the update under way: it has the new spec and ended before it
- * had run for the monitor period. Each slot counts once, its replacements included; Docker looks at the
- * first new task of a slot only. Tasks that the cluster stopped, and those of a removed node, do not count.
- * @param ranMs how long it was RUNNING; undefined: not known, then it counts.
+ * Whether a task's end counts as a failure of the current update: it has the new spec and ended within the monitor
+ * period. Each slot counts once, whichever of its new tasks fails; Docker checks only the first. Tasks that the cluster
+ * stopped, and tasks of a removed node, do not count.
+ * @param ranMs how long the task was RUNNING. If unknown, the end counts as a failure.
  */
 export function isUpdateFailure(service: Service, task: Task, ranMs: number | undefined): boolean {
   if (!isUpdating(service) || task.specVersion !== service.specVersion) return false
@@ -17,9 +17,9 @@ export function isUpdateFailure(service: Service, task: Task, ranMs: number | un
 }
 
 /**
- * Handles the failure of a task for its service: counts it, and pauses or rolls back the update after too many.
- * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. How many failed is kept in the
- * service, so that a change of the leader forgets nothing.
+ * Counts a failed task against its service's update, and pauses or rolls back the update after too many failures. The
+ * count is stored in the service, so it survives a leader change.
+ * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go.
  */
 export function afterUpdateFailure(service: Service, task: Task): Patch<Service> {
   const status = service.updateStatus
@@ -40,7 +40,7 @@ export function afterUpdateFailure(service: Service, task: Task): Patch<Service>
   return { updateStatus: { ...counted, state: 'paused', message: `update paused ${reason}` } }
 }
 
-/** Back to the previous spec, for good: there is no way forward again from an automatic rollback. */
+/** Restores the previous spec and clears `previousSpec`, so that an automatic rollback cannot itself be rolled back. */
 function rollback(service: Service, message: string): Patch<Service> {
   const { startedAtMs } = service.updateStatus ?? {}
   return {

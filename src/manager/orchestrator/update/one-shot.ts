@@ -20,7 +20,7 @@ export function hasDoneItsWork(
   return idle >= slots || (slots === 1 && replacesFailing(task, slotTasks)) || isAwaited(view, service)
 }
 
-/** A task in a restart loop runs at times, but it does not serve. */
+/** Whether the task's predecessor was in a crash loop. Such a task runs at times, but does not count as serving. */
 function replacesFailing(task: Task, slotTasks: readonly Task[]): boolean {
   const former = newestTask(slotTasks.filter(({ specVersion }) => specVersion !== task.specVersion))
   if (former === undefined) return false

@@ -19,34 +19,34 @@ import {
 export interface RolloutView extends SlotContext {
   readonly tasksOf: (key: string) => readonly Task[]
   readonly fitsInsteadOf: FitsInsteadOf
-  /** Nodes are still getting the new image, so no further slot may begin. */
+  /** True while nodes are still receiving the new image. No further slot starts its update until then. */
   readonly awaitsImage: boolean
   readonly nowMs: number
-  /** For users: when an update began or ended. */
+  /** Wall-clock time, for the start and end times that users see. */
   readonly wallMs: number
 }
 
 export interface RolloutStep {
   readonly updates: readonly SlotUpdate[]
-  /** Tasks that begin to wait for their turn to leave a node that is being drained. */
+  /** Tasks that have just started waiting for their turn to leave a draining node. */
   readonly waitingTaskIds: readonly string[]
-  /** To be written to the service. */
+  /** The service's new update status, if it changed. */
   readonly updateStatus?: UpdateStatus
-  /** Nothing is left to do. */
+  /** True if the rollout is finished. */
   readonly done: boolean
-  /** Slots are left that could be updated at once. */
+  /** True if more slots can be updated immediately, in another transaction. */
   readonly more: boolean
   readonly recheckAtMs?: number
 }
 
 interface Found {
-  /** Slots in which nothing runs: they come first. */
+  /** Slots without a running task. They are updated first. */
   readonly idle: RolloutSlot[]
   readonly running: RolloutSlot[]
-  /** Slots that have to be updated, and all that need anything, those under way included. */
+  /** Number of slots that need an update. `needs` also counts those that only move. Both include slots in progress. */
   updates: number
   needs: number
-  /** All slots, and whether tasks have to begin again because their node gained a data path. */
+  /** Number of slots examined. `isReconnecting` is true if a task must restart because its node gained a data path. */
   slots: number
   isReconnecting: boolean
 }
@@ -60,59 +60,55 @@ const nothingFound = (): Found => ({
   isReconnecting: false,
 })
 
-/** Slots that one step begins with at most: each is two changes or more. */
+/** Maximum number of slots that one step starts. Each needs at least two writes. */
 const maxUpdates = 80
 
-/** How often a rollout looks whether the nodes have the new image. */
+/** How often a rollout checks whether the nodes have the new image. */
 const imageRecheckMs = 250
 
 /**
- * How long the drain of a node may get nowhere with a service. After that it stops what is left there, as
- * Docker does from the start.
+ * If a service's drain makes no progress for this long, its remaining tasks are stopped. Docker stops them immediately.
  */
 export const drainTimeoutMs = 300_000
 
 /**
- * New tasks for a service, a few slots at a time: because its spec has changed, or because nodes are being
- * drained. Which slots wait, and which are under way. All of it can be read from the tasks, so a new leader
- * goes on where the old one was; this object only saves looking at all of them again for each one that
- * comes up.
+ * Replaces a service's tasks a few slots at a time, after a spec change or during a drain. It tracks which slots are
+ * queued and which are in progress. This is only a cache: a new leader rebuilds it from the tasks and continues.
  *
- * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. Different from there: slots that do
- * not run are updated first; and slots leave a node that is being drained in the order and as many at a
- * time as they are updated, update and drain together, where Docker stops them all.
+ * Behaviour: moby/swarmkit manager/orchestrator/update/updater.go. Unlike in swarmkit, slots that do not run are
+ * updated first. A drain follows the update's order and shares its parallelism, whereas Docker stops all tasks at once.
  */
 export class Rollout {
   readonly #spec: ServiceSpec
   readonly #rollback: boolean
   readonly #paused: boolean
-  /** Slots that had to be updated when this began; 0: some only have to move. */
+  /** Number of slots that needed an update when the rollout began. 0 if slots only need to move. */
   #total = 0
-  /** Those among them that did not run. */
+  /** Number of slots that had no running task when the rollout began. */
   #idle = 0
   #queue: RolloutSlot[] = []
   /** Keys of queued slots in which nothing ran when they were queued. */
   #idleInQueue = new Set<string>()
   readonly #active = new Map<string, Place>()
-  /** Active slots that may have come further. */
+  /** Keys of active slots that may have made progress. */
   readonly #touched = new Set<string>()
-  /** Active slots that are done then. */
+  /** For each active slot that is waiting out the update delay, the time when it is done. */
   readonly #doneAtMs = new Map<string, number>()
-  /** When a new task of a slot failed: its worker goes on with another slot. */
+  /** When a new task first failed, by slot key. The rollout then continues with another slot. */
   readonly #failedAtMs = new Map<string, number>()
   /** Slots on nodes that are being drained. */
   readonly #leaving = new Map<string, Place>()
-  /** Tasks that say already that they wait to leave. */
+  /** IDs of the tasks whose status already says that they wait to leave. */
   readonly #told = new Set<string>()
-  /** When a slot was done last while others have to leave. */
+  /** When the drain last made progress. `drainTimeoutMs` counts from here. */
   #progressAtMs = 0
   #stableAtMs = 0
 
-  /** Nothing was looked at yet, so what others have begun is not known. */
+  /** True until the first scan, which finds the slots that a previous leader started. */
   #isNew = true
   /** Slots that `look` has found since `beginLook`. */
   #found = nothingFound()
-  /** Most slots under way at a time, whatever the update settings allow. */
+  /** An extra limit on the number of slots in progress, regardless of the update settings. */
   #mostActive = Infinity
 
   constructor(service: Service) {
@@ -121,25 +117,28 @@ export class Rollout {
     this.#paused = isPaused(service)
   }
 
-  /** Whether this is still the update that the service is in, or what is left of it. */
+  /** Whether this rollout still applies to the service: same spec, same direction, same paused state. */
   matches(service: Service): boolean {
     const isSameWay = isRollingBack(service) === this.#rollback || !isUpdating(service)
     return service.spec === this.#spec && isSameWay && isPaused(service) === this.#paused
   }
 
-  /** Something about the slot has changed. @returns whether that concerns the update. */
+  /**
+   * Records that a slot has changed.
+   * @returns whether the change affects this rollout.
+   */
   touch(key: string): boolean {
     if (!this.#active.has(key)) return this.#leaving.has(key) || this.#idleInQueue.has(key)
     this.#touched.add(key)
     return true
   }
 
-  /** All slots are going to be looked at again, some at a time: `look` at them, then `enqueue`. */
+  /** Starts a new scan of the service's slots. Call `look` for each batch of slots, then `enqueue`. */
   beginLook(): void {
     this.#found = nothingFound()
   }
 
-  /** Finds out which of these slots are not up to date or not in their place. */
+  /** Scans a batch of slots for those that need an update or a move. */
   look(
     view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
     slots: readonly RolloutSlot[],
@@ -165,16 +164,16 @@ export class Rollout {
     }
   }
 
-  /** Whether a slot that was looked at needs anything. */
+  /** Whether the scan found a slot that needs an update or a move. */
   get isNeeded(): boolean {
     return this.#found.needs > 0
   }
 
-  /** Queues what was found and is not under way. */
+  /** Queues the slots that the scan found, except those already in progress. */
   enqueue(service: Service): void {
     const { idle, running, updates, slots, isReconnecting } = this.#found
     this.beginLook()
-    // No user asked for this, so it must not stop all tasks of a service at once.
+    // No user asked for a restart to join the data path, so it replaces at most half of the slots at a time.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
     if (!isUpdating(service) || this.#total === 0) {
@@ -185,15 +184,15 @@ export class Rollout {
     this.#idleInQueue = new Set(idle.map(({ place }) => placeKey(service.id, place)))
   }
 
-  /** A new task of the slot failed. */
+  /** Records that a new task of the slot failed. */
   noteFailure(key: string, nowMs: number): void {
     if (!this.#failedAtMs.has(key)) this.#failedAtMs.set(key, nowMs)
     this.touch(key)
   }
 
   /**
-   * Goes as far as the settings allow now.
-   * @param room new tasks that the transaction has room for.
+   * Starts as many slot updates as the update settings currently allow.
+   * @param room number of new tasks that fit in the transaction.
    */
   advance(view: RolloutView, room: number): RolloutStep {
     const { service, nowMs } = view
@@ -216,7 +215,7 @@ export class Rollout {
       updates.push(planSlotUpdate(now, view, false))
       this.#activate(key, slot.place)
     }
-    // A slot that was only cleaned up may be finished already.
+    // A slot that only needed old tasks stopped may already be finished, so the rollout must advance again.
     const tidied = updates.some(({ create }) => create === undefined)
     const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
@@ -233,7 +232,8 @@ export class Rollout {
         ...(recheckAtMs === Infinity ? {} : { recheckAtMs }),
       }
     }
-    // Where a new task failed, the restart policy goes on in its place; who has to leave is still waited for.
+    // No slot is in progress. The restart policy handles failed slots, but tasks on draining nodes still need their
+    // timeout.
     const overdueAtMs = this.#overdueAtMs()
     const leaving = overdueAtMs === Infinity ? { done: true } : { done: false, recheckAtMs: overdueAtMs }
     const nothing = { updates, waitingTaskIds, more: false }
@@ -244,8 +244,8 @@ export class Rollout {
   }
 
   /**
-   * Takes the slot out of the queue whose turn it is. One that did not run before the update and finds no
-   * node holds nobody up who would make room for it: as many replicas run as if it had not been tried.
+   * Dequeues the next slot, if the parallelism allows it. A slot that was not running before and now finds no node does
+   * not block a slot whose update would make room for it, because it does not reduce the number of running replicas.
    */
   #takeNext(view: RolloutView, limit: number): RolloutSlot | undefined {
     if (this.#active.size < limit) return this.#queue.shift()
@@ -255,7 +255,7 @@ export class Rollout {
       view.tasksOf(key).filter((task) => isLive(task) && isRefused(task)),
     )
     if (refused.length === 0) return undefined
-    // Slots that are idle and still queued are not among the refused ones.
+    // Idle slots that are still queued have no new task yet, so they cannot be among the refused ones.
     const queuedIdle = [...this.#idleInQueue].filter((key) => !view.tasksOf(key).some(isRunning)).length
     const refusedIdle = Math.min(refused.length, Math.max(1, idle - queuedIdle))
     if (this.#active.size - refusedIdle >= limit) return undefined
@@ -279,7 +279,7 @@ export class Rollout {
     return this.#leaving.size === 0 ? Infinity : this.#progressAtMs + drainTimeoutMs
   }
 
-  /** Slots whose tasks are to leave at once, since the drain has come no further for too long. */
+  /** Returns the slots that must leave their node immediately, because the drain has timed out. */
   #takeOverdue(view: RolloutView, most: number): readonly RolloutSlot[] {
     const overdue: RolloutSlot[] = []
     const isOver = view.nowMs >= this.#overdueAtMs()
@@ -294,7 +294,7 @@ export class Rollout {
     return overdue
   }
 
-  /** Tasks that have to leave, and have not been told so. */
+  /** Returns the queued tasks on draining nodes whose status does not yet say that they wait to leave. */
   #tellWaiting(view: RolloutView, most: number): readonly string[] {
     const ids: string[] = []
     if (this.#leaving.size === 0) return ids
@@ -311,7 +311,9 @@ export class Rollout {
     return ids
   }
 
-  /** Lets go of slots that are done; when the next one will be, else Infinity. */
+  /**
+   * Removes finished slots from the active set. Returns when the next one will finish, or Infinity if that is unknown.
+   */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
     for (const key of this.#touched) {
@@ -339,7 +341,7 @@ export class Rollout {
     else this.#progressAtMs = view.nowMs
   }
 
-  /** New tasks are watched for the monitor period after their start. */
+  /** Extends the rollout until each new task has run for the monitor period. */
   #noteStability(tasks: readonly Task[], { service }: Pick<RolloutView, 'service'>): void {
     const { monitorMs } = updateRules(service)
     for (const task of tasks) {
@@ -371,12 +373,12 @@ function completed(service: Service, wallMs: number): UpdateStatus {
   }
 }
 
-/** Whether one of the refused tasks would find its place if the tasks of a slot were gone. */
+/** Whether stopping the `old` tasks would let one of the unschedulable tasks fit. */
 function makesRoom(old: readonly Task[], refused: readonly Task[], { fitsInsteadOf }: RolloutView): boolean {
   return old.some((task) => refused.some((desired) => isInTheWay(task, desired, fitsInsteadOf)))
 }
 
-/** A global service leaves the tasks on a paused node as they are. */
+/** A global service does not update its tasks on paused nodes. */
 function isPausedNode(place: Place, { nodeOf }: RolloutView): boolean {
   return 'nodeId' in place && nodeOf(place.nodeId)?.spec.Availability === 'pause'
 }

@@ -6,7 +6,7 @@ import { isDead, isLive, isPaused, isServing, isUpdating, statusTimeMs, updateRu
 import type { NewTaskOptions, Place } from '../task.js'
 import { isTaskDirty } from '../dirty.js'
 
-/** A slot as a rollout sees it. */
+/** A slot and all its tasks. */
 export interface RolloutSlot {
   readonly place: Place
   readonly tasks: readonly Task[]
@@ -30,10 +30,10 @@ export interface SlotUpdate {
 
 export type SlotProgress =
   | { readonly kind: 'dirty' | 'busy' | 'done' }
-  /** Was updated and counts as under way for its `delay`. */
+  /** The slot is updated, but still counts as in progress until the update delay ends. */
   | { readonly kind: 'settling'; readonly untilMs: number }
 
-/** A task that is to run, does, and takes connections: nobody else has to for its sake. */
+/** Whether the task is meant to run, is running, and accepts connections. */
 export function isRunning(task: Task): boolean {
   return isLive(task) && isServing(task)
 }
@@ -42,20 +42,23 @@ function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
   return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
 }
 
-/** Global services have no other place for their tasks: a drain stops those at once. */
+/**
+ * Whether the rollout must replace the task to move or reconnect it. Global tasks never move: a drain stops them at
+ * once.
+ */
 function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
 }
 
-/** The tasks of a slot that wait for a successor on another node, since theirs is being drained. */
+/** Returns the slot's tasks that run on a draining node and wait for a replacement elsewhere. */
 export function leavingTasks({ place, tasks }: RolloutSlot, { nodeOf }: SlotContext): readonly Task[] {
   return 'slot' in place ? tasks.filter((task) => isDrained(task, nodeOf)) : []
 }
 
 /**
- * Why a slot needs a new task: `update` where it has more than one task that is to run, or one that is
- * not as the spec says; `move` where that is as it should be, but its node is being drained, or it is isolated. While
- * the update is paused, or waits for other services, only slots that have to leave are worked on.
+ * Returns why a slot needs work, if it does. `update`: it has an outdated task, or several tasks that are meant to run.
+ * `move`: its task is up to date, but must leave its node or join the data path. While the update is paused or waits
+ * for other services, only slots that must leave get work.
  */
 export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'move' | undefined {
   const { service } = context
@@ -67,7 +70,7 @@ export function needOf(slot: RolloutSlot, context: SlotContext): 'update' | 'mov
   return filling.length > 1 ? 'update' : undefined
 }
 
-/** Whether the slot got its new task from somebody who began its update or move, and is not done yet. */
+/** Whether the slot's update or move has already started, for example under a previous leader, and is not finished. */
 export function wasBegun(slot: RolloutSlot, context: TimedContext): boolean {
   const { service, nowMs, nodeOf } = context
   const isNew = (task: Task) => task.specVersion === service.specVersion
@@ -83,20 +86,20 @@ export function wasBegun(slot: RolloutSlot, context: TimedContext): boolean {
   return progress.kind === 'busy' || (progress.kind === 'settling' && progress.untilMs > nowMs)
 }
 
-/** Had to go, and its node is still being drained. */
+/** Whether the task was told to stop on a node that is still being drained. */
 function isStoppedByDrain(task: Task, nodeOf: SlotContext['nodeOf']): boolean {
   const stopped = isStopping(task, nodeOf) || task.status.state === TaskState.Shutdown
   return stopped && nodeOf(task.nodeId ?? '')?.spec.Availability === 'drain'
 }
 
-/** How far the update or move of a slot is. */
+/** Returns the progress of a slot's update or move. */
 export function progressOf(
   { place, tasks }: RolloutSlot,
   context: TimedContext,
   failedAtMs: number | undefined,
 ): SlotProgress {
   const { service } = context
-  // The delay is one between updates: who drains a node waits for it.
+  // The delay applies only to updates, because an operator is waiting for a drain to finish.
   const delayMs = isUpdating(service) ? updateRules(service).delayMs : 0
   const filling = fillingTasks(service, tasks)
   const updated = filling.find((task) => !isDirty(task, context) && !leaves(place, task, context))
@@ -109,8 +112,8 @@ export function progressOf(
 }
 
 /**
- * How the update or the move of one slot begins.
- * @param atOnce whoever has to leave is stopped first, whatever the order.
+ * Plans the first step of one slot's update or move.
+ * @param atOnce stops the leaving task first, regardless of the update order.
  */
 export function planSlotUpdate(
   { place, tasks }: RolloutSlot,
@@ -121,13 +124,13 @@ export function planSlotUpdate(
   const live = tasks.filter(isLive)
   const isGood = (task: Task) => !isDirty(task, context)
   const moved = live.find((task) => isGood(task) && leaves(place, task, context))
-  // A task that would merely be better elsewhere does not have to move.
+  // A rebalancing move is optional, so it always uses start-first. A drain takes precedence over it.
   const moveTo = moved === undefined || isDrained(moved, nodeOf) ? undefined : moved.moveTo
   const usual = atOnce ? 'stop-first' : updateRules(service).order
   const order = moveTo === undefined ? usual : 'start-first'
   const updated = live.find((task) => !isDead(task) && isGood(task) && !leaves(place, task, context))
   if (updated !== undefined) {
-    // With start-first the old ones go once it runs.
+    // With start-first, the old tasks stop only once the new one runs.
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
@@ -139,7 +142,7 @@ export function planSlotUpdate(
   }
   const serving = order === 'start-first' ? live.filter(isRunning) : []
   if (serving.length > 0) {
-    // A task that does not serve, such as the new one of an earlier update, need not be waited for.
+    // Tasks that do not serve, such as the new task of an earlier update, can stop immediately.
     const idle = live.filter((task) => !serving.includes(task))
     return {
       place,

@@ -15,7 +15,7 @@ export const constraints: Filter = {
       .map((constraint) => mismatch(constraint, node)),
 }
 
-/** `label zone is eu, wanted us`. */
+/** Describes a failed constraint, such as `label zone is eu, wanted us`. */
 function mismatch({ key, operator, value }: Constraint, node: Node): string {
   const actual = constrainedValue(key, node)
   if (actual === undefined) return `nothing is called ${key}, which is wanted to be ${value}`

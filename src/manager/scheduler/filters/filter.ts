@@ -1,27 +1,29 @@
 import type { NodeInfo } from '../node-info.js'
 import type { Requirements } from '../requirements.js'
 
-/** One reason for which a node may not take a task. To add a filter, write one and add it to `index.ts`. */
+/** One check that a node must pass to run a task. To add a filter, implement this and list it in `index.ts`. */
 export interface Filter {
-  /** As `skep explain` and `GET /skep/v1/tasks/{id}/explain` show it. */
+  /** The name that `skep explain` and `GET /skep/v1/tasks/{id}/explain` show. */
   readonly name: string
   /**
-   * `node`: the outcome changes only with the node itself, such as its labels. `NodeClass` remembers it.
-   * `load`: it changes with the tasks on the nodes, and is checked for each placement.
+   * `node`: the result depends only on the node itself, such as its labels, so `NodeClass` caches it. `load`: the
+   * result depends on the tasks on the nodes, so it is checked for each placement.
    */
   readonly dependsOn: 'node' | 'load'
-  /** Whether a node can fail the filter at all. Most tasks have no ports, volumes or affinities. */
+  /** Whether the filter applies to these requirements at all. Most tasks have no ports, volumes or affinities. */
   concerns(requirements: Requirements): boolean
   passes(state: NodeInfo, requirements: Requirements): boolean
-  /** The part of the requirements that decides the outcome, as JSON: tasks with the same part pass on the same nodes. */
+  /**
+   * Returns the part of the requirements that the filter reads, as JSON. Tasks with equal keys pass on the same nodes.
+   */
   key(requirements: Requirements): unknown
-  /** For `Status.Err` of a task: `insufficient resources on 2 nodes`. */
+  /** Returns the text for a task's `Status.Err`, such as `insufficient resources on 2 nodes`. */
   summary(nodes: string): string
-  /** Why this node fails, with numbers: `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
+  /** Explains in detail why this node fails, such as `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
   explain(
     state: NodeInfo,
     requirements: Requirements,
-    /** Name of another task, by its ID. */
+    /** Returns the name of a task, given its ID. */
     taskName: (taskId: string) => string,
   ): readonly string[]
 }

@@ -34,32 +34,32 @@ export const filters: readonly Filter[] = [
 const nodeFilters = filters.filter(({ dependsOn }) => dependsOn === 'node')
 const loadFilters = filters.filter(({ dependsOn }) => dependsOn === 'load')
 
-/** Whether the node itself suits the task, whatever else runs there. */
+/** Whether the node passes the filters that do not depend on its load. */
 export function suits(state: NodeInfo, requirements: Requirements): boolean {
   return nodeFilters.every((filter) => passes(filter, state, requirements))
 }
 
-/** Whether a node that suits the task has room for it now. */
+/** Whether the node passes the filters that depend on its current load. */
 export function hasRoom(state: NodeInfo, requirements: Requirements): boolean {
   return loadFilters.every((filter) => passes(filter, state, requirements))
 }
 
-/** The first filter that keeps the task off the node, or undefined if it fits. */
+/** Returns the first filter that rejects the node, or undefined if the task fits. */
 export function failingFilter(state: NodeInfo, requirements: Requirements): Filter | undefined {
   return filters.find((filter) => !passes(filter, state, requirements))
 }
 
-/** All filters that keep the task off the node. */
+/** Returns all filters that reject the node. */
 export function failingFilters(state: NodeInfo, requirements: Requirements): readonly Filter[] {
   return filters.filter((filter) => !passes(filter, state, requirements))
 }
 
-/** Equal for requirements that the same nodes suit. */
+/** Identifies requirements that select the same nodes, ignoring current load. */
 export function nodeKey(requirements: Requirements): string {
   return keyOf(nodeFilters, requirements)
 }
 
-/** Equal for requirements that the same nodes take now. */
+/** Identifies requirements that select the same nodes, including the filters that depend on load. */
 export function filterKey(requirements: Requirements): string {
   return keyOf(filters, requirements)
 }

@@ -13,8 +13,8 @@ export const networks: Filter = {
 }
 
 /**
- * Why the node cannot carry the overlay networks of a task. If no node of the cluster can, every node may take the task;
- * its networks then end at the node.
+ * Returns why the node cannot carry a task's overlay networks. If no node in the cluster can, every node passes, and
+ * the networks stay local to each node.
  */
 function networkProblem(state: NodeInfo, overlay: Requirements['overlay']): string | undefined {
   if (!state.isDataPathInUse) return undefined

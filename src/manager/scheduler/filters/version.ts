@@ -1,7 +1,7 @@
 import { features, nodeHasFeature, nodeVersion } from '../../../model/cluster-version.js'
 import type { Filter } from './filter.js'
 
-/** An older skepd would ignore the parts of a task that it does not know. */
+/** Rejects nodes that are too old for the task, because their skepd would ignore the features that it does not know. */
 export const version: Filter = {
   name: 'version',
   dependsOn: 'node',
