@@ -26,9 +26,10 @@ export const versionLoop: LoopFactory = (env, store) => {
 }
 
 /**
- * A manager that is down counts with its last report, because it must apply the log when it returns. That report cannot
- * be too high: a skepd refuses the data root of a newer one.
- * @returns the new version; undefined if it stays.
+ * Raises the cluster version if all managers support a higher one. A manager that is down counts with its last report,
+ * because it must apply the log when it returns. That report cannot be too high, because skepd refuses a newer data
+ * root.
+ * @returns the new version; undefined if it is unchanged.
  */
 function raiseVersion(tx: Tx): number | undefined {
   const cluster = clusterOf(tx)

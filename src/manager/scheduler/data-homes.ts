@@ -19,17 +19,17 @@ import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../store/st
 
 /** The copies of one volume that a task could use. */
 export interface Home {
-  /** See `volumeKey`. */
+  /** The volume's `volumeKey`. */
   readonly key: string
   /** The copy that the task's slot has used before. */
   readonly own: LocalVolume | undefined
-  /** Whether the task should use the same copy as other users of the volume. */
+  /** Whether the task should use the same copy as other replicas that mount the volume. */
   readonly shares: boolean
-  /** The copies of those other users. */
+  /** The copies that other replicas use and that this task could share. */
   readonly shared: readonly LocalVolume[]
 }
 
-/** Where the data of a task is, with one entry for each data mount. */
+/** Returns where a task's data is, with one entry for each data mount. */
 export function homesOf(view: View, task: Task): readonly Home[] {
   const hasOneCopy = wantsOneCopy(
     view.services.get(task.serviceId ?? '')?.spec.Labels ?? task.serviceAnnotations.labels,
@@ -42,7 +42,7 @@ export function homesOf(view: View, task: Task): readonly Home[] {
     const shared = (shares ? copiesOf(view, mount) : []).filter(
       (copy) => copy !== own && isCurrent(copy) && (hasOneCopy || suitsSpreadTask(view, copy, task)),
     )
-    // A job has no data of its own. It must not back up a copy that the services have left, or have never used.
+    // A job prefers the copy that services use. Otherwise, a backup job could read a stale or empty copy.
     const followsServices = own === undefined || (task.jobIteration !== undefined && !hasReplicas(own))
     if (followsServices && shared.some(hasReplicas))
       return { key, own: undefined, shares, shared: shared.filter(hasReplicas) }
@@ -54,7 +54,7 @@ function hasReplicas({ users }: LocalVolume): boolean {
   return users.some((user) => slotOfUser(user) !== undefined)
 }
 
-/** The slot's record of a folder above or below a bind mount: `/srv/db/16` has files of `/srv/db`. */
+/** Finds the slot's record of a parent or child folder of a bind mount, because `/srv/db/16` holds data of `/srv/db`. */
 function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | undefined {
   if (mount.type !== 'bind' || isNonLocal(view, volumeKey(mount))) return undefined
   return view.localVolumes
@@ -65,37 +65,37 @@ function formerPathOf(view: View, task: Task, mount: DataMount): LocalVolume | u
     )
 }
 
-/** The copies of which a task with `skep.sticky=require` must use one. Empty if the volume is new. */
+/** Returns the copies that a task with `skep.sticky=require` can use. Empty if the volume is new. */
 export function requiredCopies({ own, shared }: Home): readonly LocalVolume[] {
   return own === undefined ? shared : [own]
 }
 
-/** A copy of each volume whose data a task would not find on the node. */
+/** Returns one copy of each volume whose data the task would not find on this node. */
 export function missingOn(homes: readonly Home[], nodeId: string): readonly LocalVolume[] {
   return homes
     .map(requiredCopies)
     .flatMap((copies) => (copies.some((copy) => copy.nodeId === nodeId) ? [] : copies.slice(0, 1)))
 }
 
-/** `volume db_data is on node-2`. */
+/** Describes where a copy is, such as `volume db_data is on node-2`. */
 export function locationText(view: View, copy: LocalVolume): string {
   return `${volumeKey(copy)} is on ${hostnameOfCopy(view, copy)}`
 }
 
-/** Services that must run on one node, because each shares a volume with another one. */
+/** Services that must run on the same node, because they share volumes directly or indirectly. */
 export interface VolumeGroup {
-  /** The keys of all their volumes. */
+  /** The `volumeKey` of each volume that these services mount. */
   readonly keys: readonly string[]
   readonly constraints: readonly Constraint[]
 }
 
-/** The group of a task's service. Empty unless the service has `skep.volume-copies=one` and shares a volume. */
+/** Returns the volume group of a task's service. Empty unless it has `skep.volume-copies=one` and shares a volume. */
 export function volumeGroupOf(view: View, task: Task): VolumeGroup {
   const isMember = ({ spec }: Service) => wantsOneCopy(spec.Labels)
   const first = view.services.get(task.serviceId ?? '')
   const members = new Set(first !== undefined && isMember(first) ? [first] : [])
   const keys = new Set<string>()
-  // The iteration also visits the members that it adds.
+  // Iterating a Set also visits the members added during the loop, so this finds the whole group.
   for (const { spec } of members) {
     for (const key of commonVolumeKeys(spec)) {
       if (keys.has(key) || isNonLocal(view, key)) continue
@@ -115,15 +115,17 @@ function wantsOneCopy(labels: Service['spec']['Labels']): boolean {
 }
 
 /**
- * Replicas that mount one name spread, as in Docker, so only the first one joins other services. A host path connects
- * no services, because unrelated ones often mount the same path.
+ * Whether the task follows other services' copies of a volume by default. Replicas with the same volume name spread, as
+ * in Docker, so only the first follows. Bind mounts never do, because unrelated services often mount the same path.
  */
 function sharesByDefault(task: Task, { type, source, index }: DataMount): boolean {
   const isNamedAfterSlot = task.spec.ContainerSpec?.Mounts?.[index]?.Source !== source
   return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
 }
 
-/** False if another replica of the service uses the copy, or if the task's constraints ask for another node. */
+/**
+ * Whether the task can share a copy. False if another replica of its service uses it, or constraints exclude its node.
+ */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []

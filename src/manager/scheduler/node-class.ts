@@ -5,16 +5,13 @@ import { ordersByShare, type Requirements } from './requirements.js'
 import type { Node } from '../../model/objects.js'
 import { spreadValue } from '../../model/placement.js'
 
-/** Steps in which the reserved share of a node is told: finer differences do not matter. */
+/** Number of buckets for a node's reserved share. Finer differences do not affect the ranking. */
 const shareSteps = 1000
 
-/**
- * The nodes of a class that have the same values of the labels to spread over, by how full they are: by
- * number of tasks, or by what is reserved.
- */
+/** The nodes of a class that share the same values of the spread labels, bucketed by task count or reserved share. */
 export class Leaf {
   readonly path: readonly string[]
-  /** Position = number of tasks meant to run there, or thousandths reserved. Holes where no node is so full. */
+  /** Nodes indexed by their number of active tasks, or by thousandths of resources reserved. The array is sparse. */
   readonly buckets: (Set<NodeInfo> | undefined)[] = []
   size = 0
 
@@ -46,9 +43,9 @@ interface NodeClassKey {
 }
 
 /**
- * The nodes that suit requirements, whatever else runs there (labels, platform, plugins, availability), kept in
- * buckets by how full they are, so that the emptiest (or fullest) are found without sorting. Shared by all services that
- * ask the same. It reads the set's journal when it is used and files again only what has changed since.
+ * Caches the nodes that pass the load-independent filters (labels, platform, plugins, availability) for a set of
+ * requirements. Nodes are bucketed by load, so finding the emptiest or fullest needs no sort. Services with the same
+ * requirements share a class. `sync` reads the node set's journal and updates only the nodes that changed.
  */
 export class NodeClass {
   readonly #nodes: NodeSet
@@ -69,12 +66,12 @@ export class NodeClass {
     return [...this.#leaves.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, leaf]) => leaf)
   }
 
-  /** Where a node is filed, or undefined where it is not of this class. */
+  /** Returns a node's leaf, or undefined if the node does not pass this class's filters. */
   leafOf(state: NodeInfo): Leaf | undefined {
     return this.#filed.get(state)?.leaf
   }
 
-  /** Values of the labels to spread over; absent ones are empty. */
+  /** Returns the node's values of the spread labels. A missing label yields an empty string. */
   pathOf(state: NodeInfo): readonly string[] {
     return branchPath(this.#requirements, state.node)
   }
@@ -123,7 +120,7 @@ export class NodeClass {
   }
 }
 
-/** The classes in use; those unused for longest are dropped. */
+/** A least-recently-used cache of node classes. */
 export class NodeClasses {
   readonly #nodes: NodeSet
   readonly #classes = new Map<string, NodeClass>()
@@ -132,7 +129,7 @@ export class NodeClasses {
     this.#nodes = nodes
   }
 
-  /** The class for `requirements`, up to date. */
+  /** Returns the up-to-date class for `requirements`. */
   get(requirements: Requirements): NodeClass {
     const key = [
       nodeKey(requirements),
@@ -151,7 +148,7 @@ export class NodeClasses {
 
 const maxClasses = 64
 
-/** Values of the labels to spread over; absent ones are empty. */
+/** Returns the node's values of the spread labels. A missing label yields an empty string. */
 export function branchPath({ spreadOver }: Pick<Requirements, 'spreadOver'>, node: Node): readonly string[] {
   return spreadOver.map((descriptor) => spreadValue(descriptor, node))
 }

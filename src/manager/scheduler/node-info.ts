@@ -9,21 +9,21 @@ export interface Load {
   readonly taskId: string
   readonly nodeId: string
   readonly serviceId: string | undefined
-  /** Whether it is meant to run, and so counts where tasks are spread. */
+  /** Whether the task is meant to run. Only such tasks count for spreading. */
   readonly active: boolean
   readonly nanoCpus: number
   readonly memoryBytes: number
   readonly generics: readonly GenericResource[]
   readonly hostPorts: readonly HostModePort[]
-  /** Where it is in `NodeInfo.loads`, which keeps it. */
+  /** This load's index in `NodeInfo.loads`. `NodeInfo` maintains it. */
   position: number
 }
 
 const none: readonly never[] = []
 
 /**
- * The load of a task that is on a node, or undefined for one that is not, or not any more. Reservations
- * and ports are held until the task was seen to stop, whatever is wanted of it.
+ * Returns a task's load, or undefined if it is not assigned or has ended. A task holds its reservations and ports until
+ * its node reports that it stopped, regardless of its desired state.
  */
 export function loadOf(task: Task): Load | undefined {
   if (task.nodeId === undefined) return undefined
@@ -31,7 +31,7 @@ export function loadOf(task: Task): Load | undefined {
   return loadOn(task, task.nodeId, task.assignedGenericResources ?? none)
 }
 
-/** The load of a task on a node. */
+/** Returns the load that a task would put on the given node. */
 export function loadOn(task: Task, nodeId: string, generics: readonly GenericResource[]): Load {
   const reservations = task.spec.Resources?.Reservations
   return {
@@ -47,7 +47,7 @@ export function loadOn(task: Task, nodeId: string, generics: readonly GenericRes
   }
 }
 
-/** Whether two loads of one task count the same. A task's spec never changes. */
+/** Whether two loads of the same task are equivalent. It skips the reservations, because a task's spec never changes. */
 export function sameLoad(a: Load, b: Load): boolean {
   return (
     a.nodeId === b.nodeId &&
@@ -64,30 +64,30 @@ export interface Reserved {
 }
 
 export interface ResourceUse extends Reserved {
-  /** Below 0 if the node has become smaller. */
+  /** Negative if the node now has less than its tasks have reserved. */
   readonly free: number
 }
 
 /** Facts about other nodes that a node's filters need. */
 export interface Neighbours {
-  /** The nodes with tasks of a service that are meant to run, and how many. */
+  /** Returns the number of active tasks of a service on each node that has any. */
   activeByNode(serviceId: string): ReadonlyMap<NodeInfo, number>
   /** Whether any node can carry overlay networks. */
   readonly isDataPathInUse: boolean
 }
 
-/** A node with what its tasks leave of it. Changed by `NodeSet` alone. */
+/** A node with its tasks' load and its free resources. Only `NodeSet` changes it. */
 export class NodeInfo {
   node: Node
-  /** Order among equals. */
+  /** The order in which the node was added. Breaks ties in rankings. */
   readonly order: number
-  /** Changes whenever something of the node itself does that a filter looks at. */
+  /** Incremented whenever a node property changes that a filter may read. */
   eligibility = 0
   removed = false
   freeNanoCpus = 0
   freeMemoryBytes = 0
   freeGenerics: GenericPool = new Map()
-  /** Tasks that are meant to run here. */
+  /** Number of tasks that are meant to run on this node. */
   active = 0
   readonly #loads: Load[] = []
   readonly #neighbours: Neighbours
@@ -110,7 +110,7 @@ export class NodeInfo {
     return { total, reserved: total - this.freeMemoryBytes }
   }
 
-  /** Which part of the node is reserved, 0 to 1: of CPUs or of memory, whichever is the larger part. */
+  /** The reserved fraction of the node's CPUs or memory, whichever is larger, from 0 to 1. */
   get reservedShare(): number {
     return Math.min(1, Math.max(shareOf(this.nanoCpus), shareOf(this.memoryBytes)))
   }
@@ -140,7 +140,7 @@ export class NodeInfo {
     return this.#portUsers.has(`${protocol}/${port}`)
   }
 
-  /** Of all tasks here, in no order. */
+  /** The loads of all tasks on this node, in no particular order. */
   get loads(): readonly Load[] {
     return this.#loads
   }
@@ -151,7 +151,7 @@ export class NodeInfo {
     this.#count(load, 1)
   }
 
-  /** @param load the very one that was added. */
+  /** @param load the same object that was passed to `add`. */
   delete(load: Load): void {
     const last = this.#loads.pop()
     if (last !== undefined && last !== load) {
@@ -161,7 +161,7 @@ export class NodeInfo {
     this.#count(load, -1)
   }
 
-  /** Anew from what the node describes, which may have changed. */
+  /** Recomputes the free resources from the node's current description. */
   recount(): void {
     const offered = this.node.description?.Resources
     this.freeNanoCpus = offered?.NanoCPUs ?? 0

@@ -6,21 +6,21 @@ import { addTo, loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours }
 const nobody: ReadonlyMap<NodeInfo, number> = new Map()
 
 /**
- * Every node with its load, kept up to date task by task. A task that the scheduler has just placed is
- * counted at once; when its commit comes back, the count is the same and nothing changes.
+ * All nodes with their load, updated incrementally. A task counts as soon as the scheduler places it, so the later
+ * commit changes nothing.
  */
 export class NodeSet implements Neighbours {
-  /** Grows with every change of a node or its load. */
+  /** Incremented on every change of a node or its load. */
   version = 0
-  /** Grows when something that did not fit before may fit now. */
+  /** Incremented whenever a task that did not fit before may fit now. */
   improvements = 0
-  /** Nodes in the order in which their eligibility or number of tasks changed. See `NodeClass`. */
+  /** A log of the nodes whose eligibility or load changed, oldest first. `NodeClass` reads it. */
   readonly journal: NodeInfo[] = []
-  /** How many entries were cut off the journal's front. */
+  /** Number of entries dropped from the front of the journal. */
   journalStart = 0
   readonly #nodes = new Map<string, NodeInfo>()
   readonly #loads = new Map<string, Load>()
-  /** Loads of nodes that are not here, or not yet. */
+  /** Loads of tasks whose node is not in the set, by node ID and task ID. */
   readonly #homeless = new Map<string, Map<string, Load>>()
   readonly #activeByService = new Map<string, Map<NodeInfo, number>>()
   readonly #lookedOutFor = new Set<string>()
@@ -40,7 +40,7 @@ export class NodeSet implements Neighbours {
     return this.#nodes.values()
   }
 
-  /** The nodes with tasks of the service that are meant to run, and how many. */
+  /** Returns the number of active tasks of a service on each node that has any. */
   activeByNode(serviceId: string | undefined): ReadonlyMap<NodeInfo, number> {
     if (serviceId === undefined) return nobody
     return this.#activeByService.get(serviceId) ?? nobody
@@ -65,7 +65,7 @@ export class NodeSet implements Neighbours {
   removeNode(nodeId: string): void {
     const state = this.#nodes.get(nodeId)
     if (state === undefined) return
-    // A copy: they leave the list one by one.
+    // Iterates over a copy, because `#uncount` removes loads from the list.
     for (const load of state.loads.slice()) {
       this.#uncount(load)
       this.#count(load, undefined)
@@ -75,11 +75,11 @@ export class NodeSet implements Neighbours {
     state.removed = true
     state.eligibility++
     this.#changed(state)
-    // Explanations count one node less.
+    // Retries waiting tasks, because the node counts in their error messages have changed.
     this.improvements++
   }
 
-  /** Takes note of a task as it is, or is about to be. */
+  /** Records a task's current load, replacing its previous one. */
   setTask(task: Task): void {
     this.#setLoad(task.id, loadOf(task))
   }
@@ -89,13 +89,13 @@ export class NodeSet implements Neighbours {
     this.#setLoad(task.id, loadOn(task, nodeId, generics))
   }
 
-  /** Something besides nodes and tasks has changed so that what did not fit before may fit now. */
+  /** Makes waiting tasks retry after a change to something other than nodes and tasks. */
   improve(): void {
     this.version++
     this.improvements++
   }
 
-  /** Tasks want to be where tasks of these services are: a first one on a node is an improvement. */
+  /** Registers services that waiting tasks have an affinity to. Their first task on a node then triggers a retry. */
   lookOutFor(services: Iterable<string>): void {
     for (const id of services) this.#lookedOutFor.add(id)
   }
@@ -104,7 +104,9 @@ export class NodeSet implements Neighbours {
     this.#setLoad(taskId, undefined)
   }
 
-  /** With the first node on the data path, and without the last, overlay tasks fit on other nodes than before. */
+  /**
+   * Counts the nodes on the data path. When the count reaches or leaves zero, the network filter changes for all nodes.
+   */
   #countDataPath(before: Node | undefined, after: Node | undefined): void {
     const wasInUse = this.isDataPathInUse
     if (before !== undefined && isOnDataPath(before)) this.#onDataPath--
@@ -189,7 +191,7 @@ export class NodeSet implements Neighbours {
   }
 }
 
-/** Whether a change of a node is more than a heartbeat's: certificates, addresses and the like. */
+/** Whether a node change can affect scheduling. Changes to its certificate, for example, cannot. */
 function countsDifferently(before: Node, after: Node): boolean {
   return (
     before.build !== after.build ||

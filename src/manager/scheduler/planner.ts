@@ -25,32 +25,32 @@ export type Decision =
       readonly nodeId: string
       readonly generics: readonly GenericResource[]
       readonly volumes: readonly TaskVolume[]
-      /** Whether the node was chosen before, by the global orchestrator. */
+      /** Whether the orchestrator had already chosen the node, as it does for global services. */
       readonly preassigned: boolean
     }
-  /** No node takes it. */
+  /** No node fits, and the task's error must say why. */
   | { readonly kind: 'explain'; readonly taskId: string; readonly reason: string }
-  /** It should no longer run, and never got a node. */
+  /** The task was told to stop before it was assigned. */
   | { readonly kind: 'shut down'; readonly taskId: string }
 
-/** A task that waits for its node to take it. */
+/** A task whose node is already chosen, and that waits for the scheduler to confirm that it fits. */
 interface Preassigned {
   readonly task: Task
-  /** `NodeSet.improvements` when the node did not; undefined while it is to be tried. */
+  /** `NodeSet.improvements` at the last failed attempt. Undefined if an attempt is due. */
   triedAt: number | undefined
   reason: string | undefined
 }
 
-/** Decisions of one step: they make one transaction. */
+/** Maximum number of decisions per step. Each step is one transaction. */
 const decisionsPerStep = 200
-/** Tasks of one group that are placed before the next has its turn. */
+/** Number of tasks placed from one group before the next group gets its turn. */
 const tasksPerTurn = 1000
-/** A reason that changes is written again at most so often. */
+/** Minimum interval between writes of a group's changing error message. */
 const quietMs = 1000
 
 /**
- * The scheduler without I/O: learns of nodes and tasks, and returns decisions in steps. Its decisions count at once.
- * After writing them, the caller must report the outcome with `setTask`.
+ * The scheduler's logic, without I/O. It tracks nodes and tasks, and returns decisions in steps. A decision takes
+ * effect in the planner immediately; after writing it, the caller must report the outcome with `setTask`.
  */
 export class Planner {
   readonly nodes = new NodeSet()
@@ -60,23 +60,23 @@ export class Planner {
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
   readonly #unwanted = new Set<string>()
-  /** Tasks that have to be told why they are held back, with the reason. */
+  /** Blocked tasks whose error must still be written: the reason, by task ID. */
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
-  /** Why no node takes a task, by requirements, as of `nodes.improvements`. */
+  /** Caches why no node fits, by `filterKey`. Valid until `nodes.improvements` changes. */
   readonly #infeasible = new Map<string, string>()
   #infeasibleAt = 0
-  /** `NodeSet.improvements` when every group that waits had been tried. */
+  /** The value of `NodeSet.improvements` when all waiting groups had last been tried. */
   #triedAllAt: number | undefined
   #turn: { readonly group: Group; readonly plan: GroupPlan; left: number } | undefined
-  /** For the new tasks of a service, which come one after the other. */
+  /** Caches the latest plan, because the new tasks of a service are created one after another. */
   #newest: { readonly key: string; readonly requirements: Requirements; readonly plan: GroupPlan } | undefined
 
   constructor(facts: ClusterFacts) {
     this.#facts = facts
   }
 
-  /** Something besides nodes and tasks has changed. */
+  /** Records a change to an object other than a node or task. */
   noteChange(change: Change): void {
     if (this.#facts.note(change)) this.nodes.improve()
     this.#dataTasks.retry()
@@ -107,7 +107,7 @@ export class Planner {
     else this.#unwanted.delete(task.id)
   }
 
-  /** A task that may not be placed yet. */
+  /** Keeps a task from being placed, and reports `reason` as its error. */
   holdTask(task: Task, reason: string): void {
     this.removeTask(task.id)
     if (task.status.err !== reason) this.#held.set(task.id, reason)
@@ -123,7 +123,7 @@ export class Planner {
     this.#unwanted.delete(taskId)
   }
 
-  /** A task has failed on its node, which makes the node less likely for its service. */
+  /** Records that a task failed on its node. Repeated failures make the node a worse choice for the service. */
   recordFailure(task: Task, nowMs: number): void {
     if (task.nodeId !== undefined) this.#failures.record(failureKey(task), task.nodeId, nowMs)
   }
@@ -132,7 +132,7 @@ export class Planner {
     this.#failures.forget(serviceId)
   }
 
-  /** Whether tasks wait for a node, or for their end. `step` may still find nothing to decide about them. */
+  /** Whether any task waits for a decision. `step` may still return nothing. */
   get hasWork(): boolean {
     return (
       this.#queue.size +
@@ -145,12 +145,12 @@ export class Planner {
   }
 
   /**
-   * Decides about a task that is being created. Undefined where others wait that ask the same, and for tasks with
-   * volumes, which depend on other tasks.
+   * Decides about a task while it is being created. Returns undefined if tasks with the same requirements are waiting,
+   * or if it has volumes, because its placement then depends on other tasks.
    */
   decideAtOnce(task: Task, nowMs: number): Decision | undefined {
     if (this.#queue.hasLike(task) || clusterMountsOf(task).length > 0 || hasDataMounts(task)) return undefined
-    // A task that returns to its data has the first claim on room that has just become free.
+    // A task that must return to its data has priority for resources that have just become free.
     if (this.#dataTasks.hasDue(this.nodes.improvements) && takesRoom(task)) return undefined
     if (task.nodeId !== undefined) return this.#confirm({ task, triedAt: undefined, reason: undefined })
     return this.#placeOne(task, nowMs)
@@ -165,8 +165,8 @@ export class Planner {
   }
 
   /**
-   * The next few decisions, at most 200. Empty when there is nothing to decide now.
-   * @param nowMs monotonic.
+   * Returns up to `decisionsPerStep` decisions. Empty if there is nothing to decide now.
+   * @param nowMs monotonic time.
    */
   step(nowMs: number): readonly Decision[] {
     return (
@@ -180,7 +180,7 @@ export class Planner {
     )
   }
 
-  /** When a reason that has to wait is due, monotonic ms, or undefined. */
+  /** Returns the monotonic time when the next delayed error message is due, if there is one. */
   nextDueMs(): number | undefined {
     let dueMs: number | undefined
     for (const { untold, quietUntilMs } of this.#queue.awake()) {
@@ -189,7 +189,7 @@ export class Planner {
     return dueMs
   }
 
-  /** A task that does not say why it waits, as the write was lost, is tried and told again. */
+  /** Queues a preassigned task. If its error lacks the last reason because that write was lost, it is tried again. */
   #setPreassigned(task: Task): void {
     const { triedAt, reason } = this.#preassigned.get(task.id) ?? {}
     const isTold = reason !== undefined && task.status.err === reason
@@ -220,7 +220,7 @@ export class Planner {
         continue
       decisions.push(decision)
       if (decision.kind === 'assign') this.#dataTasks.assume(task, decision.nodeId)
-      // It comes back with the outcome of the write.
+      // The caller adds the task again with `setTask` after the write.
       else this.#dataTasks.delete(task.id)
     }
     return decisions.length === 0 ? undefined : decisions
@@ -289,7 +289,7 @@ export class Planner {
     return undefined
   }
 
-  /** The group whose turn it is, else the next one that may find a node. */
+  /** Returns the group whose turn it is, or else the next group that may find a node. */
   #nextGroup(): Group | undefined {
     const { group, left } = this.#turn ?? {}
     if (group !== undefined && group.tasks.size > 0 && group.triedAt === undefined) {
@@ -343,7 +343,7 @@ export class Planner {
     return plan
   }
 
-  /** Nothing fits: what is left of the group waits until something changes for the better. */
+  /** Parks a group that fits on no node until the nodes improve, and queues the reason for its tasks. */
   #giveUp(group: Group, reason: string, nowMs: number): void {
     group.triedAt = this.nodes.improvements
     group.reason = reason
@@ -380,7 +380,7 @@ export class Planner {
     return reason
   }
 
-  /** Why nothing was found for the same requirements before. Placements since can only have made it worse. */
+  /** Returns the cached reason why these requirements fit on no node. Later placements cannot have made them fit. */
   #knownReason(requirements: Requirements): string | undefined {
     return this.#infeasibleAt === this.nodes.improvements
       ? this.#infeasible.get(filterKey(requirements))

@@ -5,13 +5,13 @@ import type { NodeInfo } from './node-info.js'
 import type { RankingView, Ranking } from './ranking-interface.js'
 
 /**
- * Any node that takes the task, all with the same chance; nodes with many failures of late only when no
- * other is left. The choice follows from the tasks alone, so that the same cluster decides the same again.
+ * Picks uniformly among the nodes that fit. Nodes with many recent failures are used only if no other fits. The seed
+ * comes from a task ID, so the same cluster state gives the same choice.
  */
 export class RandomRanking implements Ranking {
   readonly #view: RankingView
   readonly #seed: Buffer
-  /** Nodes that may fit, and after them those that are a last resort. */
+  /** The remaining candidates: first the nodes without many failures, then the others. */
   readonly #pools: NodeInfo[][]
   #draws = 0
 
@@ -30,7 +30,7 @@ export class RandomRanking implements Ranking {
         const at = this.#draw(pool.length)
         const state = pool[at]
         if (state !== undefined && hasRoom(state, this.#view.requirements)) return state
-        // It will not fit later either.
+        // Drops the node, because it cannot fit any later task of this group either.
         const last = pool.pop()
         if (last !== undefined && at < pool.length) pool[at] = last
       }
@@ -39,10 +39,10 @@ export class RandomRanking implements Ranking {
   }
 
   used(): void {
-    // It may be drawn again.
+    // The node stays in its pool and may be drawn again.
   }
 
-  /** Numbers below `bound` that look like drawn ones (SplitMix32 over the seed). */
+  /** Returns a pseudo-random integer below `bound` (SplitMix32 over the seed). */
   #draw(bound: number): number {
     let z = (this.#seed.readUInt32LE(0) + Math.imul(++this.#draws, 0x9e3779b9)) >>> 0
     z = Math.imul(z ^ (z >>> 16), 0x85ebca6b)

@@ -20,27 +20,26 @@ export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly 
 interface Ranked {
   readonly state: NodeInfo
   readonly failures: number
-  /** Preferred affinities that are met, minus preferred anti-affinities that are not. */
+  /** Number of preferred affinities met, minus preferred anti-affinities violated. */
   readonly wishes: number
   readonly activeOfService: number
-  /** Tie-breaker. */
+  /** The node's task count or reserved share, depending on the strategy. */
   readonly fullness: number
 }
 
 /**
- * Few failures come first, then wishes that are met; then, to spread, few tasks of the service and little
- * else (tasks or, where the strategy is given, reservations); to pack, much that is reserved.
+ * Ranks nodes by fewest failures, then by preferred affinities. To spread, it then prefers fewer tasks of the service,
+ * and a lower load (tasks, or reservations with the `spread` strategy). To pack, it prefers more reservations.
  *
- * Fresh nodes (no failures, no task of the service) come straight from the leaf's buckets; only when
- * these are used up is a heap made of the rest. All tasks of a group ask the same, so a node that does
- * not fit is passed over once and for all.
+ * Fresh nodes (no failures, no task of the service) come straight from the leaf's buckets. A heap of the rest is built
+ * only when those run out. All tasks of a group have the same requirements, so a node that does not fit is dropped.
  */
 class LeafRanking implements Ranking {
   readonly #view: RankingView
   readonly #fresh: Iterator<NodeInfo>
   readonly #used: NodeInfo[] = []
   readonly #others: () => readonly NodeInfo[]
-  /** To pack: the node that is being filled. */
+  /** With `binpack`, the node that is being filled. */
   #filling: NodeInfo | undefined
   #heap: Heap<Ranked> | undefined
 
@@ -93,7 +92,9 @@ class LeafRanking implements Ranking {
 
 const noNodes: readonly NodeInfo[] = []
 
-/** To pack, a task of the service makes a node no worse, so that only failures keep it from being fresh. */
+/**
+ * Yields the nodes with room that have no failures and no task of the service. `binpack` also accepts nodes with tasks.
+ */
 function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
@@ -108,7 +109,9 @@ function hasWishes({ preferredAffinity, preferredAntiAffinity }: Requirements): 
   return preferredAffinity.length + preferredAntiAffinity.length > 0
 }
 
-/** Preferred affinities that a node meets, minus preferred anti-affinities that it does not. */
+/**
+ * Returns the number of preferred affinities that a node meets, minus the preferred anti-affinities that it violates.
+ */
 export function wishesMet(state: NodeInfo, requirements: Requirements): number {
   const { preferredAffinity, preferredAntiAffinity } = requirements
   const met = preferredAffinity.filter((target) => meetsAffinity(state, target, requirements)).length

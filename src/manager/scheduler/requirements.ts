@@ -9,7 +9,7 @@ import type { Platform } from '../../model/spec/index.js'
 import type { ClusterFacts } from './cluster-facts.js'
 import { clusterMountsOf, type ClusterMount, type VolumeSet } from './volume-set.js'
 
-/** A driver that a node must have: kind as in `PluginDescription.Type`. */
+/** A driver that a node must have. `type` matches `PluginDescription.Type`. */
 export interface RequiredPlugin {
   readonly type: 'Network' | 'Volume' | 'Log'
   readonly name: string
@@ -20,52 +20,52 @@ export interface HostModePort {
   readonly port: number
 }
 
-/** Services beside whose tasks a task must run, or must not. */
+/** The services that an affinity or anti-affinity term selects. */
 export interface AffinityTarget {
-  /** By ID. */
+  /** IDs of the selected services. */
   readonly services: ReadonlySet<string>
-  /** For people. */
+  /** The term's text, for messages to users. */
   readonly text: string
 }
 
-/** All that one task asks of its node. Tasks of one service and spec version ask the same. */
+/** Everything that a task requires of its node. Tasks of the same service and spec version have equal requirements. */
 export interface Requirements {
   readonly nanoCpus: number
   readonly memoryBytes: number
-  /** How many of each kind, sorted by kind. */
+  /** The number of generic resources required, by kind, sorted by kind. */
   readonly generics: ReadonlyMap<string, number>
   readonly plugins: readonly RequiredPlugin[]
   readonly constraints: readonly Constraint[]
-  /** Any of them will do; none given: all will. */
+  /** The node must have one of these platforms. Empty allows all. */
   readonly platforms: readonly Platform[]
   /** Features that the node's skepd must have. */
   readonly features: readonly Feature[]
-  /** Which networks between the nodes it joins, the routing mesh included. */
+  /** The kind of overlay networks that the task joins, including the ingress network. */
   readonly overlay: 'none' | 'plain' | 'encrypted'
   readonly hostPorts: readonly HostModePort[]
-  /** 0 = no limit. */
+  /** Maximum number of the service's tasks per node. 0 means no limit. */
   readonly maxReplicas: number
   readonly serviceId: string | undefined
   /** Labels to spread over, such as `node.labels.dc`, outermost first. */
   readonly spreadOver: readonly string[]
-  /** How nodes that fit are ranked; undefined: as Swarm does. */
+  /** How the nodes that fit are ranked. Undefined means Swarm's ranking. */
   readonly strategy: Strategy | undefined
   /** Each target must have a task on the node. A service that names itself can place its first task anywhere. */
   readonly affinity: readonly AffinityTarget[]
   /** No target may have a task on the node. */
   readonly antiAffinity: readonly AffinityTarget[]
-  /** The same as preferences: they rank the nodes that pass. */
+  /** Preferred terms do not exclude nodes. They only rank the nodes that pass the filters. */
   readonly preferredAffinity: readonly AffinityTarget[]
   readonly preferredAntiAffinity: readonly AffinityTarget[]
-  /** Mounts of volumes of the cluster, and where to look for those. */
+  /** The task's cluster volume mounts, which are resolved against `volumes`. */
   readonly mounts: readonly ClusterMount[]
   readonly volumes: VolumeSet
 }
 
-/** Skep's own data plane carries these; an engine need not know them. */
+/** Skep handles networks with these drivers itself, so the engine needs no plugin for them. */
 const ownNetworkDrivers = new Set(['overlay', 'bridge', 'host'])
 
-/** Which nodes of one class are looked for in which order: emptiest first by tasks, or by what is reserved. */
+/** Whether a strategy measures a node's load by its reserved share rather than by its number of tasks. */
 export function ordersByShare(strategy: Strategy | undefined): boolean {
   return strategy === 'spread' || strategy === 'binpack'
 }
@@ -74,7 +74,7 @@ export function ordersByShare(strategy: Strategy | undefined): boolean {
 export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
   const { Resources, Placement } = task.spec
   const reservations = Resources?.Reservations
-  // Should constraints not parse, Docker's scheduler ignores them as a whole.
+  // Like Docker's scheduler, ignores all constraints if one of them is malformed.
   const constraints = tryParseConstraints(Placement?.Constraints) ?? []
   return {
     nanoCpus: reservations?.NanoCPUs ?? 0,
@@ -112,7 +112,7 @@ type AffinityRequirements = Pick<
 
 const noAffinity: readonly AffinityTarget[] = []
 
-/** By the labels that the service has now: its tasks may be older. */
+/** Reads affinity and strategy from the service's current labels, because the task's copy may be outdated. */
 function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   const service = facts.service(task.serviceId)
   const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
@@ -138,7 +138,7 @@ function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   return {
     strategy,
     affinity: targets(affinity, false),
-    // A service that keeps itself apart is named on both sides.
+    // Removes duplicates: a service with an anti-affinity to itself appears in both lists.
     antiAffinity: [...named, ...others.filter(({ services }) => !isNamed(named, services))],
     preferredAffinity: targets(affinity, true),
     preferredAntiAffinity: targets(antiAffinity, true),
@@ -153,7 +153,7 @@ function isNamed(targets: readonly AffinityTarget[], services: ReadonlySet<strin
 
 const noPorts: readonly HostModePort[] = []
 
-/** The host-mode ports with a number: port 0 is the engine's choice and never in the way. */
+/** Returns the task's fixed host-mode ports. Port 0 is omitted, because the engine then picks a free port. */
 export function hostPortsOf(task: Pick<Task, 'endpoint'>): readonly HostModePort[] {
   const ports = task.endpoint?.ports
   if (ports === undefined || ports.length === 0) return noPorts

@@ -7,7 +7,7 @@ interface Reservations {
   readonly memoryBytes: number
 }
 
-/** By the list of a node's tasks, which is the same object for as long as none of them changes. */
+/** Caches sums by the node's task list, which stays the same object until one of its tasks changes. */
 const known = new WeakMap<readonly Task[], Reservations>()
 
 /** Resources that the tasks on a node have reserved. */

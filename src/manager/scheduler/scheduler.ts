@@ -13,7 +13,7 @@ import { isReady } from './filters/ready.js'
 import { Planner, type Decision } from './planner.js'
 
 /**
- * Gives every pending task a node, or a reason why it has none. See DESIGN.md.
+ * Assigns each pending task to a node, or records why no node fits. See DESIGN.md.
  * Behaviour: moby/swarmkit manager/scheduler/scheduler.go.
  */
 export class Scheduler implements Loop {
@@ -22,9 +22,9 @@ export class Scheduler implements Loop {
   readonly #store: Store
   readonly #wake: () => void
   readonly #planner: Planner
-  /** Tasks whose decision is being written: until its outcome is known, news of them wait. */
+  /** IDs of the tasks whose decision is being written. Commits to them are ignored until the write finishes. */
   readonly #inFlight = new Set<string>()
-  /** Objects that existed at the start and have not been looked at yet. */
+  /** Objects that existed at the start and have not been loaded into the planner yet. */
   #unread: { readonly nodes: readonly Node[]; readonly tasks: readonly Task[] } | undefined
   #cancelTimer: (() => void) | undefined
 
@@ -35,7 +35,7 @@ export class Scheduler implements Loop {
     this.#planner = new Planner(new ClusterFacts(store.view))
   }
 
-  /** Only takes note: counting 100,000 tasks would hold up everything else. The first tick does it. */
+  /** Only lists the objects. The first tick loads them, because 100,000 tasks would block the event loop here. */
   start(view: View): void {
     this.#unread = { nodes: view.nodes.unsorted(), tasks: view.tasks.unsorted() }
   }
@@ -50,7 +50,7 @@ export class Scheduler implements Loop {
     if (decision?.kind !== 'assign') return task
     const node = tx.nodes.get(decision.nodeId)
     if (node !== undefined && isReady(node)) return { nodeId: node.id, ...task, ...assignment(tx, decision) }
-    // The planner does not know yet that the node is not what it was.
+    // The node has become unavailable in a write that the planner has not seen yet, so undo the placement.
     this.#planner.removeTask(task.id)
     return task
   }
@@ -88,8 +88,8 @@ export class Scheduler implements Loop {
   }
 
   /**
-   * Looks at all that was there at the start, as it is by now. Commits meanwhile are noted as always; what
-   * they have told is told again, which changes nothing.
+   * Loads the latest version of each initial node and task into the planner. Concurrent commits may load an object
+   * twice, which is harmless.
    */
   async #readAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
@@ -156,14 +156,14 @@ export class Scheduler implements Loop {
     else this.#planner.holdTask(task, service.waitsFor)
   }
 
-  /** A dependency of the service has changed. */
+  /** Reloads a service's tasks into the planner after its `waitsFor` has changed. */
   #setTasksOf(serviceId: string): void {
     for (const task of this.#store.view.tasks.by('service', serviceId)) {
       if (!this.#inFlight.has(task.id)) this.#setTask(task.id, task)
     }
   }
 
-  /** Writes one transaction. Afterwards, the planner has the current tasks, also if the write failed. */
+  /** Writes decisions in one transaction. Then reloads their tasks into the planner, even if the write failed. */
   #write(work: Work, decisions: readonly Decision[]): void {
     for (const { taskId } of decisions) this.#inFlight.add(taskId)
     const learn = () => {
@@ -230,7 +230,7 @@ function assign(tx: Tx, task: Task, decision: Assignment): void {
   for (const { id } of volumes) publish(tx, id, nodeId)
 }
 
-/** The other fields that a task gets with its node. */
+/** Returns the fields other than `nodeId` that an assignment sets on a task. */
 function assignment({ nowMs }: Tx, { generics, volumes, preassigned }: Assignment) {
   const message = preassigned
     ? 'scheduler confirmed task can run on preassigned node'
@@ -242,7 +242,7 @@ function assignment({ nowMs }: Tx, { generics, volumes, preassigned }: Assignmen
   }
 }
 
-/** The volume is wanted on the node from now on. */
+/** Marks a cluster volume as pending publication on a node. */
 function publish(tx: Tx, volumeId: string, nodeId: string): void {
   const volume = tx.volumes.get(volumeId)
   if (volume === undefined || volume.publishStatus?.some((status) => status.nodeId === nodeId)) return

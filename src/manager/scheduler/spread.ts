@@ -1,12 +1,12 @@
 /** A leaf of the tree that tasks are spread over. */
 export interface SpreadLeaf {
-  /** Places up to `count` tasks. @returns how many found a node. */
+  /** Places up to `count` tasks, and returns the number placed. */
   place(count: number): number
 }
 
-/** A branch with all nodes that have one value of a label. */
+/** A branch of the spread tree. It holds all nodes with the same value of a label. */
 export interface Branch {
-  /** Tasks of the service below this branch that are meant to run. */
+  /** Number of the service's active tasks in this branch. */
   tasks: number
   readonly children: Map<string, Branch>
   /** Absent on branches whose nodes all fail the filters. */
@@ -17,7 +17,7 @@ export function newBranch(): Branch {
   return { tasks: 0, children: new Map() }
 }
 
-/** The branch at `path` below `root`, made where it is missing, with `tasks` more tasks along the way. */
+/** Returns the branch at `path`, creating it if needed. Adds `tasks` to the count of each branch on the path. */
 export function branchAt(root: Branch, path: readonly string[], tasks: number): Branch {
   let branch = root
   branch.tasks += tasks
@@ -31,11 +31,11 @@ export function branchAt(root: Branch, path: readonly string[], tasks: number): 
 }
 
 /**
- * Places `count` tasks below `branch` so that its children come to equal numbers of tasks, as far as
- * their nodes take them: the emptiest children are filled up to a common level first.
- * @returns how many were placed.
- * Behaviour: moby/swarmkit manager/scheduler/scheduler.go, scheduleNTasksOnSubtree, which however may give
- * a branch more than its share while another is above the average.
+ * Places `count` tasks in `branch` so that its children end up with equal task counts, as far as their nodes have room.
+ * The emptiest children are filled first.
+ * @returns the number of tasks placed.
+ * Behaviour: moby/swarmkit manager/scheduler/scheduler.go, scheduleNTasksOnSubtree. swarmkit may give a branch more
+ * than its share while another is above the average.
  */
 export function distribute(branch: Branch, count: number): number {
   if (branch.children.size === 0) {
@@ -59,13 +59,13 @@ export function distribute(branch: Branch, count: number): number {
   return count - left
 }
 
-/** How many of `count` tasks each child gets so that the emptiest come to one level. Sums up to `count`. */
+/** Divides `count` tasks among the children so that the emptiest ones reach the same level. */
 function shares(children: readonly Branch[], count: number): { child: Branch; share: number }[] {
   const sorted = children.toSorted((a, b) => a.tasks - b.tasks)
   let total = count
   let filled = 0
   for (const child of sorted) {
-    // A child at or above the level that the emptier ones come to gets nothing, and so do all after it.
+    // Stops at the first child that is already at or above the level that the emptier children will reach.
     if (filled > 0 && child.tasks * filled >= total) break
     total += child.tasks
     filled++

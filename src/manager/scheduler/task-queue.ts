@@ -1,24 +1,27 @@
 import type { Task } from '../../model/objects.js'
 
-/** Tasks that ask the same and are placed together: those of one service and spec version. */
+/** Tasks of one service and spec version. They have the same requirements and are placed together. */
 export interface Group {
   readonly key: string
   readonly tasks: Map<string, Task>
-  /** `NodeSet.improvements` when no node was found; undefined while the group is to be tried. */
+  /** `NodeSet.improvements` when the group last found no node. Undefined if an attempt is due. */
   triedAt: number | undefined
-  /** The reason that users see for the tasks that are left. */
+  /** The error that users see on the group's unplaced tasks. */
   reason: string
-  /** Tasks whose error does not say `reason` yet. */
+  /** IDs of the tasks whose `Status.Err` does not contain `reason` yet. */
   readonly untold: Set<string>
-  /** Until when a changed reason waits. Monotonic ms. */
+  /** Monotonic time before which a changed reason is not written. */
   quietUntilMs: number
 }
 
-/** Tasks without a node, by group. Groups take turns. */
+/** The unassigned tasks, in groups that take turns. */
 export class TaskQueue {
   readonly #groups = new Map<string, Group>()
   readonly #groupOf = new Map<string, Group>()
-  /** Groups that are to be tried or have something to tell: few, where many wait in vain. */
+  /**
+   * Groups that need a placement attempt or an error update. This avoids scanning the many groups that are just
+   * waiting.
+   */
   readonly #awake = new Set<Group>()
 
   get size(): number {
@@ -29,12 +32,12 @@ export class TaskQueue {
     return this.#groups.values()
   }
 
-  /** Whether others wait that ask the same. */
+  /** Whether tasks of the same service and spec version are queued. */
   hasLike(task: Task): boolean {
     return this.#groups.has(groupKey(task))
   }
 
-  /** In the order in which they came up. May hold some that have nothing to do any more: see `rest`. */
+  /** Returns the awake groups in the order in which they were woken. Some may have no work left; see `rest`. */
   awake(): Iterable<Group> {
     return this.#awake
   }
@@ -43,14 +46,14 @@ export class TaskQueue {
     this.#awake.add(group)
   }
 
-  /** The group has been tried and has told everything. */
+  /** Removes a group from the awake set, once it has been tried and its errors are written. */
   rest(group: Group): void {
     this.#awake.delete(group)
   }
 
   /**
-   * Adds a task, or puts a newer version of it in its place. A new one makes its group be tried; one that does
-   * not say why it waits, as the write was lost, is told again.
+   * Adds or updates a task. A new task triggers a placement attempt for its group. If a task lacks the group's reason
+   * because a write was lost, the reason is written again.
    */
   set(task: Task): void {
     const key = groupKey(task)
@@ -78,14 +81,14 @@ export class TaskQueue {
     this.#awake.delete(group)
   }
 
-  /** Puts a group behind all others. */
+  /** Moves a group to the end of the queue. */
   moveToEnd(group: Group): void {
     if (this.#groups.delete(group.key)) this.#groups.set(group.key, group)
     if (this.#awake.delete(group)) this.#awake.add(group)
   }
 }
 
-/** Tasks without a spec version, such as containers that joined a network by themselves, stand alone. */
+/** Returns a task's group key. A task without a service or spec version, such as an attachment, is its own group. */
 export function groupKey({ id, serviceId, specVersion }: Task): string {
   return serviceId === undefined || specVersion === undefined ? id : `${serviceId}/${specVersion}`
 }

@@ -4,31 +4,32 @@ import { failingFilters } from './filters/index.js'
 import { type NodeInfo, type Reserved, type ResourceUse, genericUse } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
-/** Why a node does not take a task, for people. */
+/** A reason why a node cannot run a task, for display to users. */
 export interface Reason {
   /** Name of the filter. */
   readonly filter: string
-  /** With the numbers: `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
+  /** The detailed reason, such as `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
   readonly text: string
 }
 
-/** One node's verdict on a task. */
+/** Whether a task fits on one node, with the reasons and the node's resource use. */
 export interface NodeVerdict {
   readonly nodeId: string
   readonly hostname: string
   readonly fits: boolean
-  /** Every filter that fails; empty where the task fits. */
+  /** The reasons from all failing filters. Empty if the task fits. */
   readonly reasons: readonly Reason[]
   readonly nanoCpus: ResourceUse
   readonly memoryBytes: ResourceUse
   readonly genericResources: readonly (ResourceUse & { readonly kind: string })[]
-  /** Tasks that are meant to run here. */
+  /** Number of tasks that are meant to run on this node. */
   readonly activeTasks: number
   readonly activeTasksOfService: number
 }
 
 /**
- * @param nameOf what a task that is in the way is called.
+ * Runs all filters for a task on one node.
+ * @param nameOf returns the name of a conflicting task.
  */
 export function verdictOf(
   state: NodeInfo,

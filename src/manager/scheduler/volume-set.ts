@@ -2,9 +2,9 @@ import type { Node, Task, TaskVolume, Volume } from '../../model/objects.js'
 import type { Topology } from '../../model/spec/index.js'
 import { TaskState } from '../../model/task-state.js'
 
-/** A mount of a volume of the cluster. */
+/** A mount of a cluster volume. */
 export interface ClusterMount {
-  /** Name of a volume, or `group:NAME` for any of a group. */
+  /** The name of a volume, or `group:NAME` for any volume in that group. */
   readonly source: string
   readonly target: string
   readonly readOnly: boolean
@@ -24,7 +24,7 @@ export interface VolumeView {
 
 const nobody: ReadonlyMap<string, Use> = new Map()
 
-/** The mounts of a task whose volumes are the cluster's. */
+/** Returns a task's mounts of cluster volumes. */
 export function clusterMountsOf({ spec }: Pick<Task, 'spec'>): readonly ClusterMount[] {
   return (spec.ContainerSpec?.Mounts ?? [])
     .filter(({ Type }) => Type === 'cluster')
@@ -36,13 +36,13 @@ export function clusterMountsOf({ spec }: Pick<Task, 'spec'>): readonly ClusterM
 }
 
 /**
- * Which cluster volumes tasks may use, and which tasks use them. A chosen volume counts at once.
- * Behaviour: moby/swarmkit manager/scheduler/volumes.go. Different from there: all mounts of a task must
- * find a volume, not any of them.
+ * Tracks which tasks use each cluster volume, and chooses volumes for new tasks. A choice counts before its commit.
+ * Behaviour: moby/swarmkit manager/scheduler/volumes.go. Unlike in swarmkit, every mount of a task must find a volume,
+ * not just one.
  */
 export class VolumeSet {
   readonly #volumes: VolumeView
-  /** By volume and task. */
+  /** Uses of volumes, by volume ID and then task ID. */
   readonly #uses = new Map<string, Map<string, Use>>()
   readonly #volumesOfTask = new Map<string, readonly string[]>()
 
@@ -50,7 +50,7 @@ export class VolumeSet {
     this.#volumes = volumes
   }
 
-  /** Takes note of a task as it is. */
+  /** Records the volumes that a task currently uses. */
   setTask(task: Task): void {
     const { volumes, nodeId } = task
     const isThere = task.status.state <= TaskState.Running && nodeId !== undefined
@@ -59,7 +59,7 @@ export class VolumeSet {
   }
 
   removeTask(taskId: string): void {
-    // Few clusters have such volumes at all.
+    // Fast path, because few clusters use cluster volumes.
     if (this.#volumesOfTask.size === 0) return
     for (const volumeId of this.#volumesOfTask.get(taskId) ?? []) this.#uses.get(volumeId)?.delete(taskId)
     this.#volumesOfTask.delete(taskId)
@@ -70,14 +70,14 @@ export class VolumeSet {
     return this.#choose(mounts, node) !== undefined
   }
 
-  /** Chooses volumes for a task's mounts and counts them as used. @returns undefined where one finds none. */
+  /** Chooses volumes for a task's mounts and marks them as used. Returns undefined if a mount finds no volume. */
   claim(task: Task, mounts: readonly ClusterMount[], node: Node): readonly TaskVolume[] | undefined {
     const chosen = this.#choose(mounts, node)
     if (chosen !== undefined) this.#use(task, chosen, node.id)
     return chosen
   }
 
-  /** For people: what keeps the mounts from being fulfilled on the node. */
+  /** Explains to users why the mounts cannot be satisfied on the node. */
   explain(mounts: readonly ClusterMount[], node: Node): readonly string[] {
     return mounts.flatMap((mount) => {
       const candidates = this.#candidates(mount.source)
@@ -127,13 +127,16 @@ export class VolumeSet {
     return this.#volumes.list().filter(({ spec }) => spec.Group === group)
   }
 
-  /** @param taken volumes that other mounts of the same task have got. */
+  /**
+   * Returns why a volume cannot serve a mount on this node, if there is a reason.
+   * @param taken IDs of the volumes chosen for the task's other mounts.
+   */
   #obstacle(volume: Volume, mount: ClusterMount, node: Node, taken: readonly string[]): string | undefined {
     const { spec, info } = volume
     if (volume.pendingDelete === true) return 'is being removed'
     if (spec.Availability !== undefined && spec.Availability !== 'active')
       return `has availability ${spec.Availability}`
-    // CSI plugins are not supported, so that nobody will make it.
+    // Skep does not support CSI plugins, so nothing will ever create this volume.
     if (info === undefined) return `is not created yet: there is no CSI plugin ${spec.Driver.Name || '""'}`
     const uses = [...(this.#uses.get(volume.id) ?? nobody).values()]
     const { Scope, Sharing } = spec.AccessMode ?? {}

@@ -11,16 +11,16 @@ import type { Requirements } from '../requirements.js'
 import { taskNameIn, verdictOf } from '../verdict.js'
 import { homesOf, locationText, missingOn, requiredCopies, volumeGroupOf, type Home } from '../data-homes.js'
 
-/** The placement that follows from a task's data. */
+/** Where a task must go because of its local data. */
 export type Choice =
   | { readonly kind: 'node'; readonly nodeId: string }
   | { readonly kind: 'wait'; readonly reason: string }
-  /** Any node will do. If possible, it should also meet the constraints of the services that will join the task. */
+  /** The task can run on any node, preferably one that meets the constraints of the services that share its volumes. */
   | { readonly kind: 'anywhere'; readonly constraints: readonly Constraint[] }
 
 export interface ChoiceContext {
   readonly view: View
-  /** Tasks that have a node, by `volumeKey` or by `userOf`. Includes placements that are not committed yet. */
+  /** Returns the assigned tasks for a `volumeKey` or `userOf` key. Includes placements that are not committed yet. */
   readonly placed: (key: string) => readonly Task[]
   readonly nodes: NodeSet
   readonly requirements: Requirements
@@ -51,7 +51,7 @@ export function chooseByData(task: Task, context: ChoiceContext): Choice {
   )
 }
 
-/** @returns undefined if the task has no data yet. */
+/** Chooses the node for a task with `skep.sticky=require`. Returns undefined if the task has no data yet. */
 function chooseRequired(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
   const { view } = context
   const copies = homes.flatMap(requiredCopies)
@@ -65,7 +65,7 @@ function chooseRequired(task: Task, homes: readonly Home[], context: ChoiceConte
   return wait(`${locationText(view, first)}, but ${locationText(view, apart)}: ${wayOut}`)
 }
 
-/** @returns undefined if no node with data of the task can take it. */
+/** Chooses the node for a task with `skep.sticky=prefer`. Returns undefined if no node with its data can run it. */
 function choosePreferred(task: Task, homes: readonly Home[], context: ChoiceContext): Choice | undefined {
   const copies = [...homes.flatMap(({ own }) => own ?? []), ...homes.flatMap(({ shared }) => shared)]
   return firstUsable(task, copies, context)
@@ -89,13 +89,16 @@ function holdsOf(view: View, key: string): readonly string[] {
   return view.localVolumes.by('volume', key).flatMap(({ hold }) => hold ?? [])
 }
 
-/** Waits if one of the tasks may still add a record. Its node may also reject it, or find the volume not local. */
+/**
+ * Waits while another task may still record a copy of the volume. Its placement alone is not enough, because its node
+ * may reject it or find that the volume is not local.
+ */
 function awaitRecords(view: View, tasks: readonly Task[]): Choice | undefined {
   const other = tasks.find((task) => isUnrecorded(view, task))
   return other && wait(`shares a volume with ${taskName(other)}, which has not started yet`)
 }
 
-/** The first of the copies whose node can take the task, now or soon. */
+/** Returns the choice for the first copy whose node can run the task, now or soon. */
 function firstUsable(task: Task, copies: readonly LocalVolume[], context: ChoiceContext): Choice | undefined {
   for (const copy of copies) {
     const choice = tryCopy(task, copy, context)
@@ -116,7 +119,7 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   const hold = holdOn(view, task, nodeId)
   if (hold !== undefined) return wait(hold)
 
-  // A service that was removed may be this one under its former name.
+  // Tasks of removed services count as predecessors, because this service may be the same one under a new name.
   const removed = placed(volumeKey(copy)).filter(
     ({ serviceId = '' }) => view.services.get(serviceId) === undefined,
   )
@@ -133,22 +136,26 @@ function tryCopy(task: Task, copy: LocalVolume, context: ChoiceContext): Choice 
   return old !== undefined && fitsWithout(view, task, nodeId, leaving) ? waitFor(old) : undefined
 }
 
-/** Why the filters keep the task off a node. Empty if it fits. */
+/** Returns the reasons why the filters reject a node. Empty if the task fits. */
 function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext): readonly string[] {
   const state = nodes.get(nodeId)
   if (state === undefined) return [`node ${nodeId} not found`]
   return verdictOf(state, requirements, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
 }
 
-/** Whether an old task of the slot could still write to the data when the new one starts. Start-first asks for that. */
+/**
+ * Whether the new task must wait until `old` stops, so that they never write to the data together. Start-first allows
+ * it.
+ */
 function mustStopFirst(view: View, old: Task, task: Task): boolean {
   if (old.serviceId !== task.serviceId) return true
-  // The orchestrator holds such a task back itself, though with a timeout. Meanwhile, the node can pull the image.
+  // The orchestrator already delays such a task, with a timeout. Assigning it now lets the node pull the image
+  // meanwhile.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
   return old.desiredState > TaskState.Complete && !isHeldBack
 }
 
-/** `volume db_data is on node-2, which is down`, and what the user can do. */
+/** Explains why a copy is unusable and what the user can do: `volume db_data is on node-2, which is down: …`. */
 function unusableText(copy: LocalVolume, context: ChoiceContext): string {
   const { view } = context
   const location = locationText(view, copy)
@@ -166,7 +173,7 @@ function unusableText(copy: LocalVolume, context: ChoiceContext): string {
   return `${location}, which cannot run the task (${objections(node.id, context).join('; ')}): change the service or the node, or ${leave}`
 }
 
-/** A working node with the name of the copy's node. Only the user knows whether it has the same disk. */
+/** Finds a ready node with the same hostname as the copy's node. Only the user knows whether it has the same disk. */
 function namesakeOf(view: View, copy: LocalVolume): Node | undefined {
   const hostname = hostnameOfCopy(view, copy)
   return view.nodes
@@ -186,7 +193,7 @@ function forgetCommand(view: View, copy: LocalVolume): string {
   return `skep volume forget ${copy.source}${nodeFlag(view, copy, '--node')}`
 }
 
-/** The flag that chooses the copy. Empty if the volume has no other. */
+/** Returns the command-line flag that selects this copy. Empty if the volume has only one copy. */
 function nodeFlag(view: View, copy: LocalVolume, flag: string): string {
   return view.localVolumes.countBy('volume', volumeKey(copy)) > 1
     ? ` ${flag} ${hostnameOfCopy(view, copy)}`

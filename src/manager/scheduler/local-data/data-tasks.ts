@@ -2,22 +2,22 @@ import { dataMountsOf, userOf, volumeKey } from '../../../model/local-volumes.js
 import type { Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 
-/** The tasks with data mounts. Each one may need another node, so they wait one by one instead of in groups. */
+/** Tracks the tasks with data mounts. Each may need a different node, so they are queued individually, not in groups. */
 export class DataTasks {
   readonly #waiting = new Map<string, Task>()
   /** IDs of the waiting tasks that the current round has not tried yet. */
   readonly #due = new Set<string>()
-  /** `NodeSet.improvements` at the start of the round. Undefined after another change that calls for a new round. */
+  /** `NodeSet.improvements` at the start of the current round. Undefined if another change requires a new round. */
   #triedAt: number | undefined
   readonly #placed = new Map<string, Map<string, Task>>()
-  /** The keys in `#placed`, by task ID. */
+  /** The keys under which each task is listed in `#placed`, by task ID. */
   readonly #keys = new Map<string, readonly string[]>()
 
   get waiting(): number {
     return this.#waiting.size
   }
 
-  /** Tasks that have a node, by `volumeKey` or by `userOf`. */
+  /** Returns the assigned tasks for a `volumeKey` or `userOf` key. */
   placed(key: string): readonly Task[] {
     return [...(this.#placed.get(key)?.values() ?? [])]
   }
@@ -50,7 +50,7 @@ export class DataTasks {
     this.retry()
   }
 
-  /** Something has changed that waiting tasks may depend on. */
+  /** Makes the next round retry all waiting tasks, after a change that may unblock them. */
   retry(): void {
     this.#triedAt = undefined
   }
@@ -60,7 +60,10 @@ export class DataTasks {
     return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
   }
 
-  /** The next task to try. @param improvements see `NodeSet`. */
+  /**
+   * Returns the next task to try.
+   * @param improvements the current `NodeSet.improvements`.
+   */
   next(improvements: number): Task | undefined {
     if (this.#due.size === 0 && this.#triedAt !== improvements) {
       this.#triedAt = improvements

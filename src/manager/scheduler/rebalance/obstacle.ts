@@ -5,11 +5,11 @@ import type { TaskSpec } from '../../../model/spec/index.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { ClusterFacts } from '../cluster-facts.js'
 
-/** Why no task of a service is moved. */
+/** The reason why a service is not rebalanced. */
 export interface Obstacle {
-  /** `is packed on purpose`, after the service's name. */
+  /** A phrase to follow the service's name, such as `is packed on purpose`. */
   readonly text: string
-  /** It may be over in a while. */
+  /** True if the obstacle is temporary. */
   readonly passes: boolean
 }
 
@@ -17,8 +17,8 @@ const never = (text: string): Obstacle => ({ text, passes: false })
 const notNow = (text: string): Obstacle => ({ text, passes: true })
 
 /**
- * Reason why tasks of the service cannot be moved at all. Moves only replicated services whose tasks keep nothing on
- * their nodes, while every replica runs and no update is in progress.
+ * Returns why a service cannot be rebalanced, if there is a reason. Only replicated services without local data are
+ * rebalanced, and only while every replica runs and no update is in progress.
  */
 export function obstacleOf(
   service: Service,
@@ -43,7 +43,7 @@ export function obstacleOf(
   return undefined
 }
 
-/** The first mount whose data stays on the node when a task goes. Running tasks know better than the spec. */
+/** Describes the first mount that keeps data on the node. Reports from running tasks take precedence over the spec. */
 function keptOnNode(spec: TaskSpec | undefined, tasks: readonly Task[]): string | undefined {
   const running = tasks.filter(({ status }) => status.state === TaskState.Running)
   const isLocal = ({ index }: DataMount) =>

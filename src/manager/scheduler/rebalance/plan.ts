@@ -8,7 +8,7 @@ import type { NodeInfo } from '../node-info.js'
 import { wishesMet } from '../ranking.js'
 import { requirementsOf, type Requirements } from '../requirements.js'
 
-/** One task that had better run elsewhere. */
+/** A proposal to move one task to another node. */
 export interface Move {
   readonly serviceId: string
   readonly serviceName: string
@@ -18,29 +18,28 @@ export interface Move {
   readonly fromHostname: string
   readonly toNodeId: string
   readonly toHostname: string
-  /** `a runs 3 tasks of the service, b runs 1`. */
+  /** The reason for users, such as `a runs 3 tasks of the service, b runs 1`. */
   readonly reason: string
 }
 
 export interface MoveRules {
   readonly nowMs: number
-  /** How long tasks must have been running, and their new nodes have been ready. 0: does not matter. */
+  /** How long a task must have been running, and its target node ready, before a move. 0 disables the check. */
   readonly settleMs: number
 }
 
-/** Loads of nodes must differ by so many tasks, and by that part of the larger one. */
+/** For a move, two nodes' task counts must differ by at least this number, and by `leastPart` of the larger count. */
 const leastTasks = 2
 const leastPart = 0.1
-/** The same of reserved shares. */
+/** For a move, two nodes' reserved shares must differ by at least this fraction. */
 const leastShare = 0.05
 
 /**
- * Finds, one after the other, the moves that bring the tasks of services closer to where they would be
- * placed today. Each counts at once in the node set that it was given; nothing is written.
+ * Finds moves, one at a time, that bring tasks closer to where the scheduler would place them now. Each move is applied
+ * to the given node set immediately; nothing is written to the store.
  *
- * A move is worth it only where it evens something out by itself: branches of the labels to spread over
- * first, then nodes by tasks of the service, then nodes by load; and what stands before the evened level
- * must not get worse. Since every such difference is at least 2, no move is ever taken back by the next.
+ * A move must improve the balance at one level without worsening an earlier one. The levels are: spread labels, tasks
+ * of the service per node, and node load. A move needs a difference of at least 2, so the next move never undoes it.
  */
 export class MovePlanner {
   readonly #nodes: NodeSet
@@ -55,8 +54,8 @@ export class MovePlanner {
   }
 
   /**
-   * The best move of a service without an obstacle (see `obstacleOf`), or undefined where none is worth it.
-   * @param tasks all of the service.
+   * Returns the best move for a service that `obstacleOf` allows, or undefined if no move is worthwhile.
+   * @param tasks all tasks of the service.
    */
   next(service: Service, tasks: readonly Task[]): Move | undefined {
     const movable = tasks.filter((task) => this.#isMovable(task))
@@ -100,7 +99,7 @@ export class MovePlanner {
     return this.#rules.nowMs - (status.appliedAtMs ?? status.timestampMs) >= this.#rules.settleMs
   }
 
-  /** Nodes that come and go get nothing until they stay. */
+  /** Whether the node has been in its state for `settleMs`, so that a flapping node receives no tasks. */
   #isSettled({ node }: NodeInfo): boolean {
     return this.#rules.nowMs - (node.status.sinceMs ?? 0) >= this.#rules.settleMs
   }
@@ -111,7 +110,9 @@ function isRunning({ status, desiredState }: Task): boolean {
 }
 
 interface Gain {
-  /** Levels to balance: the first label, the next one …, the nodes, their load. */
+  /**
+   * The level that the move balances. Lower is more important: each spread label, then tasks per node, then node load.
+   */
   readonly level: number
   readonly amount: number
   readonly reason: string
@@ -121,11 +122,11 @@ function isBetter(a: Gain, b: Gain): boolean {
   return a.level !== b.level ? a.level < b.level : a.amount > b.amount
 }
 
-/** The nodes as one service sees them. */
+/** Compares nodes by the distribution of one service's tasks. */
 class ServiceView {
   readonly #service: Service
   readonly #requirements: Requirements
-  /** Tasks of the service below each branch. */
+  /** Number of the service's tasks in each spread branch, by `branchKey`. */
   readonly #branches = new Map<string, number>()
 
   constructor(nodes: NodeSet, service: Service, requirements: Requirements) {
@@ -152,7 +153,7 @@ class ServiceView {
     return difference > 0
   }
 
-  /** The improvement by a move, or undefined if the move is not worth it. */
+  /** Returns the improvement from moving a task between two nodes, or undefined if the move is not worthwhile. */
   gain(from: NodeInfo, to: NodeInfo): Gain | undefined {
     if (wishesMet(to, this.#requirements) < wishesMet(from, this.#requirements)) return undefined
     const paths = [this.pathOf(from), this.pathOf(to)] as const
@@ -167,7 +168,8 @@ class ServiceView {
           amount: a - b,
           reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
         }
-      // One more or less there is the same the other way round.
+      // A difference of 1 only flips, so later levels decide. With a smaller difference, the move would worsen this
+      // level.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]
@@ -189,7 +191,7 @@ class ServiceView {
       return { level, amount: a - b, reason: `${nameOf(from)} runs ${count(a)}, ${nameOf(to)} runs ${b}` }
     }
     const [a, b] = [from.reservedShare, to.reservedShare]
-    // The one that is fuller now must not be the emptier one then.
+    // The move must not leave the source node emptier than the target.
     if (a - b < leastShare || a - this.#shareOn(from) < b + this.#shareOn(to)) return undefined
     const percent = (share: number) => `${Math.round(share * 100)} %`
     return {
@@ -203,7 +205,7 @@ class ServiceView {
     return this.#requirements.strategy === 'spread' ? state.reservedShare : state.active
   }
 
-  /** Which part of a node one task takes. */
+  /** Returns the fraction of a node's resources that one task reserves. */
   #shareOn({ nanoCpus, memoryBytes }: NodeInfo): number {
     const part = (requirements: number, total: number) => (requirements === 0 ? 0 : requirements / total)
     return Math.max(
@@ -213,7 +215,7 @@ class ServiceView {
   }
 }
 
-/** The best node of each branch: two nodes of one branch differ in nothing but how full they are. */
+/** Keeps the best node of each spread branch. Within a branch, only the load of the nodes matters. */
 class BestOf {
   readonly #view: ServiceView
   readonly #isBetter: (a: NodeInfo, b: NodeInfo) => boolean

@@ -8,19 +8,16 @@ import { MovePlanner, type Move } from './plan.js'
 import { nodesAsTheyWillBe } from './rebalancer.js'
 
 export interface RebalancePreview {
-  /** In the order in which they would be made. */
+  /** The moves, in the order in which they would happen. */
   readonly moves: readonly Move[]
   /** Services that are not moved, and why. */
   readonly obstacles: readonly (Obstacle & { readonly serviceId: string; readonly serviceName: string })[]
 }
 
-/** A cluster that is out of balance by more is looked at again when these are done. */
+/** Maximum number of moves in a preview. More may follow once these are done. */
 const maxMoves = 1000
 
-/**
- * Moves that a rebalancing would make now, service by service. Writes nothing. Needs only the store, so any manager can
- * answer.
- */
+/** Returns the moves that rebalancing would make now. It only reads the store, so it works on any manager. */
 export async function previewRebalance(
   env: Env,
   view: View,
@@ -39,7 +36,7 @@ export async function previewRebalance(
     else obstacles.push({ serviceId: service.id, serviceName: service.spec.Name ?? '', ...obstacle })
   }
   await inSlices(env, services, look, signal)
-  // One of each in turn, as it would be done.
+  // Plans one move per service in each round, as the rebalancer does.
   while (open.length > 0 && moves.length < maxMoves && !signal.aborted) {
     const round = open
     open = []

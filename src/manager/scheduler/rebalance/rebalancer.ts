@@ -14,39 +14,38 @@ import { NodeSet } from '../node-set.js'
 import { obstacleOf } from './obstacle.js'
 import { MovePlanner, type Move } from './plan.js'
 
-/** Tasks run, and nodes stay ready, for so long before they count for `skep.rebalance=auto`. */
+/** How long tasks must run, and nodes stay ready, before `skep.rebalance=auto` considers them. */
 export const settleMs = 30_000
-/** Services that move a task at one time; of each of them, one task. */
+/** Maximum number of concurrent moves in the cluster. Each service moves one task at a time. */
 const maxMovesAtOnce = 4
-/** A service that cannot be moved now is looked at again after so long. */
+/** Delay before checking again a service that cannot be moved now. */
 const retryMs = 5000
-/** A new task that does not run by then is given up. */
+/** A move is abandoned if its new task is not running within this time. */
 const moveTimeoutMs = 600_000
-/** After a move that failed, the service is left alone for so long. */
+/** How long a service is not rebalanced after a failed move. */
 const failurePauseMs = 600_000
-/** A request that could not be begun is forgotten after so long. */
+/** A rebalance request that is still blocked after this time is dropped. */
 const requestTimeoutMs = 600_000
 
 /**
- * Spreads tasks again: services that ask for it by `skep.rebalance=auto` when nodes come (back), and those
- * that somebody asked for. It marks a task with the node that its slot is to move to; the orchestrator
- * starts the successor there, and stops the task when that runs. A few at a time, and only as long as all
- * replicas run: see `obstacleOf` and `MovePlanner`.
+ * Rebalances services on request, and those with `skep.rebalance=auto` when nodes join or return. It marks a task with
+ * its target node; the orchestrator starts a replacement there, and stops the old task once the new one runs. It moves
+ * a few tasks at a time, and only while all replicas run: see `obstacleOf` and `MovePlanner`.
  */
 class Rebalancer implements Loop {
   readonly name = 'rebalancer'
   readonly #env: Env
   readonly #store: Store
   readonly #wake: () => void
-  /** Services that may want moves, and when to look at them. Monotonic ms. */
+  /** When to check each service next, in monotonic ms, by service ID. */
   readonly #due = new Map<string, number>()
-  /** Services that move by themselves: mostly none, so that nodes that come cost nothing. */
+  /** IDs of the services with `skep.rebalance=auto`. Usually empty, so a joining node costs nothing. */
   readonly #automatic = new Set<string>()
-  /** Tasks on the move, and their services, by ID. */
+  /** The service ID of each task that is being moved, by task ID. */
   readonly #moving = new Map<string, string>()
-  /** Services whose last move failed, and until when they rest. */
+  /** For each service whose last move failed, the monotonic time when its pause ends. */
   readonly #resting = new Map<string, number>()
-  /** Something has moved since all services were looked at: others may want to follow. */
+  /** True if a task has moved since all services were last checked. That may make other moves worthwhile. */
   #hasMoved = false
   #unread: readonly Task[] = []
   #cancelTimer: (() => void) | undefined
@@ -84,7 +83,7 @@ class Rebalancer implements Loop {
       await this.#followMoves()
       await this.#beginMoves(signal)
     } catch (error) {
-      // Look at everything again, because this pass has consumed its input.
+      // Marks all services again, because the failed pass has already removed them from `#due`.
       for (const service of this.#store.view.services.list()) {
         if (this.#isDesired(service)) this.#mark(service.id, retryMs)
       }
@@ -131,7 +130,7 @@ class Rebalancer implements Loop {
     this.#dirty = true
   }
 
-  /** A task on the move, or one of a service that has one. */
+  /** Whether the task, or another task of its service, is being moved. */
   #concernsMove(id: string, task: Task | undefined): boolean {
     if (this.#moving.size === 0) return false
     if (this.#moving.has(id)) return true
@@ -158,13 +157,13 @@ class Rebalancer implements Loop {
     this.#dirty = true
   }
 
-  /** Looks after what is on the move; gives up what does not get there. */
+  /** Checks the moves in progress, and abandons those that failed or timed out. */
   async #followMoves(): Promise<void> {
     const { view } = this.#store
     const failed: string[] = []
     for (const [taskId, serviceId] of this.#moving) {
       const task = view.tasks.get(taskId)
-      // The orchestrator also tells a task to stop that has ended by itself.
+      // The desired state also covers a task that ended by itself, because the orchestrator then sets it to SHUTDOWN.
       if (task?.moveTo === undefined || task.desiredState > TaskState.Running) {
         this.#moving.delete(taskId)
         this.#mark(serviceId, 0)
@@ -187,7 +186,7 @@ class Rebalancer implements Loop {
     }
   }
 
-  /** The task stays; the orchestrator stops the successor that is superfluous now. */
+  /** Cancels a move. The task stays on its node, and the orchestrator stops its replacement. */
   #giveUp(tx: Tx, taskId: string): void {
     const task = tx.tasks.get(taskId)
     if (task?.moveTo === undefined) return
@@ -205,7 +204,7 @@ class Rebalancer implements Loop {
     const done: string[] = []
     for (const id of this.#takeDue(nowMs)) {
       const service = view.services.get(id)
-      // A service that is busy is marked again when its move is over.
+      // A service with a move in progress is marked again when that move ends.
       if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
       const lookAgainMs = this.#obstructedUntilMs(service, facts)
       if (lookAgainMs === undefined) ready.push(service)
@@ -224,14 +223,16 @@ class Rebalancer implements Loop {
     })
   }
 
-  /** Longest due first. */
+  /** Removes and returns the services that are due, most overdue first. */
   #takeDue(nowMs: number): readonly string[] {
     const due = [...this.#due].filter(([, dueMs]) => dueMs <= nowMs)
     for (const [id] of due) this.#due.delete(id)
     return due.sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1)).map(([id]) => id)
   }
 
-  /** When an obstacle may be over, monotonic ms; Infinity for never, undefined where there is none. */
+  /**
+   * Returns when to check a blocked service again, in monotonic ms. Infinity means never; undefined means not blocked.
+   */
   #obstructedUntilMs(service: Service, facts: ClusterFacts): number | undefined {
     const nowMs = this.#env.monotonicMs()
     const restsUntilMs = this.#resting.get(service.id) ?? 0
@@ -244,7 +245,7 @@ class Rebalancer implements Loop {
     return nowMs + retryMs
   }
 
-  /** One move for each service, as far as there is room; `done` gets the services that want none any more. */
+  /** Plans at most one move per service, up to `maxMovesAtOnce`. Adds the services that need no more moves to `done`. */
   async #planMoves(
     services: readonly Service[],
     facts: ClusterFacts,
@@ -263,7 +264,7 @@ class Rebalancer implements Loop {
       const tasks = this.#store.view.tasks.by('service', service.id)
       const move = moves.length < room ? planner.next(service, tasks) : undefined
       if (move !== undefined) moves.push(move)
-      // Also one that is begun: should the write find it to be out of date, it is planned again.
+      // A service with a planned move is rechecked too, because the write skips a move that has become outdated.
       if (move !== undefined || moves.length >= room) this.#due.set(service.id, retryAtMs)
       else if (!isAsked && !planner.hasSettled(tasks)) this.#due.set(service.id, retryAtMs)
       else done.push(service.id)
@@ -286,7 +287,7 @@ class Rebalancer implements Loop {
     })
   }
 
-  /** How long a move may take yet. */
+  /** Returns the time left until a move times out. */
   #remainingMs(taskId: string): number {
     const sinceMs = this.#store.view.tasks.get(taskId)?.moveTo?.sinceMs ?? 0
     return Math.max(0, Math.min(moveTimeoutMs, sinceMs + moveTimeoutMs - this.#store.clock.nowMs()))
@@ -295,7 +296,7 @@ class Rebalancer implements Loop {
 
 export const rebalancerLoop: LoopFactory = (env, store, wake) => new Rebalancer(env, store, wake)
 
-/** Every node with its tasks, without those that are about to leave. */
+/** Builds a node set with all tasks except those that are being moved. */
 export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSignal): Promise<NodeSet> {
   const nodes = new NodeSet()
   const all = view.nodes.list()
@@ -307,13 +308,13 @@ export async function nodesAsTheyWillBe(env: Env, view: View, signal: AbortSigna
   return nodes
 }
 
-/** A node takes tasks that did not before, or may take others. */
+/** Whether a node may accept tasks that it did not before: it became available, or its labels changed. */
 function isBetterNow(before: Node | undefined, after: Node | undefined): boolean {
   if (after === undefined || !isReady(after)) return false
   return before === undefined || !isReady(before) || before.spec.Labels !== after.spec.Labels
 }
 
-/** The successor ended instead of running. */
+/** Whether the replacement task on the target node has ended. */
 function hasFailed(task: Task, { nodeId, sinceMs }: NonNullable<Task['moveTo']>, view: View): boolean {
   return view.tasks
     .by('slot', slotKey(task) ?? '')
@@ -323,7 +324,7 @@ function hasFailed(task: Task, { nodeId, sinceMs }: NonNullable<Task['moveTo']>,
     )
 }
 
-/** Marks the task, unless something has changed since the plan was made. */
+/** Starts a move by marking the task, unless the task or the target node has changed since it was planned. */
 function begin(tx: Tx, { taskId, serviceId, fromNodeId, toNodeId }: Move): void {
   const task = tx.tasks.get(taskId)
   const node = tx.nodes.get(toNodeId)

@@ -14,23 +14,28 @@ export interface ImageContext {
   readonly env: Env
   readonly store: Store
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
-  /** The leader's own node. A tunnel to itself would triple its work for TLS. */
+  /** The leader's own node. Its images are exported directly, because a tunnel to itself would triple the TLS work. */
   readonly own: { readonly nodeId: string; readonly images: Pick<ImageSource, 'save'> }
-  /** Exports of the leader's own node. */
+  /** The running image exports of the leader's own engine. */
   readonly exports: SharedExports
 }
 
-/** For calls without a stream. */
+/** Timeout of image calls that transfer no stream. */
 export const callTimeoutMs = 120_000
-/** Engines are silent while they prepare an export, and while they unpack. */
+/** A copy is aborted after this long without data. Engines send nothing while they prepare an export or unpack. */
 const stallTimeoutMs = 10 * 60_000
 
-/** @param purpose for the node's log; empty for routine calls. */
+/**
+ * Returns a node as the target of transfer calls.
+ * @param purpose text for the node's log; empty for routine calls.
+ */
 export function calleeOf({ openTunnel }: ImageContext, node: Node, purpose = ''): Callee {
   return { name: hostnameOf(node), openTunnel: () => openTunnel(node.id, purpose) }
 }
 
-/** One attempt to bring an image to a node. It tries each holder once, and records what it learns. */
+/**
+ * One attempt to copy an image to a node. It tries each node that has the image once, and updates the image's record.
+ */
 export class ImageCopy {
   readonly #context: ImageContext
   readonly #digest: string
@@ -48,7 +53,7 @@ export class ImageCopy {
     return this.#abort.signal.aborted
   }
 
-  /** The nodes that it talks to now. */
+  /** IDs of the nodes that this copy currently uses. */
   get nodeIds(): readonly string[] {
     return this.#source === undefined ? [this.#target.id] : [this.#target.id, this.#source.id]
   }
@@ -57,7 +62,10 @@ export class ImageCopy {
     this.#abort.abort()
   }
 
-  /** @throws {Error} with the reason for each holder. */
+  /**
+   * Copies the image, unless the target already has it.
+   * @throws {Error} with the reasons why the sources failed.
+   */
   async run(): Promise<void> {
     if (await this.#check(this.#target)) return
     const { store, env, own } = this.#context

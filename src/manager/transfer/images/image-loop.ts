@@ -11,31 +11,33 @@ import { awaitedDigest, imageUse, desiredCopies, type ImageUse } from './plan.js
 import { SharedExports } from './shared-exports.js'
 import { Sweeper } from './sweeper.js'
 
-/** All copies cross the leader. Spare copies leave room for those that somebody waits for. */
+/** Limits on concurrent copies, which all pass through the leader. Spare copies leave room for urgent ones. */
 const maxCopies = { task: 4, update: 4, spare: 2 } as const
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
 /** Holders need a few seconds to reconnect after an election. Then waiting tasks are rejected. */
 const failuresUntilRejection = 3
-/** A task that still prepares after so long makes the leader ask its node again. */
+/** If a task is still preparing this long after a successful copy, the leader checks its node for the image again. */
 const confirmedForMs = 5000
 const tickEveryMs = 1000
 
-/** The last attempt for one image and node. */
+/** The result of the last attempt to copy one image to one node. */
 interface Outcome {
-  /** In a row. 0 after a success. */
+  /** Number of consecutive failures. 0 after a success. */
   readonly failures: number
-  /** Monotonic ms. */
+  /** The earliest monotonic time for the next attempt. */
   readonly nextAtMs: number
 }
 
-/** Brings local images to the nodes that need them. A copy can take long, so ticks only start and abort copies. */
+/**
+ * Copies local images to the nodes that need them. A copy can take a long time, so ticks only start and abort copies.
+ */
 class ImageLoop implements Loop {
   readonly name = 'local images'
   hasWork = false
   readonly #context: ImageContext
   readonly #wake: () => void
   readonly #sweeper: Sweeper
-  /** Both by `keyOf`. */
+  /** The running copies, by `keyOf`. `#outcomes` uses the same keys. */
   readonly #copies = new Map<string, ImageCopy>()
   readonly #outcomes = new Map<string, Outcome>()
   #use: ImageUse | undefined
@@ -68,7 +70,7 @@ class ImageLoop implements Loop {
     const { env, store } = this.#context
     const { view } = store
     for (const copy of this.#copies.values()) {
-      // A tunnel to a frozen or unplugged node would not fail by itself.
+      // Aborts copies with an unavailable node, because a tunnel to a frozen or unplugged node does not fail by itself.
       const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
       if (nodes.some((node) => node === undefined || !takesImageCalls(node))) copy.abort()
     }
@@ -89,7 +91,7 @@ class ImageLoop implements Loop {
   #startCopies(use: ImageUse): void {
     const { env, store } = this.#context
     const nowMs = env.monotonicMs()
-    // Old failures must outlive their pause, or the count would start again.
+    // Keeps failures well beyond their retry delay, so that the backoff does not reset.
     for (const [key, { nextAtMs }] of this.#outcomes)
       if (nowMs > nextAtMs + 10 * copyBackoff.maxMs) this.#outcomes.delete(key)
     const failuresOf = (digest: string, nodeId: string) =>
@@ -132,7 +134,7 @@ class ImageLoop implements Loop {
     }
   }
 
-  /** Forgets removed nodes, and images that nobody uses or has. */
+  /** Drops removed nodes from image records, and deletes the records of images that are unused and on no node. */
   async #dropRecords({ digests }: ImageUse): Promise<void> {
     const { store } = this.#context
     const { view } = store
@@ -150,7 +152,7 @@ class ImageLoop implements Loop {
   }
 }
 
-/** Finding the images in use reads all services and revisions, so other changes must not cause it. */
+/** Whether a change may alter the set of images in use. Recomputing that set reads all services and revisions. */
 function mayChangeUse(change: Commit['changes'][number]): boolean {
   if (change.table !== 'services' && change.table !== 'revisions') return change.table === 'deployments'
   return [change.before, change.after].some(
@@ -171,7 +173,9 @@ function noteFailure(tx: Tx, digest: string, nodeId: string, reason: string): vo
   tx.update('localImages', digest, { failures: { ...failures, [nodeId]: reason } })
 }
 
-/** Ends the tasks as a failed pull would, so that their restart policy and the update's failure action apply. */
+/**
+ * Rejects the tasks that wait for an image, as a failed pull would. Their restart policy and failure action then apply.
+ */
 function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): void {
   for (const task of tx.tasks.by('node', nodeId)) {
     if (awaitedDigest(task) !== digest) continue

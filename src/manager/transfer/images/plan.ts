@@ -5,10 +5,10 @@ import { TaskState } from '../../../model/task-state.js'
 import { awaitedImage, takesImageCalls } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 
-/** An image survives the loss of any one node. */
+/** Two copies let an image survive the loss of any one node. */
 const minCopies = 2
 
-/** The local images of all specs that a service has or can go back to. */
+/** The local images that services use now, or could roll back to. */
 export interface ImageUse {
   readonly digests: ReadonlySet<string>
   readonly serviceIds: ReadonlySet<string>
@@ -17,7 +17,7 @@ export interface ImageUse {
 export interface DesiredCopy {
   readonly digest: string
   readonly nodeId: string
-  /** `spare`: nothing waits for this copy. */
+  /** What waits for this copy. A `spare` copy is only for redundancy. */
   readonly reason: 'task' | 'update' | 'spare'
 }
 
@@ -45,9 +45,9 @@ export function awaitedDigest(task: Task): string | undefined {
 }
 
 /**
- * The copies to make, the urgent ones first. A node with a waiting task is listed even if it counts as a holder, because
- * a user may have removed the image.
- * @param failuresOf how often in a row a copy has failed. Spare copies then try other nodes.
+ * Returns the copies to make, urgent ones first. A node with a waiting task is listed even if it is recorded as having
+ * the image, because a user may have removed it.
+ * @param failuresOf returns the number of consecutive failures of a copy. Spare copies then try other nodes.
  */
 export function desiredCopies(
   view: View,
@@ -72,7 +72,7 @@ export function desiredCopies(
   const spare = [...use.digests].flatMap((digest) => {
     const image = view.localImages.get(digest)
     if (image?.holders.some((id) => reachable.has(id)) !== true) return []
-    // A node that only reconnects still counts.
+    // A node that is reconnecting still counts as having the image.
     const holders = image.holders.filter((id) => (view.nodes.get(id)?.status.state ?? 'down') !== 'down')
     if (holders.length >= minCopies) return []
     const coming = urgent.filter((copy) => copy.digest === digest && failuresOf(digest, copy.nodeId) === 0)
@@ -83,7 +83,9 @@ export function desiredCopies(
   return [...urgent, ...spare]
 }
 
-/** Prefers a node that could run the image and is not about to leave. Managers come first: they are trusted. */
+/**
+ * Chooses the node for a spare copy. Prefers few failures, a matching platform, no drain, and then a (trusted) manager.
+ */
 function chooseKeeper(
   image: LocalImage,
   nodes: readonly Node[],

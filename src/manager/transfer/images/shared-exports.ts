@@ -5,12 +5,12 @@ import type { Env } from '../../../env/env.js'
 /** How far a reader may be behind before the export pauses. */
 const bufferBytes = 512 * 1024
 const checkEveryMs = 1000
-/** A reader is dropped after so many checks at which others waited for it. */
+/** A reader is dropped after it has held up other readers at this many checks. */
 const maxDelays = 10
 
 type Save = (digest: string, signal: AbortSignal) => Promise<Readable>
 
-/** The error of a reader that slowed the others down. It can start again with an export of its own. */
+/** The error for a reader that slowed the others down. The reader can retry with an export of its own. */
 export class FellBehind extends Error {
   override readonly name = 'FellBehind'
 }
@@ -22,7 +22,7 @@ export class FellBehind extends Error {
 export class SharedExports {
   readonly #env: Pick<Env, 'after'>
   readonly #save: Save
-  /** By digest. */
+  /** Exports that have not sent data yet and can still be joined, by image digest. */
   readonly #starting = new Map<string, SharedExport>()
 
   constructor(env: Pick<Env, 'after'>, save: Save) {
@@ -30,7 +30,7 @@ export class SharedExports {
     this.#save = save
   }
 
-  /** The image's archive. The stream fails with the engine's error, or with `FellBehind`. */
+  /** Returns a stream of the image's archive. The stream fails with the engine's error, or with `FellBehind`. */
   open(digest: string, signal: AbortSignal): Readable {
     const joined = this.#starting.get(digest)
     if (joined?.isJoinable === true) return joined.addReader(signal)
@@ -47,11 +47,11 @@ export class SharedExports {
 }
 
 class SharedExport {
-  /** False after a reader has given up, because the engine may hang. */
+  /** False once a reader has closed, because it may have given up on an export that hangs. */
   isJoinable = true
   readonly #env: Pick<Env, 'after'>
   readonly #unread = new AbortController()
-  /** With the number of times that others waited for each. */
+  /** The readers, each with the number of checks at which it held up the others. */
   readonly #readers = new Map<Readable, number>()
   #archive: Readable | undefined
   #cancelCheck: () => void = () => undefined
@@ -66,7 +66,7 @@ class SharedExport {
   }
 
   addReader(signal: AbortSignal): Readable {
-    // `read` runs before the reader's buffer shrinks.
+    // Deferred, because Node.js calls `read` before the reader's buffer shrinks.
     const read = () => queueMicrotask(() => this.#setPace())
     const reader = new Readable({ signal, highWaterMark: bufferBytes, read })
     this.#readers.set(reader, 0)

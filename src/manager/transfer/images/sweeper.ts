@@ -8,26 +8,26 @@ import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 
 export const sweepEveryMs = 60_000
-/** For a node that holds an unused image. */
+/** The shorter sweep interval for a node that has an unused image. */
 const cleanUpEveryMs = 10_000
 const maxSweeps = 4
 
-/** Tells nodes which images are in use, and learns which ones they still have. */
+/** Periodically sends nodes the list of images in use, and records which images they still have. */
 export class Sweeper {
   readonly #context: ImageContext
   readonly #wake: () => void
   readonly #stopped = new AbortController()
   readonly #running = new Set<string>()
-  /** By node ID, in monotonic ms. */
+  /** Monotonic time of each node's last sweep, by node ID. */
   readonly #sweptAtMs = new Map<string, number>()
 
-  /** @param wake is called when a sweep has ended. */
+  /** @param wake called when a sweep has ended. */
   constructor(context: ImageContext, wake: () => void) {
     this.#context = context
     this.#wake = wake
   }
 
-  /** Starts the sweeps that are due: on holders, and on managers, where builds happen. */
+  /** Starts the sweeps that are due, on nodes that have images and on managers, where images are built. */
   startDue(used: ReadonlySet<string>): void {
     const { env, store } = this.#context
     const images = store.view.localImages.unsorted()
@@ -70,7 +70,7 @@ export class Sweeper {
     if (wrong.length === 0 || this.#stopped.signal.aborted) return
     await store.update((tx) => {
       for (const { id, holders } of wrong) {
-        // A record that has changed for this node meanwhile is newer than the response.
+        // Skips a record that changed for this node during the call, because it is newer than the response.
         const isSame = tx.localImages.get(id)?.holders.includes(node.id) === holders.includes(node.id)
         if (isSame) setHolder(tx, id, node.id, held.has(id))
       }

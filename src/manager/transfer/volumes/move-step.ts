@@ -19,7 +19,7 @@ const stopPollMs = 100
 export interface MoverContext {
   readonly env: Env
   readonly store: Store
-  /** The scheduler's reasons against running a task on a node. */
+  /** Returns the scheduler's reasons why a task cannot run on a node. */
   readonly obstaclesOn: (
     env: Env,
     view: View,
@@ -27,7 +27,7 @@ export interface MoverContext {
     nodeId: string,
     signal: AbortSignal,
   ) => Promise<readonly string[]>
-  /** @param purpose for the node's log. */
+  /** Opens a tunnel to a node. `purpose` is text for the node's log. */
   readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
 }
 
@@ -44,8 +44,8 @@ export class MoveStep {
   }
 
   /**
-   * Does the step and stores the next state. A refusal by a node makes the move fail.
-   * @throws {Error} if the step must be retried. The move shows the reason meanwhile.
+   * Runs the step and stores the next state. The move fails if a node refuses the step.
+   * @throws {Error} if the step must be retried. The move's `error` shows the reason meanwhile.
    */
   async run(): Promise<void> {
     const move = this.#move
@@ -63,7 +63,7 @@ export class MoveStep {
     }
   }
 
-  /** Finds what would make the move fail, before any task stops. */
+  /** Checks for problems that would make the move fail, before any task is stopped. */
   async #check(): Promise<void> {
     const { id: moveId, volumes, from, to, replace } = this.#move
     const { checkSource, checkTarget } = volumeCalls
@@ -78,7 +78,9 @@ export class MoveStep {
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes })))
   }
 
-  /** A task that does not fit on the target would wait, or start on another node without its data. */
+  /**
+   * Checks that the volume's tasks fit on the target. Otherwise they would wait, or start elsewhere without their data.
+   */
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move
@@ -164,7 +166,7 @@ export class MoveStep {
     if (state !== 'ready') throw new SwarmError('Unavailable', `${hostname} is ${state}`)
   }
 
-  /** Writes nothing if a user has cancelled the move meanwhile. */
+  /** Applies a change unless the move's state has changed meanwhile, for example because a user cancelled it. */
   async #write(change: (tx: Tx) => unknown): Promise<void> {
     this.#signal.throwIfAborted()
     await this.#context.store.update((tx) => {

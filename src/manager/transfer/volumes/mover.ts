@@ -12,7 +12,7 @@ class VolumeMover implements Loop {
   readonly name = 'volume mover'
   hasWork = false
   readonly #context: MoverContext
-  /** By the ID of the move. */
+  /** The running steps, by move ID. */
   readonly #runs = new Map<string, { readonly basis: string; readonly abort: AbortController }>()
 
   constructor(context: MoverContext) {
@@ -53,7 +53,10 @@ class VolumeMover implements Loop {
     for (const { abort } of this.#runs.values()) abort.abort()
   }
 
-  /** A step starts again when this changes. A tunnel to a frozen or unplugged node would not fail by itself. */
+  /**
+   * Returns a key of the move's state and its nodes' states. A step restarts when the key changes, because a tunnel to
+   * a frozen or unplugged node does not fail by itself.
+   */
   #basisOf({ state, from, to }: VolumeMove): string {
     const { nodes } = this.#context.store.view
     return [state, ...[from, to].map(({ nodeId }) => nodes.get(nodeId)?.status.state)].join()
