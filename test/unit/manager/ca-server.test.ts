@@ -95,7 +95,7 @@ test('a request without a valid token is refused', async () => {
   })
 })
 
-test('a manager whose port is taken does not become a node; a worker needs none', async () => {
+test('a manager whose cluster port is in use cannot join, but a worker can', async () => {
   const { store, ca, cluster } = await newSwarm()
   const { worker, manager } = cluster().joinTokens
   const cannotListen = 'could not listen on 10.0.0.2:2377 for cluster traffic: it is taken'
@@ -120,7 +120,7 @@ test('a renewal takes role and expiry from the store, and a removed node must jo
   const certificate = parseCertificate(renewed.certificatePem)
   assert.equal(certificateIdentity(certificate).role, 'manager')
   assert.equal(certificate.notAfterMs, Math.floor(env.nowMs() / 1000) * 1000 + 3600 * 1000)
-  // Managers can tell which is the newer one, though both are of the same second.
+  // The renewed certificate starts later, although both were issued in the same second, so managers can order them.
   assert.ok(certificate.notBeforeMs > parseCertificate(first.certificatePem).notBeforeMs)
   assert.equal(renewed.unlockKey, 'a2V5')
   assert.equal(renewed.unlockKeyVersion, cluster().version)
@@ -161,7 +161,7 @@ test('an external CA signs first certificates and renewals', async (t) => {
   assert.equal(store.view.nodes.get(joined.nodeId)?.certificate?.status, 'issued')
 })
 
-test('an external CA that refuses or cannot be reached leaves nothing behind', async (t) => {
+test('no node is created if the external CA refuses or is unreachable', async (t) => {
   const { ca, cluster, server, store, root } = await externally(t)
   const join = () => ca.issue(newRequest({ token: cluster().joinTokens.worker }), undefined)
   const errors = [{ code: 1, message: 'not today' }]

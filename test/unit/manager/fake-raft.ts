@@ -1,13 +1,13 @@
 import { encodeMemberContext, MembershipError, type MemberStatus } from '../../../src/raft/index.js'
 import type { MemberLog } from '../../../src/manager/manager-members.js'
 
-/** What managers see of raft, with members that come, go and answer as a test says. */
+/** A fake Raft driver. The test controls its members and whether they are reachable. */
 export class FakeRaft implements MemberLog {
   members: MemberStatus[] = []
   removedIds: string[] = []
   isLeader = true
   leaderId: string | undefined
-  /** What `promoteMember` throws for a member that is not ready. */
+  /** IDs of the members that have not caught up, for which `promoteMember` throws. */
   readonly notReady = new Set<string>()
   transfers = 0
 
@@ -15,7 +15,7 @@ export class FakeRaft implements MemberLog {
     return { isLeader: this.isLeader, leaderId: this.leaderId, term: 1 }
   }
 
-  /** A voting member, as the node `nodeId` at `addr`. */
+  /** Adds a voting member for the node `nodeId`. */
   voter(id: string, nodeId: string, fields: Partial<MemberStatus> = {}): void {
     const context = encodeMemberContext({ nodeId, addr: `${nodeId}:2377` })
     this.members.push({

@@ -34,7 +34,7 @@ async function cluster() {
     () => false,
     async (name, args) => {
       const localNetworks = await localNetworksIn({ store, findLocalNetwork }, serviceSpecIn(name, args))
-      // As over the wire.
+      // Round-trips the call through JSON, as the network does.
       return applyForwarded(controlFor, JSON.parse(JSON.stringify({ name, args, localNetworks })))
     },
   )

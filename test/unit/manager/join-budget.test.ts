@@ -7,8 +7,8 @@ import { PortCluster } from '../../lib/cluster-port.js'
 import { eventually } from '../../lib/eventually.js'
 import { realEnv } from '../../lib/real-env.js'
 
-// How many nodes can join in a second depends mostly on how often each of them connects, and on what the leader logs.
-// These ceilings are what a join costs now. Unlike times, the counts are the same on every machine.
+// The join rate depends mostly on the connections per node and on the leader's log entries. These ceilings are the
+// current costs of one join. Unlike timings, counts are the same on every machine.
 
 const ceilings = { connections: 3, entries: 2, kilobytes: 15 }
 const nodeCount = 4
@@ -25,7 +25,10 @@ test('a join, from the request for the root to the first session, stays within i
   const { leader, address: manager } = cluster
   const [{ joinTokens } = { joinTokens: { worker: '' } }] = leader.view.clusters.list()
   const shape = { cpus: 1, memoryBytes: 2 ** 30, labels: [] }
-  /** @returns the latest entry of the log that was about a node. */
+  /**
+   * Joins one node.
+   * @returns the latest log entry that changed a node.
+   */
   const join = async () => {
     const names = [`node-${fleets.length + 1}`]
     const fleet = new Fleet(env, { names, shape, manager, token: joinTokens.worker, randomInt: () => 0 })

@@ -13,7 +13,7 @@ async function advance(env: SimulatedEnv, totalMs: number): Promise<void> {
   }
 }
 
-test('a request that arrives during a slow first election is done after it', async () => {
+test('a request that arrives during a slow first election succeeds after it', async () => {
   const env = new SimulatedEnv()
   let hasLeader = false
   const access = new LeaderAccess(env, () => hasLeader)
@@ -53,7 +53,7 @@ test('a request fails after 20 s if the leader cannot be reached', async () => {
   await failed
 })
 
-test('a request fails after 20 s without an answer', async () => {
+test('a request fails after 20 s without a response', async () => {
   const env = new SimulatedEnv()
   const access = new LeaderAccess(env, () => true)
   const failed = assert.rejects(
@@ -77,7 +77,7 @@ test('a request that waits while the manager stops fails at once', async () => {
   await assert.rejects(request(), refusal)
 })
 
-test('a request that the leader may have done is not repeated', () => {
+test('a request that the leader may have executed is not retried', () => {
   const cause = (code: string) => ({ cause: Object.assign(new Error(code), { code }) })
   assert.ok(hasNotReachedLeader(new SwarmError('Unavailable', 'x', cause('ECONNREFUSED'))))
   assert.ok(!hasNotReachedLeader(new SwarmError('Unavailable', 'x', cause('ECONNRESET'))))

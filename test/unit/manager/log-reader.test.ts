@@ -59,14 +59,14 @@ async function setup(options: LogOptions, leaders: readonly (readonly (LogBatch 
   return reader
 }
 
-test('the tail of a follower applies only to tasks that exist already', async () => {
+test('with follow, tail applies only to tasks that already exist', async () => {
   const following = await setup({ ...follow, tail: 3 }, [[]])
   assert.deepEqual([...(following.asked[0]?.starts ?? [])], [['old', { tail: 3 }]])
   const other = await setup({ ...once, tail: 3 }, [[]])
   assert.deepEqual([...(other.asked[0]?.starts.keys() ?? [])], ['new', 'old'])
 })
 
-test('a follower is told once that a node is away, even if the leader changes', async () => {
+test('a follower is notified once of an unavailable node, even if the leader changes', async () => {
   const place = { nodeId: 'n1', serviceId: 'web', taskId: 'old' }
   const away: LogBatch = { messages: [], absent: [place] }
   const line = {
@@ -90,7 +90,7 @@ test('a follower is told once that a node is away, even if the leader changes', 
   assert.ok(reader.ended)
 })
 
-test('a follower waits for a leader, and another reader gets an error', async () => {
+test('with follow, a reader waits for a leader; without it, the reader gets an error', async () => {
   const following = await setup(follow, [])
   await following.run(600_000)
   assert.ok(!following.ended)

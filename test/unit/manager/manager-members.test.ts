@@ -41,18 +41,18 @@ async function newMembers(roles: Readonly<Record<string, Role>>) {
   return { raft, store, members, join, probed }
 }
 
-test('a manager that joins is called back, becomes a learner, and is listed with its address', async () => {
+test('a joining manager is probed, becomes a learner, and is listed with its address', async () => {
   const { raft, store, join, probed } = await newMembers({ n1: 'manager', n2: 'manager' })
   raft.voter('m1', 'n1')
   assert.deepEqual(await join('n2', 'm2', '0.0.0.0:2377', '::ffff:10.0.0.2'), { addr: '10.0.0.2:2377' })
   assert.deepEqual(probed, ['10.0.0.2:2377'])
   assert.equal(raft.members.find(({ id }) => id === 'm2')?.kind, 'learner')
   assert.equal(store.view.nodes.get('n2')?.managerAddr, '10.0.0.2:2377')
-  // The same member again says where it is now, and needs no call.
+  // A known member only updates its address, and is not probed again.
   await join('n2', 'm2', '10.0.0.3:2377')
   assert.equal(decodeMemberContext(raft.members[1]?.context ?? '')?.addr, '10.0.0.3:2377')
   assert.equal(probed.length, 1)
-  // With another log it is another member; the former one will never answer again.
+  // A node with a new log joins as a new member, which replaces its old one.
   await join('n2', 'm3', '10.0.0.3:2377')
   assert.deepEqual(
     raft.members.map(({ id }) => id),
@@ -76,7 +76,7 @@ test('an invalid join is refused with the reason', async () => {
   assert.equal(raft.members.length, 1)
 })
 
-test('a member is removed only if a majority that answers remains', async () => {
+test('a member is removed only if a reachable majority remains', async () => {
   const { raft, members } = await newMembers({})
   raft.voter('m1', 'n1')
   raft.voter('m2', 'n2')

@@ -54,7 +54,7 @@ async function restarted(t: TestContext) {
     probeOf: () => undefined,
   })
   t.after(() => manager.stop())
-  // As raft tells it: elected, then ready to lead.
+  // Raft reports leadership in two steps: elected, then ready to lead.
   raft.leaderId = 'm1'
   raft.isLeader = false
   manager.onLeadership(false)
@@ -95,7 +95,7 @@ test('a single manager does not count its own node as lost, however long its age
   agent.say({ type: 'hello', protocol: 1, description })
   await runFor(env, 10)
   assert.equal(stateOf('n1'), 'ready')
-  // Nor when a busy machine breaks the connection.
+  // The node also stays up if its connection breaks, as it may on a busy machine.
   agent.link.cut()
   await runFor(env, 60_000)
   assert.ok(!states.includes('n1 down'))

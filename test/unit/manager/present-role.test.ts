@@ -20,7 +20,7 @@ const root = createRootCa(env)
 const signer = createSigner(root.certPem, root.keyPem)
 const hourMs = 3600_000
 
-/** Certificates that the node `n` got one after the other, a minute apart. */
+/** Issues a certificate for the node `n`, one minute after the previous one. */
 function certificate(role: NodeRole, expiryMs = hourMs) {
   env.advance(60_000)
   return parseCertificate(newNode(env, signer, { nodeId: 'n', role, expiryMs }).certificatePem)
@@ -52,7 +52,7 @@ const known = ({ pem }: { readonly pem: string }) =>
 
 const seen = (shown: Certificate) => ({ certificate: shown, nowMs: env.nowMs() })
 
-test('the lower of two roles counts, unless the certificate is newer', async () => {
+test("the lower of the stored role and the certificate's role applies, unless the certificate is newer", async () => {
   const cases = [
     ['a manager', { role: 'manager', ...known(asManager) }, asManager, 'manager'],
     ['promoted, and has no new certificate yet', { role: 'manager', ...known(asWorker) }, asWorker, 'worker'],
@@ -75,7 +75,7 @@ test('the lower of two roles counts, unless the certificate is newer', async () 
   }
 })
 
-test('a removed node has no role, even when nobody remembers its removal', async () => {
+test('a removed node has no role, even after its blacklist entry has expired', async () => {
   const identity = { nodeId: 'n', role: 'manager', clusterId: 'cluster1' } as const
   const { view } = await storeWith(undefined, ['n'])
   assert.equal(presentRole(view, identity, seen(asManager)), undefined)

@@ -10,7 +10,7 @@ import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { FakeRaft } from './fake-raft.js'
 
-/** Three managers. This one leads; whether the others have answered it yet is `active`. */
+/** Starts the leader of three managers. `active` is whether the other two have responded to it yet. */
 async function newLeader(t: TestContext, active: boolean) {
   const env = new SimulatedEnv()
   const raft = new FakeRaft()
@@ -32,7 +32,7 @@ async function newLeader(t: TestContext, active: boolean) {
   }
 }
 
-test('a manager leaves raft only after the leader has heard from the others', async (t) => {
+test('a manager leaves Raft only after the leader has heard from the others', async (t) => {
   const { env, raft, store, ...leader } = await newLeader(t, false)
   const left = leader.resign('n3')
   await env.advanceAsync(1000)
@@ -45,7 +45,7 @@ test('a manager leaves raft only after the leader has heard from the others', as
   await leader.resign('n3')
 })
 
-test('a manager that stopped waiting is removed from raft later', async (t) => {
+test('a manager whose request timed out is removed from Raft later', async (t) => {
   const { env, raft, ...leader } = await newLeader(t, false)
   const refused = assert.rejects(leader.resign('n3'), { code: 'DeadlineExceeded' })
   await env.advanceAsync(20_000)
@@ -55,7 +55,7 @@ test('a manager that stopped waiting is removed from raft later', async (t) => {
   assert.deepEqual(raft.removedIds, ['m3'])
 })
 
-test('a leader that leaves hands over, and is told to ask its successor', async (t) => {
+test('a leader that resigns transfers leadership, and must retry with its successor', async (t) => {
   const { env, raft, store, ...leader } = await newLeader(t, true)
   await assert.rejects(leader.resign('n1'), { code: 'Unavailable' })
   await env.advanceAsync(10)

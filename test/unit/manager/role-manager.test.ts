@@ -7,7 +7,7 @@ import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { FakeRaft } from './fake-raft.js'
 
-/** Nodes with the role that they have and the one that they shall have; this leader runs on `n1`. */
+/** Starts a role manager on `n1`, for nodes with the given current and desired roles. */
 async function newRoles(
   t: TestContext,
   nodes: Readonly<Record<string, readonly [is: Role, desired: Role]>>,
@@ -42,7 +42,7 @@ test('a promoted node is a manager at once', async (t) => {
   assert.equal(roleOf('n2'), 'manager')
 })
 
-test('a demoted node leaves raft, and is a worker then', async (t) => {
+test('a demoted node leaves Raft and then becomes a worker', async (t) => {
   const { raft, store, roleOf } = await newRoles(
     t,
     { n1: ['manager', 'manager'], n2: ['manager', 'worker'] },
@@ -56,7 +56,7 @@ test('a demoted node leaves raft, and is a worker then', async (t) => {
   assert.equal(store.view.nodes.get('n2')?.managerAddr, undefined)
 })
 
-test('a demotion that would cost the majority waits until it does not', async (t) => {
+test('a demotion waits until it no longer breaks the quorum', async (t) => {
   const { env, raft, roleOf } = await newRoles(
     t,
     { n1: ['manager', 'manager'], n2: ['manager', 'worker'], n3: ['manager', 'manager'] },
@@ -73,7 +73,7 @@ test('a demotion that would cost the majority waits until it does not', async (t
   assert.equal(roleOf('n2'), 'worker')
 })
 
-test('a leader that is demoted hands over, and its successor removes it from raft', async (t) => {
+test('a demoted leader transfers leadership, and its successor removes it from Raft', async (t) => {
   const { raft, roleOf } = await newRoles(
     t,
     { n1: ['manager', 'worker'], n2: ['manager', 'manager'] },
@@ -103,7 +103,7 @@ test('a learner gets its vote when it has caught up', async (t) => {
   assert.equal(raft.members[1]?.kind, 'voter')
 })
 
-test('a member whose node was removed is removed from raft', async (t) => {
+test('a member whose node was removed is removed from Raft', async (t) => {
   const { raft } = await newRoles(t, { n1: ['manager', 'manager'] }, (fake) => {
     fake.voter('m1', 'n1')
     fake.voter('m2', 'gone')
@@ -111,7 +111,7 @@ test('a member whose node was removed is removed from raft', async (t) => {
   assert.deepEqual(raft.removedIds, ['m2'])
 })
 
-test('a member whose node was demoted while it joined is removed from raft', async (t) => {
+test('a member whose node was demoted while it joined is removed from Raft', async (t) => {
   const { raft } = await newRoles(t, { n1: ['manager', 'manager'], n2: ['worker', 'worker'] }, (fake) => {
     fake.voter('m1', 'n1')
     fake.voter('m2', 'n2', { kind: 'learner' })

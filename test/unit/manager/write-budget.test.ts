@@ -5,13 +5,13 @@ import { CountedLeader, type Counts } from '../../lib/counted-leader.js'
 import { runFor } from '../../lib/run-for.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
-// How often a leader logs, encodes, seals and stores each object decides how many it can take in a second. These
-// ceilings are what it does now. Unlike times, the counts are the same on every machine.
+// A leader's throughput depends on how often it logs, encodes, encrypts and stores each object. The ceilings in this
+// file are the current counts. Unlike timings, counts are the same on every machine.
 
 const nodeCount = 20
 const replicas = 1000
 const serviceCount = 100
-/** By then all is on disk. */
+/** All writes have reached the disk after this long. */
 const flushMs = 10_000
 
 test('the writes of a task from its creation to RUNNING stay within their budget', async () => {

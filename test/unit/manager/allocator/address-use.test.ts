@@ -12,7 +12,7 @@ function network(config: object = {}, spec: Network['spec'] = {}): Network {
   return aNetwork({ id: 'net', spec, ipam: { driver: 'default', configs: [{ ...small, ...config }] } })
 }
 
-/** A cluster with a service of which each task has one of the addresses. */
+/** Builds a cluster with one service, and one task for each of the addresses. */
 function cluster(one: Network, addresses: readonly string[], state: TaskState = TaskState.Running) {
   const tables = emptyTables()
   tables.networks.set(one.id, one)
@@ -56,13 +56,13 @@ test('tasks, services, the gateway and both ends of a subnet use addresses', () 
   assert.deepEqual(use(plain), [])
 })
 
-test('of a subnet with a range, only the range is left to hand out', () => {
+test('a subnet with a range has only the range available', () => {
   const one = network({ range: '10.0.1.4/30' })
   const [use] = addressUseOf(cluster(one, ['10.0.1.4']), one)
   assert.deepEqual(use, { subnet: small.subnet, inUse: 5, available: 2, availableShare: 0.5 })
 })
 
-test('both addresses of a /31 can be handed out', () => {
+test('both addresses of a /31 can be allocated', () => {
   const one = network({ subnet: '10.0.1.2/31', gateway: '10.0.1.3' })
   const use = addressUseOf(cluster(one, []), one)
   assert.deepEqual(use, [{ subnet: '10.0.1.2/31', inUse: 2, available: 0, availableShare: 0 }])

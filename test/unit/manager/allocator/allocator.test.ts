@@ -24,14 +24,14 @@ function cluster() {
   const env = new SimulatedEnv(1, { log: logger })
   const { store, log } = memoryStore(env)
   let runner = new LoopRunner(env, store, [allocatorLoop])
-  /** Until nothing is left to do. */
+  /** Runs the allocator until it is idle. */
   const run = async () => {
     for (let turn = 0; turn < 20; turn++) {
       await env.advanceAsync(0)
       await settle()
     }
   }
-  /** @param meanwhile what happens before the new leader has read anything. */
+  /** @param meanwhile writes that happen before the new leader has read the store. */
   const restart = async (meanwhile: (tx: Tx) => void = () => undefined) => {
     await runner.stop()
     runner = new LoopRunner(env, store, [allocatorLoop])
@@ -74,7 +74,7 @@ const vips = (service: Service | undefined) =>
 const addresses = (store: Store, id: string) =>
   store.view.tasks.get(id)?.networks.map((network) => `${network.networkId} ${network.addresses.join()}`)
 
-test('10.1 a new cluster: ingress comes first, predefined networks get no addresses', async () => {
+test('10.1 in a new cluster, ingress gets the first subnet and predefined networks get none', async () => {
   const { store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a-earlier-id')
@@ -90,7 +90,7 @@ test('10.1 a new cluster: ingress comes first, predefined networks get no addres
   assert.deepEqual(networks.get('host')?.driverState, { name: 'host', options: {} })
 })
 
-test('10.2 a service and its tasks: VIPs, a port, addresses, aliases, PENDING', async () => {
+test('10.2 a service gets VIPs and a port, and its tasks get addresses and aliases and become PENDING', async () => {
   const { env, store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'ingress', { Ingress: true })
@@ -189,7 +189,7 @@ test('networks get their subnets in the order of their creation', async () => {
   assert.deepEqual(subnets, ['a 10.0.2.0/24', 'b 10.0.0.0/24', 'c 10.0.1.0/24'])
 })
 
-test('a container that attaches itself gets the address that it wants, and runs already', async () => {
+test('an attached standalone container gets its requested address, and its task is RUNNING immediately', async () => {
   const { store, restart, write } = cluster()
   const attach = (tx: Tx, id: string, desired: readonly string[]) => {
     const spec = { NetworkAttachmentSpec: { ContainerID: '' }, Networks: [{ Target: 'b' }, { Target: 'a' }] }
@@ -211,7 +211,7 @@ test('a container that attaches itself gets the address that it wants, and runs 
   assert.deepEqual([state, message], [TaskState.Running, 'started'])
 })
 
-test('networks in the old place of a service spec count if the new one is empty', async () => {
+test('the deprecated Networks field applies if the task template has no networks', async () => {
   const { store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a')
@@ -227,7 +227,7 @@ test('networks in the old place of a service spec count if the new one is empty'
   assert.deepEqual(tasks, [['a 10.0.0.3/24'], ['b 10.0.1.3/24']])
 })
 
-test('objects that are removed before their turn get nothing', async () => {
+test('objects that are removed before the allocator sees them get nothing', async () => {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)
   await store.update((tx) => {
@@ -253,7 +253,7 @@ test('objects that are removed before their turn get nothing', async () => {
   assert.equal(log.entries.length, 2)
 })
 
-test('a task gets nothing before the allocator has looked at a change of its service', async () => {
+test('a task gets nothing until the allocator has processed a change of its service', async () => {
   const { store, run, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a')
@@ -306,7 +306,7 @@ test('10.6 an update keeps VIPs of networks that stay and frees the others; dnsr
   assert.deepEqual(vips(store.view.services.get('s')), ['b 10.0.1.3/24'])
 })
 
-test('a change that does not concern the endpoint writes nothing', async () => {
+test('a change that does not affect the endpoint writes nothing', async () => {
   const { log, write } = cluster()
   await write((tx) => createService(tx, 's', publishing(8080)))
   const entries = log.entries.length
@@ -318,7 +318,7 @@ test('a change that does not concern the endpoint writes nothing', async () => {
   assert.equal(log.entries.length, entries + 1)
 })
 
-test('10.3 tasks in a full network say so, and continue when addresses are freed', async () => {
+test('10.3 tasks in a full network report an error, and continue when addresses are freed', async () => {
   const { store, warnings, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'tiny', { IPAM: { Config: [{ Subnet: '10.5.0.0/29' }] } })
@@ -353,7 +353,7 @@ test('10.3 tasks in a full network say so, and continue when addresses are freed
   ])
 })
 
-test('a task gets the address of a service that is removed, and others say nothing new', async () => {
+test('a waiting task gets the address of a removed service, and other waiting tasks are not rewritten', async () => {
   const { env, store, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'tiny', { IPAM: { Config: [{ Subnet: '10.5.0.0/29' }] } })
@@ -386,7 +386,7 @@ test('tasks continue without a network that their service leaves or that is remo
   assert.deepEqual(addresses(store, 'v'), [])
 })
 
-test('10.3 tasks of a network that cannot be allocated say why, and run once the conflicting network is gone', async () => {
+test('10.3 tasks of a network that cannot be allocated report why, and run once the conflicting network is gone', async () => {
   const { store, restart, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a', { IPAM: { Config: [{ Subnet: '10.7.0.0/16' }] } })
@@ -404,9 +404,9 @@ test('10.3 tasks of a network that cannot be allocated say why, and run once the
   assert.deepEqual(addresses(store, 't'), ['b 10.7.1.3/24'])
 })
 
-test('10.9 tasks whose port another service took say so, and continue when it is free', async () => {
+test('10.9 tasks whose port is taken by another service report it, and continue when it is free', async () => {
   const { env, store, write } = cluster()
-  // The allocator does not tick more than a few times at once.
+  // Advances the clock before each write, because the allocator's ticks are rate-limited.
   const writeLater = async (fn: (tx: Tx) => unknown) => {
     await env.advanceAsync(1000)
     await write(fn)
@@ -433,7 +433,7 @@ test('10.9 tasks whose port another service took say so, and continue when it is
   assert.equal(store.view.services.get('s3')?.endpoint?.ports[0]?.PublishedPort, 30000)
 })
 
-test('10.7 each node has its own number, and a freed one is reused late', async () => {
+test('10.7 each node has its own index, and a freed index is reused late', async () => {
   const { store, restart, write } = cluster()
   const indexes = () => store.view.nodes.list().map(({ id, index }) => `${id} ${index}`)
   await write((tx) => {
@@ -449,7 +449,7 @@ test('10.7 each node has its own number, and a freed one is reused late', async 
   assert.deepEqual(indexes(), ['n1 1', 'n3 3', 'n4 4', 'n5 5'])
 })
 
-test('a service that cannot have its port leaves the addresses that it would have got', () => {
+test('a service whose port is in use reserves no addresses', () => {
   const tables = emptyTables()
   const IPAM = { Config: [{ Subnet: '10.5.0.0/29' }, { Subnet: 'fd00::/126' }] }
   const network = aNetwork({ id: 'net', spec: { Name: 'net', EnableIPv6: true, IPAM } })
@@ -464,7 +464,7 @@ test('a service that cannot have its port leaves the addresses that it would hav
     () => allocation.allocateService(tables, service('refused', 80)),
     /port '80' is already in use by service/,
   )
-  // The network has one IPv6 address besides its gateway's.
+  // The network has only one IPv6 address besides the gateway.
   const { virtualIPs: given } = allocation.allocateService(tables, service('new', 81))
   assert.deepEqual(
     given.map(({ addr }) => addr),
@@ -472,7 +472,7 @@ test('a service that cannot have its port leaves the addresses that it would hav
   )
 })
 
-test('a service or task that cannot join one network leaves the addresses of the others', () => {
+test('a service or task that cannot join one network reserves no addresses in the others', () => {
   const tables = emptyTables()
   const allocation = new Allocation()
   for (const [id, Subnet] of Object.entries({ one: '10.5.0.0/30', full: '10.6.0.0/32' })) {
@@ -492,7 +492,7 @@ test('a service or task that cannot join one network leaves the addresses of the
   assert.deepEqual([allocation.takeFreed(), allocation.takeFreed()], [['one'], []])
 })
 
-test('after a restart, only tasks between new and ended hold addresses', () => {
+test('after a restart, tasks that are NEW or have ended hold no addresses', () => {
   const tables = emptyTables()
   const allocation = new Allocation()
   const network = aNetwork({ id: 'net', spec: { IPAM: { Config: [{ Subnet: '10.5.0.0/29' }] } } })
@@ -514,7 +514,7 @@ test('after a restart, only tasks between new and ended hold addresses', () => {
   assert.deepEqual(allocation.takeFreed(), ['net', 'net'])
 })
 
-test('a service that wants any port says so when none is left', () => {
+test('a service that requests a dynamic port gets an error if none is free', () => {
   const allocation = new Allocation()
   const ports = Array.from({ length: 2768 }, (_, at) => ({ TargetPort: 80, PublishedPort: 30000 + at }))
   allocation.restoreService(aService({ id: 'all', endpoint: { spec: {}, ports, virtualIPs: [] } }))
@@ -538,16 +538,16 @@ test('an endpoint follows its spec, even if it keeps the same ports and addresse
   assert.deepEqual(allocation.allocateService(tables, changed), { ...endpoint, spec: EndpointSpec })
 })
 
-test('a new leader writes 200 objects at a time, and a service with very many ports alone', async () => {
+test('a new leader writes 200 objects per transaction, and a service with very many ports in its own', async () => {
   const { store, log, restart, write } = cluster()
   const ports = (length: number) =>
     Array.from({ length }, (_, at) => ({ TargetPort: 80, PublishedPort: 10_000 + at, PublishMode: 'host' }))
   await write((tx) => createService(tx, 's', {}))
-  // Nobody allocates while the leader changes.
+  // The objects are created during the leader change, when no allocator runs.
   const entries = { before: 0 }
   await restart((tx) => {
     for (let at = 0; at < 401; at++) createTask(tx, `t${at}`, 's')
-    // Together they have as many ports as one transaction may write.
+    // Together, `a` and `b` have exactly as many ports as one transaction may write.
     createService(tx, 'a', { EndpointSpec: { Ports: ports(3999) } })
     createService(tx, 'b', { EndpointSpec: { Ports: ports(1) } })
     createService(tx, 'large', { EndpointSpec: { Ports: ports(4001) } })
@@ -558,7 +558,7 @@ test('a new leader writes 200 objects at a time, and a service with very many po
   assert.equal(store.view.services.get('large')?.endpoint?.ports.length, 4001)
 })
 
-test('of two services that the store gives one port, the second gets another', () => {
+test('if the store records one port for two services, the second gets another port', () => {
   const tables = emptyTables()
   const allocation = new Allocation()
   const ports = [{ TargetPort: 80, PublishedPort: 30000, Protocol: 'tcp', PublishMode: 'ingress' }]
@@ -572,7 +572,7 @@ test('of two services that the store gives one port, the second gets another', (
   assert.equal(allocation.allocateService(tables, second).ports[0]?.PublishedPort, 30001)
 })
 
-test('an object that had all from the entry that created it is no more work', async () => {
+test('an object that was allocated at creation leaves no work for the loop', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const loop = allocatorLoop(env, store, () => undefined)
@@ -592,7 +592,7 @@ test('an object that had all from the entry that created it is no more work', as
   assert.equal(loop.hasWork, true)
 })
 
-test('a node that finds no number gets that of the next node that is removed', async () => {
+test('a node without a free index gets the index of the next removed node', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const allocator = new Allocator(env, store)
@@ -663,7 +663,7 @@ test('a new service and its tasks get all they need in the entry that creates th
   assert.equal(store.view.tasks.get('t')?.status.message, 'pending task scheduling')
 })
 
-test('only scarcity lets a new object wait; other errors reach who creates it', async () => {
+test('only a lack of resources makes a new object wait; other errors reach the caller', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const allocator = new Allocator(env, store)
@@ -701,7 +701,7 @@ test('a failed transaction frees what its new objects got', async () => {
   assert.deepEqual(without, [], 'a /24 has an address for each, if none is lost')
 })
 
-test('a task gets nothing before a change of its service that is still in flight', async () => {
+test('a task gets nothing while a change of its service is uncommitted', async () => {
   const { store, log, run, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'a')
@@ -760,7 +760,7 @@ test('after a refused write, nothing is allocated before everything is read agai
   })
   await store.update((tx) => tx.update('services', 's', { spec: { Name: 's', TaskTemplate: {} } }))
   log.leads = false
-  // The service's address is free here, but not in the store.
+  // The write fails, so the service's address is free in the allocator's memory but not in the store.
   await env.advanceAsync(0)
   log.leads = true
   await store.update((tx) => createService(tx, 's2', joining('web')))
@@ -802,7 +802,7 @@ test('allocations of a write that the log refused are free again', async () => {
   assert.deepEqual(addresses(store, 't'), ['web 10.0.0.3/24'])
 })
 
-test('after a refused write, the address of a task in flight is not used again', async () => {
+test('after a refused write, the address of an uncommitted task is not reused', async () => {
   const { env, store, log, run, write } = cluster()
   await write((tx) => {
     createNetwork(tx, 'web')
@@ -812,7 +812,7 @@ test('after a refused write, the address of a task in flight is not used again',
   log.held = true
   const created = store.update((tx) => createTask(tx, 't1', 's'))
   log.leads = false
-  // The node's number cannot be written, so all is read again, and must not miss the task in flight.
+  // Writing the node's index fails, so the allocator reloads the store. It must not miss the uncommitted task.
   await env.advanceAsync(0)
   log.leads = true
   await env.advanceAsync(1000)

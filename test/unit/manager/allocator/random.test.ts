@@ -13,7 +13,7 @@ import { seedCount } from '../../../sim/seeds.js'
 
 const created = { state: TaskState.New, timestampMs: 0, message: 'created' } as const
 
-/** Changes a small, crowded cluster at random: networks of a few addresses, few ports. */
+/** Makes random changes to a small cluster with tiny networks and few ports. */
 class Chaos {
   readonly #random: () => number
   #next = 0
@@ -83,7 +83,7 @@ class Chaos {
       )
   }
 
-  /** Only what nobody uses, as control does. */
+  /** Removes only an unused network, as `Control` does. */
   #removeNetwork(tx: Tx): void {
     const network = this.#pick(tx.networks.list())
     if (network === undefined || network.spec.Ingress === true) return
@@ -120,7 +120,7 @@ class Chaos {
   }
 }
 
-/** Every address and port in the store with its holder; fails where one is held twice or does not belong. */
+/** Fails if an address or port in the store has two holders, or is invalid for its holder. */
 function checkHoldings(view: View, context: string): void {
   const addresses = new Map<string, string>()
   const hold = (networkId: string, cidr: string, holder: string) => {
@@ -155,7 +155,9 @@ function checkHoldings(view: View, context: string): void {
   assert.ok(!indexes.has(undefined), `${context}: a node has no number`)
 }
 
-/** All that the allocator gave, without the reasons for what it did not give: of several, any is true. */
+/**
+ * Returns everything allocated. Omits error messages, because a waiting task may report any of several valid reasons.
+ */
 function handedOut(view: View): unknown {
   return {
     networks: view.networks.list(),
@@ -165,7 +167,7 @@ function handedOut(view: View): unknown {
   }
 }
 
-/** Nobody waits without a reason. */
+/** Checks that no task waits without a reason. */
 function checkProgress(view: View, context: string): void {
   for (const { id, serviceId, status } of view.tasks.list()) {
     const isWaiting = status.state === TaskState.New && view.services.get(serviceId ?? '') !== undefined
@@ -173,7 +175,7 @@ function checkProgress(view: View, context: string): void {
   }
 }
 
-/** The last three once found what the allocator missed. */
+/** Seeds 44, 65 and 107 are regression tests for bugs in the allocator. */
 const seeds = new Set([...Array.from({ length: seedCount(2) }, (_, at) => at + 1), 44, 65, 107])
 
 for (const seed of seeds) {
@@ -210,7 +212,7 @@ for (const seed of seeds) {
         }),
       )
       if (chaos.below(8) === 0) {
-        // Another leader, which has only some of what was in flight.
+        // Simulates a leader change that loses some of the uncommitted writes.
         log.held = true
         await env.advanceAsync(0)
         log.commit(chaos.below(6))
@@ -227,7 +229,7 @@ for (const seed of seeds) {
       checkHoldings(store.view, context)
       checkProgress(store.view, context)
       if (chaos.below(8) > 0) continue
-      // Whoever looks at everything afresh finds nothing that the allocator has missed.
+      // A restarted allocator reads everything again, and must find nothing left to allocate.
       const before = handedOut(store.view)
       await runner.stop()
       runner = new LoopRunner(env, store, [allocatorLoop])

@@ -16,7 +16,7 @@ const subnet = (text: string) => parseIpSubnet(text) ?? assert.fail(text)
 const address = (text: string) => parseIp(text) ?? assert.fail(text)
 const format = (one: IpAddress | undefined) => one && formatIp(one)
 
-test('10.5 addresses are used in order, freed ones last, the first and last of a subnet never', () => {
+test('10.5 addresses are allocated in order, freed ones last, and never the first or last of a subnet', () => {
   const pool = new AddressPool(subnet('10.0.0.0/29'))
   const taken = Array.from({ length: 4 }, () => pool.next())
   assert.deepEqual(taken.map(format), ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'])
@@ -30,7 +30,7 @@ test('10.5 addresses are used in order, freed ones last, the first and last of a
   assert.equal(pool.freeCount, 0)
 })
 
-test('numbers come serially, and after a restart they go on behind the highest', () => {
+test('numbers are allocated in order, and continue after the highest one after a restart', () => {
   const restored = (...numbers: readonly number[]) => {
     const space = new NumberSpace(1, 5)
     for (const number of numbers) space.restore(number)
@@ -49,7 +49,7 @@ test('numbers come serially, and after a restart they go on behind the highest',
   assert.equal(space.take(9), false)
 })
 
-test('10.5 after a restart, addresses continue behind the last one, within the range', () => {
+test('10.5 after a restart, addresses continue after the last one, within the range', () => {
   const pool = new AddressPool(subnet('10.0.0.0/24'), subnet('10.0.0.4/30'))
   for (const text of ['10.0.0.5', '10.0.0.7', '10.0.0.200', '10.1.0.6', 'fd00::1'])
     pool.restore(address(text))
@@ -63,7 +63,7 @@ test('10.5 after a restart, addresses continue behind the last one, within the r
   ])
 })
 
-test('when something is freed, the objects that wait for it can continue, the oldest first', () => {
+test('the waiting list returns the objects that wait for a freed resource, oldest first', () => {
   const list = new WaitingList()
   list.add('a', 'no address', ['net'])
   list.add('b', 'no address', ['net', 'other'])
@@ -78,14 +78,14 @@ test('when something is freed, the objects that wait for it can continue, the ol
   assert.equal(list.size, 0)
 })
 
-test('an address that was in use before a restart and is freed comes back late', () => {
+test('a restored address that is freed is reused late', () => {
   const pool = new AddressPool(subnet('10.0.0.0/29'))
   pool.restore(address('10.0.0.1'))
   pool.free(address('10.0.0.1'))
   assert.equal(format(pool.next()), '10.0.0.2')
 })
 
-test('a range of which no address can be handed out is empty', () => {
+test('a range without an allocatable address is empty', () => {
   for (const range of ['10.0.0.0/32', '10.0.0.255/32']) {
     const pool = new AddressPool(subnet('10.0.0.0/24'), subnet(range))
     assert.deepEqual([pool.size, pool.freeCount, pool.next()], [0, 0, undefined])
@@ -136,7 +136,7 @@ test('10.4 a new subnet fills the lowest gap between those in use, then the next
   assert.equal(next(), undefined, 'only a whole subnet that is in use can be freed')
 })
 
-test('a new subnet starts behind a larger one that is in the way', () => {
+test('a new subnet starts after a larger one that it would overlap', () => {
   const space = new SubnetSpace()
   assert.ok(space.take(subnet('10.0.0.0/23')))
   assert.ok(space.take(subnet('10.0.3.0/26')))
@@ -147,7 +147,7 @@ test('a new subnet starts behind a larger one that is in the way', () => {
   )
 })
 
-test('the first and the last address are handed out only where a subnet has no others', () => {
+test('the first and last addresses are allocated only if a subnet has no others', () => {
   const all = (text: string) => {
     const pool = new AddressPool(subnet(text))
     return Array.from({ length: pool.size + 1 }, () => format(pool.next()))
@@ -215,7 +215,7 @@ test('10.4 an overlapping network is refused and takes nothing; ranges of one su
   assert.throws(() => spaces.allocate(withIpam('d', { Subnet: '10.77.0.0/16' }), defaults), /overlaps/)
 })
 
-test('a network with IPv6 has a subnet of each family, and its members an address in each or in none', () => {
+test('a network with IPv6 has a subnet of each family, and allocates addresses in both or in neither', () => {
   const spaces = new NetworkSpaces()
   const chosen = spaces.allocate(aNetwork({ id: 'a', spec: { EnableIPv6: true } }), defaults)
   const subnets = chosen.ipam?.configs.map((config) => config.subnet) ?? []
@@ -255,7 +255,7 @@ test('the IPv6 subnets of two swarms differ', () => {
   assert.notDeepEqual(prefixes[0], prefixes[1])
 })
 
-test('a network says once that it runs out of addresses, until it has more again', () => {
+test('a network reports a shortage of addresses only once, until it recovers', () => {
   const spaces = new NetworkSpaces()
   spaces.allocate(withIpam('n', { Subnet: '10.0.1.0/28' }), defaults)
   const take = (count: number) => Array.from({ length: count }, () => spaces.nextAddresses('n')[0] ?? '')
@@ -291,7 +291,7 @@ test('a network runs low when less than a tenth of its addresses is free, in eit
   assert.deepEqual(spaces.counts('both'), { free: 5, size: 6 })
 })
 
-test('after a restart, a network has what it had, and nobody else gets it', () => {
+test('after a restart, a network keeps its allocation, and no other network gets it', () => {
   const AuxiliaryAddresses = { router: '10.9.0.130' }
   const config = {
     Subnet: '10.9.0.0/24',
@@ -312,7 +312,7 @@ test('after a restart, a network has what it had, and nobody else gets it', () =
   restored.allocate(withIpam('m', config), defaults)
 })
 
-test('a gateway must be free, and a network that cannot have its own takes no subnet', () => {
+test('a network whose gateway is unavailable is refused and reserves no subnet', () => {
   const spaces = new NetworkSpaces()
   const config = { Subnet: '10.9.0.0/24', Gateway: '10.9.0.1', AuxiliaryAddresses: { r: '10.9.0.1' } }
   assert.throws(
@@ -326,12 +326,12 @@ test('a gateway must be free, and a network that cannot have its own takes no su
   spaces.allocate(withIpam('m', { Subnet: '10.9.0.0/24' }), defaults)
 })
 
-test('a network without a subnet gives no addresses, and says which one it is', () => {
+test('an unallocated network has no addresses, and the error names it', () => {
   const spaces = new NetworkSpaces()
   assert.throws(() => spaces.nextAddresses('n'), { message: 'network n is not allocated yet', causeId: 'n' })
 })
 
-test('a VXLAN id belongs to one network, and a network gets all that it chose or none', () => {
+test('a VXLAN ID belongs to one network, and a network gets all its chosen IDs or none', () => {
   const spaces = new NetworkSpaces()
   const choosing = (id: string, ids: string) =>
     spaces.allocate(aNetwork({ id, spec: { Name: id, Options: { [vxlanIdsOption]: ids } } }), defaults)
@@ -379,7 +379,7 @@ const numbers = (outcome: PortsOutcome) =>
     ? outcome.ports.map(({ PublishedPort }) => PublishedPort)
     : outcome
 
-test('10.8 ports are chosen in order for each protocol, and stay while the number of ports does', () => {
+test('10.8 dynamic ports are allocated in order per protocol, and kept while the number of ports is unchanged', () => {
   const space = new PortSpace()
   const first = space.assign('s', [ingress(80), ingress(443), ingress(53, 0, 'udp')], [])
   assert.deepEqual(numbers(first), [30000, 30001, 30000])
@@ -403,7 +403,7 @@ test('10.8 a port is published once in the cluster, and can be published again w
   assert.deepEqual(numbers(space.assign('v', [ingress(80, 8080)], [])), [8080])
 })
 
-test('10.8 a chosen port skips those in use, and host-mode ports stay as they are', () => {
+test('10.8 dynamic ports skip those in use, and host-mode ports are unchanged', () => {
   const space = new PortSpace()
   space.restore('s', [ingress(80, 30000)])
   assert.deepEqual(numbers(space.assign('t', [ingress(80)], [])), [30001])
@@ -415,7 +415,7 @@ test('10.8 a chosen port skips those in use, and host-mode ports stay as they ar
   assert.deepEqual(numbers(space.assign('w', [ingress(80)], before)), [30003], 'from host to ingress mode')
 })
 
-test('of two ports with the same target, each keeps its number by its name', () => {
+test('two ports with the same target keep their numbers, matched by name', () => {
   const space = new PortSpace()
   const [a, b] = ['a', 'b'].map((Name) => ({ Name, TargetPort: 80 }))
   assert.ok(a !== undefined && b !== undefined)
@@ -446,7 +446,7 @@ test('only overlay networks that are not predefined get addresses from the swarm
   assert.equal(isLocal({ Labels }), true)
 })
 
-test('a container can have chosen addresses, one of each family, or gets none of them', () => {
+test('a container gets all its chosen addresses, one per family, or none of them', () => {
   const spaces = new NetworkSpaces()
   spaces.allocate(withIpam('n', { Subnet: '10.9.0.0/24' }, { Subnet: 'fd00::/64' }), defaults)
   assert.deepEqual(spaces.nextAddresses('n', ['fd00::9', '10.9.0.9']), ['10.9.0.9/24', 'fd00::9/64'])

@@ -39,7 +39,7 @@ async function cluster() {
   return { store, attachments, attach, run }
 }
 
-test('a container gets an address of the network, any or a chosen one, until it leaves', async () => {
+test('a container holds a dynamic or chosen address of the network until it detaches', async () => {
   const { store, attachments, attach, run } = await cluster()
   const first = await attach('web')
   assert.deepEqual(first.networks, [{ networkId: 'web', addresses: ['10.5.0.2/29'], aliases: ['old'] }])
@@ -68,7 +68,7 @@ test('a container gets an address of the network, any or a chosen one, until it 
   assert.deepEqual((await attach('web', '10.5.0.5')).networks[0]?.addresses, ['10.5.0.5/29'])
 })
 
-test('containers cannot join closed, unknown and full networks', async () => {
+test('containers cannot join non-attachable, unknown or full networks', async () => {
   const { store, attach } = await cluster()
   await assertRpcFails(attach('closed'), 'PermissionDenied', 'network closed not manually attachable')
   await assertFails(attach('nosuch'), 'NotFound', 'network nosuch not found')
@@ -81,7 +81,7 @@ test('containers cannot join closed, unknown and full networks', async () => {
   assert.equal(store.view.tasks.size, 5)
 })
 
-test('names are printable, and those of one node take limited room', async () => {
+test('unprintable names are dropped, and the names of one node have a size limit', async () => {
   const { store, attachments, attach, run } = await cluster()
   const { id } = await attach('web')
   await run(attachments.rename('n1', id, 'c1', ['db', '', 'a b', '\u001b[2J', 'a\0']))

@@ -8,7 +8,7 @@ import { defaultSwarmSpec } from '../../../../src/model/cluster-defaults.js'
 import { Store, type Tx } from '../../../../src/store/store.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-/** A store whose log takes every entry at once, and the control API on it. */
+/** A store that commits every write immediately, with a `Control` on top. */
 export class Fixture {
   readonly env = new SimulatedEnv(7)
   readonly store: Store
@@ -71,7 +71,7 @@ export class Fixture {
     return this.get('clusters', 'clusterid')
   }
 
-  /** Makes a service and returns it as stored. */
+  /** Creates a service and returns it as stored. */
   async addService(spec: ServiceSpec, registryAuth?: string): Promise<Service> {
     const { id } = await this.control.createService({
       spec,
@@ -93,7 +93,7 @@ export class Fixture {
     return object as NonNullable<ReturnType<Store['view'][K]['get']>>
   }
 
-  /** Update of a service by a new spec, at its present version unless said otherwise. */
+  /** Updates a service's spec. The version defaults to the current one. */
   update(
     service: Service,
     spec: ServiceSpec,
@@ -118,7 +118,7 @@ export function aSpec(more: ServiceSpec = {}, container: object = {}, task: obje
   }
 }
 
-/** The call must fail with this code and exactly this text. */
+/** Asserts that the call fails with this code and exactly this text. */
 export async function assertFails(call: Promise<unknown>, code: ErrorCode, message: string): Promise<void> {
   const error: unknown = await call.then(
     () => undefined,
@@ -129,7 +129,7 @@ export async function assertFails(call: Promise<unknown>, code: ErrorCode, messa
   assert.equal(error.code, code)
 }
 
-/** As `assertFails`, with gRPC's prefix before the text. */
+/** Like `assertFails`, but expects gRPC's prefix before the text. */
 export function assertRpcFails(call: Promise<unknown>, code: ErrorCode, description: string): Promise<void> {
   return assertFails(call, code, `rpc error: code = ${code} desc = ${description}`)
 }

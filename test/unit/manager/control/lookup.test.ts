@@ -15,7 +15,7 @@ const failure = (run: () => unknown): string => {
   return 'found'
 }
 
-test('13.1 a full ID wins over a full name, and that over a prefix of an ID', async () => {
+test('13.1 a full ID takes precedence over a name, and a name over an ID prefix', async () => {
   const f = new Fixture()
   for (const [id, Name] of [
     ['abc1', 'one'],

@@ -85,7 +85,7 @@ for (const { spec, code = 'InvalidArgument', text, rpc = true } of refused) {
   })
 }
 
-// Texts: recorded from dockerd 28.5.
+// The error texts were recorded from dockerd 28.5.
 const subnet = 'parent subnet 10.60.0.0/24'
 for (const [config, fault] of [
   [{}, 'subnet : invalid CIDR block notation'],
@@ -110,7 +110,7 @@ for (const [config, fault] of [
   })
 }
 
-test('network create names every fault of its subnets', async () => {
+test('network create reports every problem in its subnets', async () => {
   const f = new Fixture()
   const Config = [{ Subnet: 'zz' }, { Subnet: '10.60.0.0/24', Gateway: '10.61.0.1' }]
   const text =
@@ -123,7 +123,7 @@ test('network create names every fault of its subnets', async () => {
   )
 })
 
-test('the limits of options are allowed, and a subnet of any address', async () => {
+test('options accept their limit values, and a subnet may leave its address open', async () => {
   const f = new Fixture()
   for (const [at, Options] of [
     { [vxlanIdsOption]: '1,16777199', 'com.docker.network.driver.mtu': '68' },
@@ -154,7 +154,7 @@ test('a network is stored with the defaults of Docker', async () => {
     Scope: 'swarm',
     Attachable: true,
     EnableIPv4: true,
-    // By its subnet.
+    // The IPv6 subnet enables this.
     EnableIPv6: true,
     IPAM: { Config: [{ Subnet: 'fd00::/64', Gateway: 'fd00::1' }] },
   })
@@ -180,13 +180,13 @@ test('13.6 a network in use cannot be removed', async () => {
     tx.update('services', service.id, { spec: aSpec() })
   })
   await assertRpcFails(remove(), 'FailedPrecondition', `network ${id} is in use by task task1`)
-  // Its tasks are about to stop.
+  // The tasks of a removed service are about to stop, so they do not block the removal.
   await f.write((tx) => tx.remove('services', service.id))
   await remove()
   await assertFails(remove(), 'NotFound', 'network back not found')
 })
 
-test('13.6 ingress can be removed only if no service needs it, the predefined networks never', async () => {
+test('13.6 ingress can be removed only if no service needs it, and predefined networks cannot be removed', async () => {
   const f = new Fixture()
   await f.addIngress()
   const service = await f.addService(aSpec({ EndpointSpec: { Ports: [{ TargetPort: 80 }] } }))

@@ -35,7 +35,7 @@ test('an update replaces the spec; role and availability ignore case', async () 
   assert.deepEqual(f.get('nodes', 'n1').spec, { Labels: {}, Role: 'worker', Availability: 'drain' })
 })
 
-test('1.3 writes of the managers do not make an update of a user stale', async () => {
+test("1.3 status writes by the managers do not make a user's update stale", async () => {
   const f = new Fixture()
   const read = await f.addNode('n1')
   const managersWrite = (state: 'ready' | 'down') =>
@@ -51,17 +51,17 @@ test('1.3 writes of the managers do not make an update of a user stale', async (
   const { version } = f.get('nodes', 'n1')
   assert.ok(version > read.version)
   await refused(version + 1)
-  // Another object was written then, never this one.
+  // This version belongs to a write of another object. The node never had it.
   await refused(read.version + 1)
   await update(read.version, 'drain')
   assert.equal(f.get('nodes', 'n1').spec.Availability, 'drain')
-  // Both were read before the spec changed.
+  // Both versions were read before the spec changed.
   await refused(read.version)
   await refused(version)
   await update(f.get('nodes', 'n1').version, 'pause')
 })
 
-test('13.4 a demotion is refused if raft cannot do without the member', async () => {
+test('13.4 a demotion is refused if Raft would lose its quorum', async () => {
   const members = new Set(['m1', 'm2'])
   let canRemove = false
   const f = new Fixture({
@@ -86,7 +86,7 @@ test('13.4 a demotion is refused if raft cannot do without the member', async ()
     'FailedPrecondition',
     "can't remove member from the raft: this would result in a loss of quorum",
   )
-  // It was promoted a moment ago, or never came up since.
+  // m3 is not a Raft member: it was just promoted, or has been down since its promotion.
   await demote('m3')
   assert.equal(f.get('nodes', 'm3').spec.Role, 'worker')
   canRemove = true
@@ -94,7 +94,7 @@ test('13.4 a demotion is refused if raft cannot do without the member', async ()
   assert.equal(f.get('nodes', 'm1').spec.Role, 'worker')
 })
 
-test('where raft is not asked, the nodes with the role of a manager are its members', async () => {
+test('without Raft, all nodes with the manager role count as members', async () => {
   const f = new Fixture()
   const members = membersInStore(f.store)
   await f.addNode('m1', manager)
@@ -129,7 +129,7 @@ test('a witness cannot be demoted and gets no tasks', async () => {
   }
   await update('w1', { Labels: { place: 'cellar' } })
   assert.deepEqual(f.get('nodes', 'w1').spec.Labels, { place: 'cellar' })
-  // It does not count where a manager with data is needed.
+  // The witness does not count as a remaining manager, because it has no data.
   await assertRpcFails(
     update('m1', { Role: 'worker' }),
     'FailedPrecondition',
@@ -137,7 +137,7 @@ test('a witness cannot be demoted and gets no tasks', async () => {
   )
 })
 
-test('a witness can be removed when it is down and raft can do without it', async () => {
+test('a witness can be removed when it is down and the quorum does not need it', async () => {
   let canRemove = false
   const f = new Fixture({ members: { has: () => true, canRemove: () => canRemove } })
   const down = { state: 'down', message: '', addr: '' } as const
@@ -175,7 +175,7 @@ test('13.5 a manager cannot be removed, nor a worker that is up without force', 
   await assertFails(f.control.removeNode({ id: 'w1', force: true }), 'NotFound', 'node w1 not found')
 })
 
-test('7.11 a removed node leaves orphaned tasks and a certificate that is refused', async () => {
+test('7.11 removing a node orphans its tasks and blacklists its certificate', async () => {
   const f = new Fixture()
   await f.addCluster({ blacklistedCertificates: { old: f.env.nowMs() - 1, kept: f.env.nowMs() + 1 } })
   await f.addNode('w1', { status: { state: 'down', message: '', addr: '' } })

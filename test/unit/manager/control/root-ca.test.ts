@@ -29,7 +29,7 @@ const first = createRootCa(env)
 const ours = newImportedRoot('ec')
 const rsa = newImportedRoot('rsa')
 
-/** A manager of a cluster with the root `root`. */
+/** Returns the control context of a cluster with the root CA `root`. */
 function contextOf(root: Root): ControlContext {
   const store = instantStore(env)
   const credentials = newNode(env, createSigner(root.certPem, root.keyPem))
@@ -72,7 +72,7 @@ function assertCrossSigned({ rotation }: RootCa): void {
   assert.deepEqual(crossSigned.publicKeyDer, parseCertificate(rotation.certPem).publicKeyDer)
 }
 
-test('an invalid root is refused in the words of Docker', async () => {
+test("an invalid root is refused with Docker's error text", async () => {
   const refused = (sent: CAConfig, text: string, rootCa = initial) =>
     assertRpcFails(next(rootCa, sent), 'InvalidArgument', text)
   const own = (root: Root) => ({ SigningCACert: root.certPem, SigningCAKey: root.keyPem })
@@ -110,7 +110,7 @@ test('an invalid root is refused in the words of Docker', async () => {
   )
 })
 
-test('a new swarm makes its own root, or takes one with its key', () => {
+test('a new swarm creates its own root, or accepts one with its key', () => {
   const made = firstRoot(env, {})
   assert.equal(parseCertificate(made.certPem).subjectDer.length > 0, true)
   assert.notEqual(firstRoot(env, { SigningCACert: '', SigningCAKey: '' }).certPem, made.certPem)
@@ -127,7 +127,7 @@ test('a new swarm makes its own root, or takes one with its key', () => {
   assert.throws(() => firstRoot(env, { ...given, SigningCAKey: rsa.keyPem }), /certificate key mismatch/)
 })
 
-test('a certificate that is no CA cannot be cross-signed', async () => {
+test('a certificate that is not a CA cannot be cross-signed', async () => {
   const leaf = newImportedRoot('ec', { isCa: false })
   await assertRpcFails(
     next(initial, { SigningCACert: leaf.certPem, SigningCAKey: leaf.keyPem }),
@@ -142,7 +142,7 @@ test('an update without a change keeps the root', async () => {
   assert.equal(await next(rotating, {}), rotating)
 })
 
-test('a forced rotation creates a new root, and the next one starts again', async () => {
+test('a forced rotation creates a new root, and forcing again restarts the rotation', async () => {
   const once = await next(initial, { ForceRotate: 5 })
   assert.equal(once.lastForcedRotation, 5)
   assert.equal(once.certPem, first.certPem)
@@ -150,11 +150,11 @@ test('a forced rotation creates a new root, and the next one starts again', asyn
   assert.equal(await next(once, { ForceRotate: 5 }), once)
   const twice = await next(once, { ForceRotate: 6 })
   assert.notEqual(twice.rotation?.certPem, once.rotation?.certPem)
-  // The target is signed by the root that all nodes trust, not by the target that is given up.
+  // The new target is signed by the root that all nodes trust, not by the abandoned target.
   assertCrossSigned(twice)
 })
 
-test('the certificate of a user is stored in normal form', async () => {
+test('a certificate that a user supplies is stored in normalised form', async () => {
   for (const root of [ours, rsa]) {
     const ugly = `\n\n junk ${root.certPem.replaceAll('\n', '\r\n')}\n`
     const rotating = await next(initial, { SigningCACert: ugly, SigningCAKey: root.keyPem, ForceRotate: 2 })
@@ -178,12 +178,12 @@ test('an intermediate CA becomes the root, unless a node is too old for it', asy
   )
 })
 
-test('a root that may not sign a CA refuses a rotation, which could never end', async () => {
+test('a rotation is refused if the current root may not sign a CA', async () => {
   const present: RootCa = { ...newImportedRoot('ec', { maxPathLength: 0 }), lastForcedRotation: 0 }
   await assert.rejects(next(present, { ForceRotate: 1 }), /the current CA certificate has the path length 0/)
 })
 
-test('the current root cancels a rotation, and the target of a rotation changes nothing', async () => {
+test('requesting the current root cancels a rotation, and requesting its target changes nothing', async () => {
   const rotating = rotationTo(ours)
   const back = { SigningCACert: first.certPem, SigningCAKey: first.keyPem, ForceRotate: 3 }
   assert.deepEqual(await next(rotating, back), { ...initial, lastForcedRotation: 3 })
@@ -205,7 +205,7 @@ test('two roots with the same key are refused, because their signatures look ali
   )
 })
 
-test('a new root needs another name than a current one without a key identifier', async () => {
+test('a new root needs a different subject if the current root has no key identifier', async () => {
   const present: RootCa = { ...newImportedRoot('ec'), lastForcedRotation: 0 }
   const { certPem, keyPem } = newImportedRoot('ec')
   await assert.rejects(
@@ -221,7 +221,7 @@ test('a swarm can move to an external CA and back', async (t) => {
   assert.equal(rotating.rotation?.certPem, ours.certPem)
   assert.equal(rotating.rotation.keyPem, undefined)
   assertCrossSigned(rotating)
-  // While it rotates the CA must stay there.
+  // The external CA must stay configured during the rotation.
   assert.equal(await next(rotating, { ExternalCAs }), rotating)
   const arrived: RootCa = { certPem: ours.certPem, lastForcedRotation: 0 }
   assert.equal(await next(arrived, { ExternalCAs: [cfssl(server)] }, ours), arrived)
@@ -246,7 +246,7 @@ test('a swarm can move to an external CA and back', async (t) => {
   assert.deepEqual(await next(arrived, adopted, ours), { ...ours, lastForcedRotation: 0 })
 })
 
-test('an external CA must show a certificate of the root that it signs for', async (t) => {
+test('an external CA must present a certificate from the root that it signs for', async (t) => {
   const impostor = await externalCa(t, rsa)
   await assert.rejects(
     next(initial, { SigningCACert: ours.certPem, ExternalCAs: [cfssl(impostor, ours)] }),

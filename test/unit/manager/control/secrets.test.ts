@@ -6,7 +6,7 @@ const base64 = (size: number) => Buffer.alloc(size, 'a').toString('base64')
 const badName =
   'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]'
 
-/** Both kinds behave alike, but for their size. */
+/** Secrets and configs behave the same, except for their size limit. */
 const kinds = [
   {
     kind: 'secret',

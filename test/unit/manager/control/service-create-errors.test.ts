@@ -23,7 +23,7 @@ const config = (name: string, file?: string) => ({
 })
 const port = (more: object) => ({ TargetPort: 80, PublishedPort: 8080, ...more })
 
-/** What the engine refuses before its cluster sees it: no prefix. */
+/** Specs that dockerd refuses before it calls swarmkit. These errors have no `rpc error` prefix. */
 const engineCases: readonly Case[] = [
   { spec: {}, text: 'mismatched Runtime and *Spec fields' },
   { spec: { TaskTemplate: { Runtime: 'container' } }, text: 'mismatched Runtime and *Spec fields' },
@@ -109,7 +109,7 @@ const engineCases: readonly Case[] = [
   },
 ]
 
-/** What the cluster refuses. */
+/** Specs that swarmkit refuses. */
 const clusterCases: readonly Case[] = [
   { spec: aSpec({ Name: 'demo x' }), text: 'name must be valid as a DNS name component' },
   { spec: aSpec({ Name: 'demo.a_b' }), text: 'name must be valid as a DNS name component' },

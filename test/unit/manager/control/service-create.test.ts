@@ -19,7 +19,7 @@ test('12.1 a minimal service is stored as Docker shows it', async () => {
   assert.equal(service.createdAtMs, fixture.env.nowMs())
 })
 
-test('12.1 missing members get defaults, and empty ones stay', async () => {
+test('12.1 missing fields get defaults, and empty ones are kept', async () => {
   const fixture = new Fixture()
   await fixture.addIngress()
   const { spec } = await fixture.addService(
@@ -154,7 +154,7 @@ test('port 65535 can be published', async () => {
   assert.deepEqual(spec.EndpointSpec?.Ports, [port])
 })
 
-test('12.3 a spec may use the limits themselves', async () => {
+test('12.3 values exactly at the limits are accepted', async () => {
   const fixture = new Fixture()
   const ms = 1e6
   const amounts = { NanoCPUs: 1e6, MemoryBytes: 4 * 1024 * 1024 }
@@ -183,7 +183,7 @@ test('12.3 a spec may use the limits themselves', async () => {
   assert.deepEqual((await fixture.addService(aSpec({ Name: 'job', Mode: job }))).spec.Mode, job)
 })
 
-test('networks of this host are found among those that a spec names and the swarm does not have', async () => {
+test("a spec's networks that the swarm lacks are looked up on this host", async () => {
   const fixture = new Fixture()
   await fixture.control.createNetwork({ spec: { Name: 'shared' } })
   const context = {

@@ -20,7 +20,7 @@ const specWith = (allow?: string) => ({
 const refusal = (label: string, allowed: string) =>
   `label ${label} is not allowed in this swarm, only ${allowed}: leave it out, or change the swarm's label skep.allow ('skep label skep.allow=…')`
 
-test('services can use all options except privileges, unless the swarm allows others', async () => {
+test('by default, services can use all options except privileges; the swarm can change that', async () => {
   const usual = await inSwarm()
   await usual.addService(aSpec({ Labels: { ...devices, 'skep.privileged': 'false' } }))
   const allowed = 'devices, gpus, ipc, pid, security-opt, shm-size'
@@ -48,7 +48,7 @@ test('after a stricter setting of the swarm, services keep their options but can
     refusal('skep.pid=host', 'devices'),
   )
   await fixture.update(service, aSpec())
-  // What it has given up it does not get back.
+  // A rollback cannot restore a forbidden option that the service has dropped.
   await assertFails(
     fixture.update(service, aSpec(), { rollback: 'previous' }),
     'PermissionDenied',

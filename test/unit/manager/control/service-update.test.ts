@@ -90,7 +90,7 @@ test('13.8 a rollback to a spec whose secret is gone is refused', async () => {
   )
 })
 
-test('12.6 an update uses the credentials of the spec that the user names', async () => {
+test('12.6 an update keeps the credentials of the spec that registryAuthFrom selects', async () => {
   const fixture = new Fixture()
   const service = await fixture.addService(aSpec(), 'first')
   const auth = () => fixture.service(service.id).registryAuth
@@ -125,7 +125,7 @@ test('1.3 a stale version is reported after all other errors', async () => {
   assert.deepEqual(fixture.service(service.id), service)
 })
 
-test('12.4 checks come in Docker’s order: the form, existing objects, then the rules', async () => {
+test("12.4 checks run in Docker's order: format, existing objects, then rules", async () => {
   const fixture = new Fixture()
   const call = (spec: object) =>
     fixture.control.updateService({
@@ -139,7 +139,7 @@ test('12.4 checks come in Docker’s order: the form, existing objects, then the
   await assertFails(call(aSpec({ Name: 'a b' })), 'NotFound', 'service nosuch not found')
 })
 
-test('a service may keep its own ports, and not take another’s', async () => {
+test("a service can keep its own ports, but cannot take another service's", async () => {
   const fixture = new Fixture()
   await fixture.addIngress()
   const withPort = (Name: string, PublishedPort: number) =>
@@ -154,7 +154,7 @@ test('a service may keep its own ports, and not take another’s', async () => {
   )
 })
 
-test('13.2 networks at the old place in the spec change only together with those at the new one', async () => {
+test("13.2 the deprecated Networks field can change only together with the task template's networks", async () => {
   const fixture = new Fixture()
   const { id: a } = await fixture.control.createNetwork({ spec: { Name: 'a' } })
   await fixture.control.createNetwork({ spec: { Name: 'b' } })
@@ -195,7 +195,7 @@ test('13.3 a service is removed by name, prefix or ID', async () => {
   await assertFails(fixture.control.removeService({ id }), 'NotFound', `service ${id} not found`)
 })
 
-test('a rebalancing is noted for each service that is still there, however many they are', async () => {
+test('a rebalance request is recorded for each existing service, however many there are', async () => {
   const fixture = new Fixture()
   const { spec } = await fixture.addService(aSpec())
   const ids = Array.from({ length: 401 }, (_, at) => `s${at}`)

@@ -77,7 +77,7 @@ test('an error leaves nothing of a stack behind', async () => {
   assert.deepEqual(fixture.store.view.networks.list(), [])
 })
 
-test('a dry run says what would change, and changes nothing', async () => {
+test('a dry run returns the plan and changes nothing', async () => {
   const fixture = new StackFixture()
   const plan = await fixture.deploy(stack(), { dryRun: true })
   assert.deepEqual(actions(plan), ['create network shop_default', 'create service shop_web'])
@@ -125,7 +125,7 @@ test('a stack of docker stack deploy is taken over without a change', async () =
   await fixture.addService({
     ...spec,
     TaskTemplate: {
-      // As the CLI leaves it after `docker service update --force`, with the digest of the image.
+      // This is the spec after `docker service update --force`, including the image digest.
       ForceUpdate: 3,
       Networks: (Networks ?? []).map((attachment) => ({ ...attachment, Target: network?.id ?? '' })),
       ContainerSpec: {
@@ -159,7 +159,7 @@ test('a config is removed when no kept revision of a service uses it', async () 
   assert.deepEqual(new Set(names()), new Set(used))
 })
 
-test('another order of mounts changes nothing, another order of arguments does', async () => {
+test('reordering mounts is not a change, but reordering arguments is', async () => {
   const fixture = new StackFixture()
   const [a, b] = ['/a', '/b'].map((Target) => ({ Type: 'volume', Target }))
   await fixture.deploy(stack({ services: [service('web', { Mounts: [a, b], Args: ['a', 'b'] })] }))
@@ -234,7 +234,7 @@ function webOf(fixture: Fixture) {
   return web
 }
 
-test('with restart, a service gets new tasks when the one that it depends on does', async () => {
+test('with restart, a service gets new tasks when its dependency does', async () => {
   const fixture = new StackFixture()
   const deploy = (db: string) =>
     fixture.deploy(
@@ -273,7 +273,7 @@ test('dependencies that would keep a service waiting forever are refused', async
   )
 })
 
-test('a stack goes back to an earlier deployment with its services, networks and configs', async () => {
+test('a stack rolls back to an earlier deployment with its services, networks and configs', async () => {
   const fixture = new StackFixture()
   const networks = [...stack().networks, { Name: 'shop_back', Driver: 'overlay', Labels: ours }]
   const attached = service('old')
@@ -318,7 +318,7 @@ test('a stack goes back to an earlier deployment with its services, networks and
   assert.deepEqual(webOf(fixture).dependsOn, [{ ...waitsForDb, dependsOn: 'shop_old' }])
 })
 
-test('the history of a stack includes changes of others, and ends with its last service', async () => {
+test("a stack's history includes changes made outside deployments, and is deleted with its last service", async () => {
   const fixture = new StackFixture()
   const numbers = () => stackHistory(fixture.store.view, 'shop').map(({ number }) => number)
   await fixture.deploy(stack())
@@ -331,7 +331,7 @@ test('the history of a stack includes changes of others, and ends with its last 
   assert.deepEqual(numbers(), [])
 })
 
-test('each service gets the login for the registry of its image, and a new one without new tasks', async () => {
+test('each service gets the credentials for its registry, and new credentials replace no tasks', async () => {
   const fixture = new StackFixture()
   const services = [service('web', { Image: 'example.com/web' }), service('db')]
   const loginOf = (name: string) => fixture.store.view.services.by('name', name)[0]?.registryAuth
@@ -356,7 +356,7 @@ test('a deployment of the same spec clears the status of a failed update', async
 const withWeb = (container: object, more: object = {}) =>
   stack({ services: [service('web', container, more)] })
 
-test('the image of the file wins over that of docker service update', async () => {
+test('the image in the file overrides one set by docker service update', async () => {
   const fixture = new StackFixture()
   await fixture.deploy(stack())
   const { spec } = webOf(fixture)
@@ -372,7 +372,7 @@ function onPlatform(Image: string, Architecture?: string): StackSpec {
   return withWeb({}, { TaskTemplate: { ContainerSpec: { Image }, Placement } })
 }
 
-test('a platform goes when the file no longer has it', async () => {
+test('a platform is removed when the file no longer lists it', async () => {
   for (const image of ['busybox:latest', `busybox:latest@sha256:${'a'.repeat(64)}`]) {
     const fixture = new StackFixture()
     await fixture.deploy(onPlatform(image, 'arm64'))
@@ -381,7 +381,7 @@ test('a platform goes when the file no longer has it', async () => {
   }
 })
 
-test('new platforms replace the tasks only if they exclude the node of one', async () => {
+test('new platforms replace the tasks only if they exclude a node that runs one', async () => {
   const fixture = new StackFixture()
   const {
     networks,
@@ -421,7 +421,7 @@ test('a network gets new labels, and any other change is refused', async () => {
   assert.equal(fixture.store.view.networks.list()[0]?.spec.Labels?.['a'], 'b')
 })
 
-test('a volume cannot get other options', async () => {
+test('the options of a volume cannot change', async () => {
   const fixture = new StackFixture()
   const withVolume = (Source: string, o: string) => {
     const VolumeOptions = { Labels: ours, DriverConfig: { Options: { o } } }
@@ -464,7 +464,7 @@ test('ports are checked in the final state of the stack', async () => {
   await assert.rejects(fixture.deploy(publishing({ web: 81, api: 81 })), { code: 'InvalidArgument' })
 })
 
-test('a stack does not take the objects of another stack, or of none', async () => {
+test('a stack does not take over objects of another stack, or objects outside any stack', async () => {
   const fixture = new StackFixture()
   const objects = (owner: string) => {
     const Labels = { 'com.docker.stack.namespace': owner }

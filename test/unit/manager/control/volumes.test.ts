@@ -36,7 +36,7 @@ test('13.10 an invalid volume is refused', async () => {
   )
 })
 
-test('13.10 missing members get defaults', async () => {
+test('13.10 missing fields get defaults', async () => {
   const f = new Fixture()
   const { id } = await f.control.createVolume({
     options: {

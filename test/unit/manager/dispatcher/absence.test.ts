@@ -33,7 +33,7 @@ async function start(t: TestContext, isUp: boolean) {
 for (const isUp of [true, false]) {
   const host = isUp ? 'its host responds' : 'a firewall blocks probes'
 
-  test(`a daemon that stops in order has two minutes if ${host}`, async (t) => {
+  test(`a daemon that stops gracefully has two minutes if ${host}`, async (t) => {
     const { state, stop, isDownAfter } = await start(t, isUp)
     await stop('daemon')
     assert.equal(state(), 'disconnected')
@@ -58,7 +58,7 @@ test('after a long time without a leader, a stopped daemon has time to find the 
   await isDownAfter(20_000)
 })
 
-test('an older daemon stops in order by closing its session', async (t) => {
+test('an older daemon announces a graceful stop by closing its session', async (t) => {
   const { agent, isDownAfter } = await start(t, false)
   agent.near.close(CloseCode.GoingAway, 'the agent stops')
   await isDownAfter(120_000)
@@ -87,7 +87,7 @@ test('a host that loses power is DOWN after three heartbeats and two probes', as
 })
 
 for (const hasNewLeader of [false, true])
-  test(`a host that dies after an orderly stop is DOWN early${hasNewLeader ? ', also for a new leader' : ''}`, async (t) => {
+  test(`a host that dies after a graceful stop is DOWN early${hasNewLeader ? ', also for a new leader' : ''}`, async (t) => {
     const { cluster, host, stop, isDownAfter } = await start(t, true)
     await stop('daemon')
     await cluster.run(30_000)

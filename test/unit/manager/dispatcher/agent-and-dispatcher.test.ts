@@ -11,7 +11,7 @@ import { MemoryTaskStorage } from '../../../lib/memory-task-storage.js'
 import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-test('a task runs, is stopped, and its container goes with its object', async () => {
+test('a task runs and stops, and its container is removed when the task is deleted', async () => {
   const env = new SimulatedEnv(1)
   const store = instantStore(env)
   const dispatcher = new Dispatcher(env, store, { managerId: 'm1' })

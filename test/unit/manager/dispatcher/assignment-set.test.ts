@@ -43,7 +43,7 @@ function using(id: string, secretIds: readonly string[], fields: Partial<Task> =
   return aTask({ id, nodeId: 'n1', status: assigned, spec, ...fields })
 }
 
-test('a node gets its tasks from ASSIGNED on, dead ones too until they are deleted', async () => {
+test('a node gets its tasks from ASSIGNED until they are deleted, including ended ones', async () => {
   const { store, set, take } = await setup()
   await store.update((tx) => {
     tx.create('tasks', newObject(aTask({ id: 'a', nodeId: 'n1', status: assigned })))
@@ -62,7 +62,7 @@ test('a node gets its tasks from ASSIGNED on, dead ones too until they are delet
   assert.deepEqual(take(), ['- task b', '+ task c'])
 })
 
-test('a node is not told what it has reported itself, but everything else', async () => {
+test('a node gets all changes except its own status reports', async () => {
   const { store, set, take } = await setup()
   await store.update(
     (tx) => void tx.create('tasks', newObject(aTask({ id: 'a', nodeId: 'n1', status: assigned }))),
@@ -138,7 +138,7 @@ test('files carry name, data and templating; tasks carry their networks', async 
   assert.deepEqual(task.task.networks[0]?.addresses, ['10.0.0.3/24'])
 })
 
-test('a node hears of each part of its task that it needs, and of no other', async () => {
+test('a task is resent only when a field that the node needs changes', async () => {
   const { store, set, take } = await setup()
   await store.update((tx) => tx.create('tasks', newObject(using('a', ['s1']))))
   set.complete()
@@ -161,7 +161,7 @@ test('a node hears of each part of its task that it needs, and of no other', asy
   assert.equal(await isTold({ status: at(TaskState.Running) }), false)
 })
 
-test('a change concerns a node if a task comes or goes, or no longer needs its files', () => {
+test('a change affects a node if a task is added or removed, or no longer needs its files', () => {
   const pending = using('a', ['s1'], { status: at(TaskState.Pending) })
   const task = using('a', ['s1'])
   assert.equal(concernsNode(undefined, task), true)

@@ -31,7 +31,7 @@ async function nine(labels?: Readonly<Record<string, string>>) {
     ids,
     comeBack: async (id: string) => void agents.set(id, await cluster.open(id)),
     cut: (...some: readonly string[]) => some.forEach((id) => agents.get(id)?.link.cut()),
-    /** All but these go on. */
+    /** Sends heartbeats for `ms` from all nodes except the given ones. */
     beatFor: async (ms: number, ...except: readonly string[]) => {
       for (let leftMs = ms; leftMs > 0; leftMs -= 2000) {
         for (const id of ids) if (!except.includes(id)) agents.get(id)?.say({ type: 'heartbeat' })
@@ -67,7 +67,7 @@ test('if more than a third of the nodes vanish at once, their tasks stay for a m
     warning,
     /^WARNING: 4 of 9 nodes vanished at once\. Their tasks stay where they are until 2026-/,
   )
-  // One comes back; another one vanishes meanwhile.
+  // One node returns, and another vanishes while the brake is engaged.
   await nodes.comeBack('n1')
   nodes.cut('n5')
   const stillGone = ['n2', 'n3', 'n4', 'n5']

@@ -22,7 +22,7 @@ function closeCodes(agent: FakeAgent): readonly number[] {
   return codes
 }
 
-test('a leader moves its own sessions to other managers once there are some', async () => {
+test('a leader redirects its direct sessions once other managers exist', async () => {
   const relays = { isThere: false }
   const fixture = await start(relays)
   const codes = closeCodes(await fixture.open('n1'))
@@ -32,14 +32,14 @@ test('a leader moves its own sessions to other managers once there are some', as
   relays.isThere = true
   await fixture.run(1100)
   assert.deepEqual(codes, [CloseCode.Elsewhere])
-  // The node may come back by chance, and is the leader's concern all the time.
+  // A node that reconnects to the leader by chance stays READY, and is redirected again only later.
   const again = closeCodes(await fixture.open('n1'))
   await fixture.run(5000)
   assert.deepEqual(again, [])
   assert.equal(fixture.node('n1')?.status.state, 'ready')
   await fixture.run(7000)
   assert.deepEqual(again, [CloseCode.Elsewhere])
-  // Its own node has nowhere better to go; that one only missed its heartbeats.
+  // The leader's own node is never redirected. Its session ended only because it missed its heartbeats.
   assert.ok(!ownCodes.includes(CloseCode.Elsewhere))
   await fixture.dispatcher.stop()
   assert.equal(fixture.env.nextDueMs(), undefined)

@@ -61,7 +61,7 @@ export class Fixture {
     this.dispatcher = new Dispatcher(env, store, { managerId: 'm1', ...options })
   }
 
-  /** A leader with nodes `n1` and `n2` of which nobody has heard yet. */
+  /** Starts a leader with nodes `n1` and `n2`, which have not connected yet. */
   static async start(
     options: { store?: (env: SimulatedEnv) => Store; dispatcher?: Partial<DispatcherOptions> } = {},
   ): Promise<Fixture> {
@@ -87,7 +87,7 @@ export class Fixture {
     return agent
   }
 
-  /** A session that has been greeted and has its assignments. */
+  /** Opens a session, sends `hello`, and waits for the assignments. */
   async open(nodeId = 'n1', dataPath?: DataPathDescription): Promise<FakeAgent> {
     const agent = this.accept(nodeId)
     agent.say({ type: 'hello', protocol: 1, description, ...(dataPath !== undefined && { dataPath }) })
@@ -106,7 +106,7 @@ export class Fixture {
     )
   }
 
-  /** Nodes that are down, as far as anybody knows. */
+  /** Adds nodes in the state `down`. */
   async addNodes(count: number): Promise<void> {
     const status = { state: 'down' as const, message: '', addr: '' }
     for (let from = 0; from < count; from += 1000) {

@@ -14,7 +14,7 @@ function messages(taskId: string, ...seconds: readonly number[]): { messages: Ta
   }
 }
 
-test('a position is a time, at most seconds ago, and a number of messages since then', () => {
+test('a log position is a timestamp that lags by seconds at most, plus a message count', () => {
   const cursors = new LogCursors({ options, starts: new Map() }, () => true)
   cursors.took(messages('a', 5, 5, 5))
   assert.deepEqual(cursors.starts().get('a'), { sinceNs: 0n, skip: 3 })

@@ -6,7 +6,7 @@ import { MemoryLink } from '../../../lib/memory-connection.js'
 import { MemoryTaskStorage } from '../../../lib/memory-task-storage.js'
 import { Fixture } from './fixture.js'
 
-/** Two real agents, each with one task of the service `web` that has the given log. */
+/** Starts two real agents, each with one task of the service `web` that has the given log. */
 async function setup(logs: readonly NonNullable<Behaviour['log']>[]) {
   const cluster = await Fixture.start()
   for (const [index, log] of logs.entries()) {

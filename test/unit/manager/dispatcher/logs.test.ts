@@ -13,7 +13,7 @@ const once: LogOptions = { follow: false, stdout: true, stderr: true }
 const follow: LogOptions = { ...once, follow: true }
 const web: LogSelector = { serviceIds: ['web'], taskIds: [] }
 
-/** Reads in the background; what came, and how it ended. */
+/** Reads logs in the background, and records the messages and how the stream ended. */
 function read(cluster: Fixture, selector: LogSelector, options: LogOptions, starts: LogStarts = new Map()) {
   const abort = new AbortController()
   const request = { selector, options, starts }
@@ -71,7 +71,7 @@ async function twoNodes() {
   return { cluster, one, two }
 }
 
-test('logs of all nodes come in the order of time and end with the last node', async () => {
+test('logs of all nodes are ordered by time, and end when the last node is done', async () => {
   const { cluster, one, two } = await twoNodes()
   const reader = read(
     cluster,
@@ -159,7 +159,7 @@ test('a follower gets new lines, also of nodes that join, until it leaves', asyn
   await cluster.dispatcher.stop()
 })
 
-test('only followers ask nodes for later tasks, and only for those that they want', async () => {
+test('later tasks are requested only with follow, and only if they match the selector', async () => {
   const cluster = await Fixture.start()
   await cluster.open('n1')
   const two = await cluster.open('n2')
@@ -179,7 +179,7 @@ test('only followers ask nodes for later tasks, and only for those that they wan
   await cluster.dispatcher.stop()
 })
 
-test('a follower continues where it was when a node comes back', async () => {
+test('a follower resumes at its position when a node reconnects', async () => {
   const cluster = await Fixture.start()
   const first = await cluster.open('n1')
   await runningTask(cluster, 'a', 'n1')
@@ -253,7 +253,7 @@ test('the more nodes there are, the less each may send ahead of the reader', asy
   await cluster.dispatcher.stop()
 })
 
-test('a node cannot send logs for tasks of others', async () => {
+test("a node cannot send logs for another node's tasks", async () => {
   const { cluster, one, two } = await twoNodes()
   const reader = read(cluster, web, once)
   await cluster.run(10)
@@ -266,7 +266,7 @@ test('a node cannot send logs for tasks of others', async () => {
   await cluster.dispatcher.stop()
 })
 
-test('lines that nobody wants are as good as read, so that they hold up no others', async () => {
+test('discarded lines earn credit, so that they do not block other lines', async () => {
   const { cluster, one } = await twoNodes()
   const reader = read(cluster, web, once)
   await cluster.run(10)
@@ -278,7 +278,7 @@ test('lines that nobody wants are as good as read, so that they hold up no other
   await cluster.dispatcher.stop()
 })
 
-test('a follower is told of a node that stays away, and waits on', async () => {
+test('a follower is notified of an unavailable node, and keeps waiting', async () => {
   const { cluster, one } = await twoNodes()
   const reader = read(cluster, web, follow)
   await cluster.run(10)
@@ -296,7 +296,7 @@ test('a follower is told of a node that stays away, and waits on', async () => {
   await cluster.dispatcher.stop()
 })
 
-test('a node that sends far more than it was asked for is cut off', async () => {
+test('a node that far exceeds its window is unsubscribed', async () => {
   const sent: string[] = []
   const request = { selector: web, options: once, starts: new Map() }
   const host = {

@@ -111,7 +111,7 @@ test('2.10 a node that sends heartbeats stays READY, and heartbeats are not writ
   }
   assert.equal(cluster.node()?.status.state, 'ready')
   await cluster.run(1)
-  // The other node was given up meanwhile, which is the one thing that was written.
+  // The only write marked the other node as down.
   assert.equal(cluster.store.appliedIndex, appliedIndex + 1)
   assert.equal(cluster.node('n2')?.status.message, 'heartbeat failure for node in "unknown" state')
   await cluster.dispatcher.stop()

@@ -19,11 +19,11 @@ import { FakeAgent, description } from './fixture.js'
 class Managers {
   readonly env = new SimulatedEnv(1)
   readonly store: Store = instantStore(this.env)
-  /** Connections that relay, the newest last. */
+  /** The relay connections between managers, newest last. */
   readonly links: MemoryLink[] = []
   readonly all: readonly Dispatcher[]
   leader: Dispatcher | undefined
-  /** Managers that do not reach the leader. */
+  /** Managers that cannot reach the leader. */
   readonly cutOff = new Set<string>()
 
   private constructor() {
@@ -36,7 +36,7 @@ class Managers {
     )
   }
 
-  /** The first one leads. */
+  /** Starts the managers, with `m1` as the leader. */
   static async start(): Promise<Managers> {
     const managers = new Managers()
     await managers.store.update((tx) => {
@@ -58,7 +58,7 @@ class Managers {
     this.leader.start(formerLeaderId)
   }
 
-  /** The leader is gone, without a word. */
+  /** Kills the leader without notifying the other managers. */
   async die(): Promise<void> {
     const dead = this.leader
     this.leader = undefined
@@ -104,7 +104,7 @@ class Managers {
   }
 }
 
-test('a manager that does not lead relays the whole session', async () => {
+test('a follower relays the whole session', async () => {
   const managers = await Managers.start()
   const agent = await managers.open(1)
   await managers.open(1, 'n2')
@@ -139,7 +139,7 @@ test('a manager that does not lead relays the whole session', async () => {
   await managers.stop()
 })
 
-test('an agent gets the refusal of the leader', async () => {
+test("an agent receives the leader's refusal through the relay", async () => {
   const managers = await Managers.start()
   const stranger = await managers.open(1, 'nobody')
   assert.deepEqual(stranger.near.closed, { code: 4404, reason: 'node nobody not found' })
@@ -156,7 +156,7 @@ test('when the leader dies, sessions continue with the next one on the same conn
   const ids = agents.map((agent) => agent.last('session').sessionId)
   await managers.die()
   await managers.run(1500)
-  // Nobody hears a heartbeat meanwhile, and nobody is sent away.
+  // Heartbeats get no response while there is no leader, but no agent is disconnected.
   for (const agent of agents) assert.equal(agent.near.closed, undefined)
   managers.lead(2, 'm1')
   await managers.run(300)
@@ -198,7 +198,7 @@ test('a change of leader leaves the tasks of an agent as they are, and loses no 
   const before = managers.store.view.tasks.get('long')
   assert.equal(before?.status.state, TaskState.Running)
   await managers.die()
-  // The job ends while nobody leads.
+  // The job ends while there is no leader.
   await managers.run(3000)
   managers.lead(2)
   await managers.run(1000)
@@ -220,7 +220,7 @@ test('a manager that becomes the leader serves the sessions that it relayed', as
   await managers.run(300)
   assert.equal(agent.of('session').length, 2)
   assert.equal(managers.state(), 'ready')
-  // Who had not greeted yet does it now.
+  // The agent that has not sent its `hello` yet sends it now.
   waiting.say({ type: 'hello', protocol: 1, description })
   agent.say({ type: 'heartbeat' })
   await managers.run(300)
@@ -229,7 +229,7 @@ test('a manager that becomes the leader serves the sessions that it relayed', as
   await managers.stop()
 })
 
-test('a node whose connection broke shortly before the leader died is not waited for long', async () => {
+test('the new leader waits only briefly for a node whose connection broke just before the old one died', async () => {
   const managers = await Managers.start()
   const [lost] = [await managers.open(1), await managers.open(2, 'n2')]
   await managers.die()
@@ -285,7 +285,7 @@ test('a node that has connected to another manager does not count as lost', asyn
   await managers.stop()
 })
 
-test('agents are sent away if there is no leader for long', async () => {
+test('agents are disconnected after a long time without a leader', async () => {
   const managers = await Managers.start()
   const agent = await managers.open(1)
   const isWaiting = () => agent.near.closed === undefined
@@ -303,7 +303,7 @@ test('agents are sent away if there is no leader for long', async () => {
 test('a leader whose write fails closes one session, and the node reconnects', async () => {
   const managers = await Managers.start()
   const agent = await managers.open(1)
-  // The leader has lost its majority and says so, but the connection between the managers is there.
+  // The leader steps down and closes its sessions, but the managers can still reach each other.
   const dead = managers.leader
   managers.leader = undefined
   await dead?.stop()
@@ -326,7 +326,7 @@ test('the leader waits for a slow worker behind another manager', async () => {
     })
     await managers.run(20)
   }
-  // The first message tells that it is slow.
+  // Sending the first message makes the relay report that the worker is slow.
   await addTask('t1')
   const before = agent.of('assignments').length
   await addTask('t2')
@@ -352,7 +352,7 @@ test('a malformed frame closes the connection between managers, which is opened 
   await managers.stop()
 })
 
-test('a manager does not relay a malformed or too long first message', async () => {
+test('a manager does not relay a malformed or oversized first message', async () => {
   const managers = await Managers.start()
   const honest = await managers.open(1, 'n2')
   const Labels = { long: 'x'.repeat(300_000) }

@@ -31,7 +31,7 @@ test('nodes learn of all managers, and that the leader should get the fewest ses
   )
 })
 
-test('the more nodes, the longer the time over which they reconnect, up to a limit', () => {
+test('nodes spread their reconnects over a longer time in larger clusters, up to a limit', () => {
   const spreadMs = (nodes: number) => factsOf(nodes).facts.message('s', aNode({ id: 'n0' })).reconnectSpreadMs
   assert.equal(spreadMs(1000), 1000)
   assert.equal(spreadMs(2000), 1500)
@@ -42,7 +42,7 @@ test('with more than 2,000 nodes heartbeats are rarer', () => {
   assert.equal(factsOf(4000).facts.heartbeatPeriodMs, 10_000)
 })
 
-test('a node hears of its own spec, role and certificate, not of its status', () => {
+test('a node is sent changes to its spec, role and certificate, but not to its status', () => {
   const certificate = { role: 'worker', status: 'issued' } as const
   const node = { ...aNode({ id: 'n' }), certificate }
   assert.equal(concernsItsSession(undefined, node), true)

@@ -6,7 +6,7 @@ import { description, type FakeAgent, Fixture } from './fixture.js'
 
 const running = { state: TaskState.Running, timestampMs: 7, message: 'started' }
 
-test('a session begins with what the node must know, then everything that is assigned to it', async () => {
+test('a session starts with the session message, followed by all assignments', async () => {
   const cluster = await Fixture.start()
   await cluster.addTask('t1')
   await cluster.store.update((tx) => void tx.update('nodes', 'n2', { managerAddr: '10.0.0.2:2377' }))
@@ -20,7 +20,7 @@ test('a session begins with what the node must know, then everything that is ass
   await cluster.dispatcher.stop()
 })
 
-test('a node is told when it or the managers change, but not what it reported itself', async () => {
+test('a node is notified when it or the managers change, but not of its own reports', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   agent.say({ type: 'description', description: { Hostname: 'renamed' } })
@@ -37,7 +37,7 @@ test('a node is told when it or the managers change, but not what it reported it
   await cluster.dispatcher.stop()
 })
 
-test('changes of one turn are one message, each built on the one before', async () => {
+test('changes in one turn are sent as one message, which applies to the previous one', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   await Promise.all([cluster.addTask('t1'), cluster.addTask('t2'), cluster.addTask('other', 'n2')])
@@ -188,7 +188,7 @@ test('a status that is too large for the log is refused, so that the node does n
   await cluster.dispatcher.stop()
 })
 
-test('2.2 states never go back, equal ones are not written, unknown tasks are skipped', async () => {
+test('2.2 task states never regress, duplicates are not written, and unknown tasks are skipped', async () => {
   const cluster = await Fixture.start()
   await cluster.addTask('t')
   const agent = await cluster.open()
@@ -210,7 +210,7 @@ test('2.2 states never go back, equal ones are not written, unknown tasks are sk
   await cluster.dispatcher.stop()
 })
 
-test('the manager that takes the report measures how long a task took to start, once', async () => {
+test("the manager that accepts the report measures a task's start time, once", async () => {
   const cluster = await Fixture.start()
   const measuredMs: unknown[] = []
   cluster.env.measure = (...[name, ms]: readonly unknown[]) => {
@@ -232,7 +232,7 @@ test('the manager that takes the report measures how long a task took to start, 
   await cluster.dispatcher.stop()
 })
 
-test('2.3 a status of the task of another node is refused, and the rest of the report counts', async () => {
+test("2.3 a status for another node's task is refused, and the rest of the report is accepted", async () => {
   const cluster = await Fixture.start()
   await cluster.addTask('own')
   await cluster.addTask('foreign', 'n2')
@@ -293,7 +293,7 @@ test('a second session of a node replaces the first', async () => {
   await cluster.dispatcher.stop()
 })
 
-test('a node that registers again and again is slowed down', async () => {
+test('a node that registers repeatedly is rate-limited', async () => {
   const cluster = await Fixture.start()
   const codes: (number | undefined)[] = []
   for (let number = 0; number < 10; number++) {
@@ -376,7 +376,7 @@ test('a tunnel is requested on the session of its node, or the caller learns why
   assert.throws(() => cluster.dispatcher.openTunnel('n1', tunnel), /this manager does not lead the swarm/)
 })
 
-test('a flood of resyncs and descriptions costs one of each per second, and the last one counts', async () => {
+test('resyncs and descriptions are throttled to one per second each, and the last one wins', async () => {
   const cluster = await Fixture.start()
   const agent = await cluster.open()
   for (let turn = 0; turn < 100; turn++) {

@@ -26,7 +26,7 @@ test('writes of one turn share entries of the log, up to 200 objects each', asyn
   assert.equal(log.entries.length, 7, 'what is too large alone is written alone')
 })
 
-test('a write that fails does not take the others of its turn with it', async () => {
+test('a failed write does not fail the others in its batch', async () => {
   const { store, writer } = start()
   const fail = () => {
     throw new Error('bad write')

@@ -26,7 +26,7 @@ async function openDatabase(t: TestContext): Promise<DatabaseThread> {
   return db
 }
 
-/** A manager's process: reads what is there, applies the log's tail, goes on. */
+/** Starts a manager's store and event log from the database, and applies the tail of the Raft log. */
 async function openMember(db: DatabaseThread, sealer: Sealer, entries: MemoryLog['entries'] = []) {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)
@@ -56,7 +56,7 @@ test('a restart neither loses nor repeats an event, wherever the process ended',
   await create(first.store, 's3')
   const all = ['service create s1', 'service create s2', 'service remove s1', 'service create s3']
   assert.deepEqual(await first.told(), all)
-  // Killed: the last two are only in the log.
+  // After the crash, the last two changes exist only in the Raft log.
   const second = await openMember(db, sealer, first.log.entries)
   assert.deepEqual(await second.told(), all)
   await second.persistence.stop()
@@ -118,7 +118,7 @@ test('a range of time includes both of its ends', async (t) => {
   ])
 })
 
-test('nothing is readable on disk, and a new data key seals all of it', async (t) => {
+test('events are encrypted on disk, and a new data key re-encrypts all of them', async (t) => {
   const db = await openDatabase(t)
   const sealer = Sealer.of(new Uint8Array(32).fill(7))
   const { store, persistence, told } = await openMember(db, sealer)

@@ -2,7 +2,7 @@ import type { Node, Service, Task } from '../../../../src/model/objects.js'
 import type { ServiceSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 
-/** Sorts numbers, texts and lists of them as texts, for comparisons that ignore the order. */
+/** Compares values by their string form, to sort lists whose order does not matter. */
 export function inOrder(a: unknown, b: unknown): number {
   return String(a) < String(b) ? -1 : 1
 }
@@ -16,11 +16,11 @@ export function aService(spec: ServiceSpec = {}, more: Partial<Service> = {}): S
 
 interface TaskOptions extends Partial<Omit<Task, 'status'>> {
   readonly state?: TaskState
-  /** When the status was taken. */
+  /** The timestamp of the task's status. */
   readonly atMs?: number
 }
 
-/** A running task of `service` in slot 1 unless told otherwise. */
+/** Builds a task of `service`. By default, it runs in slot 1. */
 export function aTask(service: Service, { state, atMs, ...more }: TaskOptions = {}): Task {
   const id = `task${String(++ids).padStart(4, '0')}`
   const timestampMs = atMs ?? 0

@@ -5,7 +5,7 @@ import { Harness, ms, replicated, second, withImage } from '../../../sim/orchest
 
 const hourMs = 3_600_000
 
-/** What may happen to the managers' wall clocks while something waits. */
+/** Ways in which the managers' wall clocks can jump during a wait. */
 const steps: Readonly<Record<string, (h: Harness) => void | Promise<void>>> = {
   'nothing happens': () => undefined,
   'the clock is set back': (h) => h.stepClock(-hourMs),
@@ -34,7 +34,7 @@ for (const [what, step] of Object.entries(steps)) {
     assert.equal(h.running(id).length, 0)
     await h.run(1500)
     assert.equal(h.running(id).length, 1)
-    // What follows is not the former task again.
+    // The running task is a new one, not the old task restarted.
     assert.equal(h.tasks(id).length, 2)
     await h.stop()
   })

@@ -65,12 +65,12 @@ class Shop {
     return this.h.store.view.services.by('name', name)[0]?.id ?? ''
   }
 
-  /** Images of the containers that run. */
+  /** Returns the images of the service's running tasks. */
   running(name: string): readonly (string | undefined)[] {
     return this.h.running(this.id(name)).map(({ spec }) => spec.ContainerSpec?.Image)
   }
 
-  /** States of all its tasks, the oldest first. */
+  /** Returns the states of the service's tasks, oldest first. */
   states(name: string): readonly TaskState[] {
     const tasks = this.h.tasks(this.id(name)).toSorted((a, b) => a.createdAtMs - b.createdAtMs)
     return tasks.map(({ status }) => status.state)
@@ -80,7 +80,7 @@ class Shop {
     return serviceState(this.h.store.view, this.h.service(this.id(name)), this.h.store.clock.nowMs())
   }
 
-  /** The values that the stability of a service takes within a time, in their order. */
+  /** Returns the sequence of stability values that a service has during `forMs`. */
   async stabilities(name: string, forMs: number): Promise<readonly string[]> {
     const seen: string[] = []
     for (let passedMs = 0; passedMs < forMs; passedMs += 250) {
@@ -107,7 +107,7 @@ class Shop {
 
 const slow: Behaviour = { startMs: 10_000 }
 
-test('a new task gets no node before the service that it depends on is healthy, also under a new leader', async () => {
+test('a new task gets no node until its dependency is healthy, even under a new leader', async () => {
   const shop = await Shop.open({ 'db:1': slow })
   await shop.deploy('1', '1')
   await shop.h.run(3000)
@@ -129,7 +129,7 @@ test('a new task gets no node before the service that it depends on is healthy, 
   await shop.h.stop()
 })
 
-test('an update begins after that of the service that it depends on, and the old tasks run until then', async () => {
+test("an update starts after its dependency's update, and the old tasks run until then", async () => {
   const shop = await Shop.open({ 'db:2': slow })
   await shop.deploy('1', '1')
   await shop.until('web', 'web:1')
@@ -147,7 +147,7 @@ test('an update begins after that of the service that it depends on, and the old
   await shop.h.stop()
 })
 
-test('an update does not begin if the service that it depends on was rolled back', async () => {
+test('an update does not start if its dependency was rolled back', async () => {
   const shop = await Shop.open({ 'db:2': { endsAfterMs: 1000 } })
   const UpdateConfig = { FailureAction: 'rollback', Monitor: 5000 * ms }
   await shop.deploy('1', '1')
@@ -156,7 +156,7 @@ test('an update does not begin if the service that it depends on was rolled back
   await shop.h.until('the rollback', () => shop.state('db').state === 'rolled-back')
   await shop.h.run(60_000)
   assert.deepEqual(shop.running('web'), ['web:1'])
-  // That is the past for a deployment that leaves db alone.
+  // The earlier rollback does not block a deployment that leaves db unchanged.
   await shop.deploy('1', '3')
   await shop.until('web', 'web:3')
   await shop.h.stop()
@@ -202,7 +202,7 @@ test('a service can wait for another one to complete', async () => {
   await shop.h.stop()
 })
 
-test('no service waits for one without replicas, or for one that failed and is not required', async () => {
+test('a service does not wait for a dependency without replicas, or an optional one that failed', async () => {
   const stopped = await Shop.open({})
   await stopped.deploy('1', '1', { Mode: { Replicated: { Replicas: 0 } } })
   await stopped.until('web', 'web:1')
@@ -217,7 +217,7 @@ const succeeds: Behaviour = { endsAfterMs: 1000, endState: TaskState.Complete }
 const fails: Behaviour = { endsAfterMs: 1000, endState: TaskState.Failed }
 const once: ServiceSpec = { TaskTemplate: { RestartPolicy: { Condition: 'none' } } }
 
-test('the update of a migration that succeeds at once is a success, and others wait for it', async () => {
+test('updating a migration that exits with 0 immediately succeeds, and its dependents wait for it', async () => {
   const shop = await Shop.open({ 'db:1': succeeds, 'db:2': succeeds }, { condition: 'completed' })
   await shop.deploy('1', '1', once)
   await shop.until('web', 'web:1')
@@ -341,7 +341,7 @@ test('after a failure, a task is stable when it has outlasted its predecessor', 
   await shop.h.stop()
 })
 
-test('a failed task that is not restarted has given up, until a deployment replaces it', async () => {
+test('a service whose failed task is not restarted is given-up until a deployment replaces the task', async () => {
   const shop = await Shop.open({ 'db:1': fails, 'db:2': succeeds })
   await shop.deploy('1', '1', once)
   assert.equal((await shop.stabilities('db', 2000)).at(-1), 'given-up')

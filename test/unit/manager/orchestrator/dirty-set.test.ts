@@ -19,7 +19,7 @@ const agent = aService({ Name: 'agent', Mode: { Global: {} } }, { id: 'agent' })
 const first = aTask(web, { id: 'first', slot: 1 })
 const second = aTask(web, { id: 'second', slot: 2, state: Starting })
 
-/** Services and slots that the service loop must look at after the last of these changes. */
+/** Applies the changes, and returns the services and slots that the last one marks as dirty. */
 async function marksAfter(...changes: readonly ((tx: Tx) => void)[]): Promise<readonly string[]> {
   const { store } = memoryStore(new SimulatedEnv())
   const marks = new DirtySet(store.view, new Map())
@@ -42,7 +42,7 @@ async function marksAfter(...changes: readonly ((tx: Tx) => void)[]): Promise<re
   return [...marks.services, ...marks.slots.keys()].sort()
 }
 
-test('a service is looked at when its spec, update or dependencies say something new', async () => {
+test('a service is marked when its spec, update status or dependencies change', async () => {
   const change = (patch: Patch<Service>) => (tx: Tx) => void tx.update('services', 'web', patch)
   assert.deepEqual(await marksAfter(change({ spec: { ...web.spec } })), ['web'])
   assert.deepEqual(await marksAfter(change({ specVersion: 1 })), ['web'])
@@ -59,7 +59,7 @@ test('a service is looked at when its spec, update or dependencies say something
   assert.deepEqual(await marksAfter((tx) => tx.remove('services', 'web')), ['web'])
 })
 
-test('a slot is looked at when a task of it ends or must stop, not for every report', async () => {
+test('a slot is marked when one of its tasks ends or must stop, not for every report', async () => {
   const change = (patch: object) => (tx: Tx) => void tx.update('tasks', 'first', patch)
   assert.deepEqual(await marksAfter(change(status(Running, { message: 'healthy' }))), [])
   assert.deepEqual(await marksAfter(change(status(Failed))), ['web/slot/1'])
@@ -72,7 +72,7 @@ test('a slot is looked at when a task of it ends or must stop, not for every rep
   assert.deepEqual(await marksAfter((tx) => tx.create('tasks', newObject(older)), start), ['web/slot/2'])
 })
 
-test('a new task is looked at if it waits for its start, or has a node that it must leave', async () => {
+test('a new task marks its slot if it waits to start, or is on a node that it must leave', async () => {
   const create = (more: object) => (tx: Tx) => tx.create('tasks', newObject(aTask(web, { slot: 3, ...more })))
   assert.deepEqual(await marksAfter(create({})), [])
   assert.deepEqual(await marksAfter(create({ desiredState: Ready })), ['web/slot/3'])
@@ -81,7 +81,7 @@ test('a new task is looked at if it waits for its start, or has a node that it m
   assert.deepEqual(await marksAfter(place('drained')), ['web/slot/2'])
 })
 
-test('a task that was deleted is replaced if it should run; else its successor may start', async () => {
+test('a deleted task is replaced if it was meant to run; otherwise its successor may start', async () => {
   const remove = (tx: Tx) => tx.remove('tasks', 'first')
   const change = (patch: object) => (tx: Tx) => void tx.update('tasks', 'first', patch)
   assert.deepEqual(await marksAfter(remove), ['web'])
@@ -89,7 +89,7 @@ test('a task that was deleted is replaced if it should run; else its successor m
   assert.deepEqual(await marksAfter(change({ desiredState: Shutdown, ...status(Shutdown) }), remove), [])
 })
 
-test('a task that must move has its service looked at, and its slot when it may stay after all', async () => {
+test('a move marks the service, and a cancelled move marks the slot', async () => {
   const change = (patch: object) => (tx: Tx) => void tx.update('tasks', 'first', patch)
   const move = change({ moveTo: { nodeId: 'other', sinceMs: 0 } })
   assert.deepEqual(await marksAfter(move), ['web'])
@@ -97,7 +97,7 @@ test('a task that must move has its service looked at, and its slot when it may 
   assert.deepEqual(await marksAfter(change(status(Running, { isolated: true }))), ['web'])
 })
 
-test('a node that changes concerns its tasks, and the global services', async () => {
+test('a node change marks its tasks and the global services', async () => {
   const node = aNode('node1')
   const change = (patch: object) => (tx: Tx) => void tx.update('nodes', 'node1', patch)
   const availability = (Availability: string) => change({ spec: { Availability } })
@@ -123,14 +123,14 @@ test('a node that changes concerns its tasks, and the global services', async ()
   ])
 })
 
-test('services with containers without networks are looked at when their node can connect them', async () => {
+test('services with isolated tasks are marked when their node joins the data path', async () => {
   const isolate = (tx: Tx) => void tx.update('tasks', 'first', status(Running, { isolated: true }))
   const connect = (tx: Tx) => void tx.update('nodes', 'node1', { dataPath: { addr: '' } })
   assert.deepEqual(await marksAfter(connect), [])
   assert.deepEqual(await marksAfter(isolate, connect), ['web'])
 })
 
-test('a task that ends is known to have run from its first to its last report', async () => {
+test('the run time of an ended task is measured from its RUNNING report to its last report', async () => {
   const { store } = memoryStore(new SimulatedEnv())
   const marks = new DirtySet(store.view, new Map())
   const at = (state: TaskState, timestampMs: number, appliedAtMs: number) => ({

@@ -19,7 +19,7 @@ function isDirtyAfter(change: ServiceSpec, from: ServiceSpec = {}): boolean {
   return isTaskDirty(after, task, aNode())
 }
 
-test('6.1 a task with the spec version of its service is kept, whatever the specs say', () => {
+test("6.1 a task with its service's spec version is kept, even if the specs differ", () => {
   const service = aService({}, { specVersion: 3 })
   const task = aTask(service, { spec: { ContainerSpec: { Image: 'other' } } })
   assert.equal(isTaskDirty(service, task, aNode()), false)
@@ -85,7 +85,7 @@ test('6.3 changed labels replace a task only if they set options of its containe
   )
 })
 
-test('6.3 absent members, null and empty lists are equal', () => {
+test('6.3 missing fields, null and empty lists are equal', () => {
   const sent = JSON.parse('{"Image":"app:1","Env":["A=1"],"Args":[],"Mounts":null}') as object
   assert.equal(isDirtyAfter({ TaskTemplate: { ...template, ContainerSpec: sent } }), false)
 })
@@ -110,7 +110,7 @@ test('6.5 a change of ports or endpoint mode replaces a task', () => {
   assert.equal(isDirtyAfter({ EndpointSpec: ports(80) }), true)
   assert.equal(isDirtyAfter({ EndpointSpec: ports(80, 81) }, { EndpointSpec: ports(80) }), true)
   assert.equal(isDirtyAfter({ EndpointSpec: { Mode: 'dnsrr' } }), true)
-  // Defaults written out change nothing.
+  // Spelling out the defaults is not a change.
   const full: EndpointSpec = {
     Mode: 'vip',
     Ports: [{ TargetPort: 80, Protocol: 'tcp', PublishMode: 'ingress' }],

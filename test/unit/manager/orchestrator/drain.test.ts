@@ -20,7 +20,7 @@ async function drainable(replicas: number, UpdateConfig: UpdateConfig, more: Ser
   return { h, id, a, b, on }
 }
 
-test('3.8 a drain keeps to the parallelism of updates, stop-first', async () => {
+test('3.8 a stop-first drain respects the update parallelism', async () => {
   const { h, id, a, b, on } = await drainable(4, { Parallelism: 1 })
   await h.setAvailability(a, 'drain')
   await h.watch(
@@ -34,7 +34,7 @@ test('3.8 a drain keeps to the parallelism of updates, stop-first', async () => 
   await h.stop()
 })
 
-test('3.8 a drain starts first where updates do: no replica is missing at any time', async () => {
+test('3.8 a drain follows a start-first update order, so no replica is ever missing', async () => {
   const { h, id, a, b, on } = await drainable(4, { Parallelism: 2, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   let most = 0
@@ -60,7 +60,7 @@ test('3.8 with parallelism 0 all tasks leave at once, as in Docker', async () =>
   await h.stop()
 })
 
-test('3.8 a task that waits for its turn to move says so, until the drain is cancelled', async () => {
+test('3.8 a task that waits to be moved reports that until the drain is cancelled', async () => {
   const { h, id, a, on } = await drainable(3, { Parallelism: 1, Order: 'start-first' })
   await h.setAvailability(a, 'drain')
   await h.run(100)
@@ -174,7 +174,7 @@ test('3.8 a new leader continues a drain, with no more slots at once than before
       assert.ok(step < 500, h.describe())
       await h.run(50)
       assert.ok(h.running(id).length >= least, h.describe())
-      // A new leader begins starts anew in this simulation.
+      // Changes the leader at several points of the drain.
       if (step % 31 === 3) await h.changeLeader(step % 3)
     }
     assert.deepEqual(h.violations, [])
@@ -182,7 +182,7 @@ test('3.8 a new leader continues a drain, with no more slots at once than before
   }
 })
 
-test('3.8, 7.7 a moved task keeps its history, and is no failure of the update', async () => {
+test('3.8, 7.7 a moved task keeps its restart history, and does not count as an update failure', async () => {
   const RestartPolicy = { MaxAttempts: 2, Delay: 100 * ms }
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy }
   const { h, id, a, b, on } = await drainable(1, { Order: 'start-first' }, { TaskTemplate })

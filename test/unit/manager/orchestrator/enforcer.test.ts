@@ -99,7 +99,7 @@ test('8.8 assigned generic resources must still be there, and each belongs to on
   ])
 })
 
-test('8.9 a task that must go is stopped, and its slot filled when it has stopped', async () => {
+test('8.9 an evicted task is stopped, and its slot is filled once it has stopped', async () => {
   const h = new Harness()
   const [a = '', b = ''] = await h.addNodes(2, { Labels: { zone: 'a' } })
   const TaskTemplate = {

@@ -13,7 +13,7 @@ async function deployed(template: TaskSpec = {}, more: ServiceSpec = {}) {
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 100 * ms }, ...template }
   const id = await h.createService({ Name: 'agent', Mode: { Global: {} }, TaskTemplate, ...more })
   await h.run(1000)
-  /** Nodes with a running task. */
+  /** Returns the nodes with a running task. */
   const on = () =>
     h
       .running(id)
@@ -52,7 +52,7 @@ test('4.1 a disconnected node gets its task when it is back', async () => {
   await h.stop()
 })
 
-test('4.2 constraints choose the nodes, at any time', async () => {
+test('4.2 constraints select the nodes, also after nodes change', async () => {
   const { h, nodes, on } = await deployed({ Placement: { Constraints: ['node.labels.zone==a'] } })
   assert.deepEqual(on(), [])
   const label = (id: string, zone: string) =>
@@ -66,7 +66,7 @@ test('4.2 constraints choose the nodes, at any time', async () => {
   await h.stop()
 })
 
-test('4.2 new constraints take the tasks from nodes that fail them', async () => {
+test('4.2 new constraints remove the tasks from nodes that fail them', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.updateService(id, (spec) => ({
     ...spec,
@@ -78,7 +78,7 @@ test('4.2 new constraints take the tasks from nodes that fail them', async () =>
   await h.stop()
 })
 
-test('4.3 drain and down stop the task, without another in its place', async () => {
+test('4.3 a drained or down node loses its task, which is not replaced', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.setAvailability(nodes[0] ?? '', 'drain')
   h.silent.add(nodes[1] ?? '')
@@ -114,7 +114,7 @@ test('4.9 a node that is active again gets no task if its last one had completed
   await h.stop()
 })
 
-test('4.4 a paused node keeps its task as it is, and gets none', async () => {
+test('4.4 a paused node keeps its task unchanged, and gets no new one', async () => {
   const { h, id, nodes, on } = await deployed()
   await h.setAvailability(nodes[0] ?? '', 'pause')
   await h.updateService(id, withImage('app:2'))
@@ -126,7 +126,7 @@ test('4.4 a paused node keeps its task as it is, and gets none', async () => {
     [nodes[1], 'app:2'],
     [nodes[2], 'app:2'],
   ])
-  // Once it is active again, it is brought up to date.
+  // Once the node is active again, its task is updated.
   await h.setAvailability(nodes[0] ?? '', 'active')
   await h.run(5000)
   assert.ok(h.running(id).every((task) => task.spec.ContainerSpec?.Image === 'app:2'))

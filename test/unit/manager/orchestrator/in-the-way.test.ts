@@ -11,7 +11,7 @@ import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask } from './builders.js'
 
-/** One node, one replica, start-first, and the real allocator and scheduler. */
+/** Updates a start-first service with one replica on one node, using the real allocator and scheduler. */
 async function updated(template: TaskSpec, more: ServiceSpec = {}) {
   const loops = [...orchestratorLoops, allocatorLoop, schedulerLoop]
   const h = new Harness({ loops, placement: false })
@@ -39,7 +39,7 @@ function isInTheWayOn(old: Task, desired: Task, node: Node, tasks: readonly Task
 
 const fallback = 'update in progress: stop-first on slot 1, where the old task is in the way'
 
-test('6.13 a start-first update stops the old task first if that has the port', async () => {
+test('6.13 a start-first update stops the old task first if it holds the port', async () => {
   const port = { TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }
   assert.deepEqual(await updated({}, { EndpointSpec: { Ports: [port] } }), {
     images: ['app:2'],
@@ -54,7 +54,7 @@ test('6.13 a start-first update stops the old task first if the node may have on
   })
 })
 
-test('6.13 a start-first update stops the old task first if that has the memory', async () => {
+test('6.13 a start-first update stops the old task first if it holds the memory', async () => {
   assert.deepEqual(await updated({ Resources: { Reservations: { MemoryBytes: 60 } } }), {
     images: ['app:2'],
     message: fallback,

@@ -22,7 +22,7 @@ async function deployed(
     id,
     a,
     b,
-    /** A new skepd on the node finds containers without the networks between the nodes. */
+    /** Simulates a restarted skepd that gains a data path and reports its running containers as isolated. */
     connect: async (nodeId: string, problem?: string) => {
       await h.updateNode(nodeId, { dataPath: { addr: '', ...(problem !== undefined && { problem }) } })
       const reported = h.store.update((tx) => {
@@ -58,7 +58,7 @@ test('the tasks of a node that gains a data path are replaced once, one after th
   await h.stop()
 })
 
-test('half of the replicas of a service stay, even if its updates replace all at once', async () => {
+test("half of a service's replicas keep running, even if its update settings replace all at once", async () => {
   const { h, id, a, b, connect, old } = await deployed({ Parallelism: 0 })
   await Promise.all([connect(a), connect(b)])
   await h.watch(
@@ -69,7 +69,7 @@ test('half of the replicas of a service stay, even if its updates replace all at
   await h.stop()
 })
 
-test('start-first services and global ones never miss a replica', async () => {
+test('start-first and global services never lose a replica', async () => {
   for (const spec of [replicated('web', 4), { ...replicated('web', 4), Mode: { Global: {} } }]) {
     const { h, id, a, b, connect, old } = await deployed({ Parallelism: 1, Order: 'start-first' }, spec)
     const all = h.running(id).length
@@ -99,7 +99,7 @@ test('another leader continues with the slot that is being replaced', async () =
   await h.stop()
 })
 
-test('tasks stay as they are while their node could not run new ones with their networks', async () => {
+test('isolated tasks keep running while their node cannot run new ones with their networks', async () => {
   const { h, a, connect, old, made } = await deployed({ Parallelism: 1 })
   const there = old(a).length
   await h.setAvailability(a, 'pause')

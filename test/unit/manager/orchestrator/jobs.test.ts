@@ -30,7 +30,7 @@ async function started(Mode: ServiceMode, RestartPolicy: RestartPolicy = {}, end
   return { h, id, nodes, inState, active }
 }
 
-test('5.2 max concurrent tasks run at one time, until enough have completed', async () => {
+test('5.2 a job runs at most MaxConcurrent tasks at a time, until enough have completed', async () => {
   const mode = { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 7 } }
   const { h, id, inState, active } = await started(mode)
   assert.deepEqual(
@@ -61,7 +61,7 @@ test('5.2 max concurrent tasks run at one time, until enough have completed', as
   await h.stop()
 })
 
-test('5.3 a job without a number of tasks runs one, or as many as may run at once', async () => {
+test('5.3 a job without TotalCompletions runs MaxConcurrent tasks, or one', async () => {
   for (const [job, expected] of [
     [{}, 1],
     [{ MaxConcurrent: 3 }, 3],

@@ -34,7 +34,7 @@ const dependency = {
   restart: false,
 } as const
 
-/** A calm cluster: `web` with its one task, and `waiting`, which waits for `db`. */
+/** Creates an idle cluster: `web` with one task, and `waiting`, which waits for `db`. */
 function fill(tx: Tx): void {
   tx.create('nodes', newObject(aNode('node1')))
   tx.create('volumes', newObject(volume))
@@ -51,7 +51,7 @@ function fill(tx: Tx): void {
 
 interface Case {
   readonly change: (tx: Tx) => void
-  /** Whether the orchestrator has done what follows from the change. */
+  /** Whether the orchestrator has finished reacting to the change. */
   readonly isDone: (view: View) => boolean
 }
 
@@ -108,7 +108,7 @@ const cases: Readonly<Record<string, Case>> = {
 }
 
 for (const [what, { change, isDone }] of Object.entries(cases)) {
-  test(`a write that the log refuses is made again: ${what}`, async () => {
+  test(`a write that the log refuses is retried: ${what}`, async () => {
     const env = new SimulatedEnv()
     const { store, log } = memoryStore(env)
     const run = async () => {
@@ -134,7 +134,7 @@ for (const [what, { change, isDone }] of Object.entries(cases)) {
   })
 }
 
-test('a calm cluster is no work, whatever its nodes report', async () => {
+test('an idle cluster causes no work, whatever its nodes report', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   await store.update((tx) => {
@@ -162,7 +162,7 @@ test('a calm cluster is no work, whatever its nodes report', async () => {
   assert.equal(env.nextDueMs(), undefined, 'no timer is left')
 })
 
-test('nothing is written after the lead is lost, whatever there is to do', async () => {
+test('nothing is written after leadership is lost, even with pending work', async () => {
   for (const factory of orchestratorLoops) {
     const env = new SimulatedEnv()
     const { store } = memoryStore(env)

@@ -6,7 +6,7 @@ import { aNode } from './builders.js'
 
 const ready = aNode().status
 
-test('global services check a node again if a change may concern constraints', () => {
+test('global services check a node again if a change may affect constraints', () => {
   const node = aNode()
   const described = (description: Node['description']) => ({ ...node, ...(description && { description }) })
   const before = { Hostname: 'a', Platform: { OS: 'linux' }, Engine: { Labels: { disk: 'ssd' } } }

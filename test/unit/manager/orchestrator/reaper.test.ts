@@ -10,7 +10,7 @@ const { Failed, Running, Shutdown, Remove, Pending, Assigned, Orphaned, Complete
   TaskState
 
 const service = aService()
-/** A live task and `count` that ended before it, oldest first. */
+/** Builds a live task and `count` tasks that ended before it, oldest first. */
 function history(count: number, policy: RestartPolicy = {}) {
   const owner = aService({ TaskTemplate: { RestartPolicy: policy } })
   const old = Array.from({ length: count }, (_, n) =>
@@ -22,7 +22,7 @@ function history(count: number, policy: RestartPolicy = {}) {
 function removed(count: number, limit: number, policy: RestartPolicy = {}): number {
   const { owner, old, tasks } = history(count, policy)
   const { removeTaskIds } = planHistory(owner, tasks, limit)
-  // Always the oldest.
+  // The oldest tasks are always deleted first.
   assert.deepEqual(
     removeTaskIds,
     old.slice(0, removeTaskIds.length).map(({ id }) => id),
@@ -86,7 +86,7 @@ test('8.6 the last task of a slot is kept if it must not be restarted', () => {
   assert.deepEqual(planHistory(service, [first, last], 0).removeTaskIds, [first.id])
 })
 
-/** A cluster where one task crashes again and again. */
+/** Starts a cluster in which one task keeps crashing. */
 async function crashing(limit: number | undefined) {
   const h = new Harness()
   await h.cluster(limit)

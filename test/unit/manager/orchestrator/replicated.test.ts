@@ -12,7 +12,7 @@ import { aService, aTask, inOrder } from './builders.js'
 
 const { Running, Shutdown, Remove, Complete, Failed, Preparing } = TaskState
 
-/** Nodes of which nothing is known. */
+/** A view without any node information. */
 const anywhere = { nodeOf: () => undefined, strategy: undefined }
 
 function scaled(Replicas: number) {
@@ -47,7 +47,7 @@ test('1.4 more tasks than a transaction holds are created without a gap', async 
   const slots = new Set(h.tasks(id).map(({ slot }) => slot))
   assert.equal(slots.size, 1234)
   assert.equal(Math.max(...slots), 1234)
-  // The service, and 100 tasks in each of the others.
+  // One entry for the service, and 13 entries with up to 100 tasks each.
   assert.equal(h.entries, 14)
   await h.stop()
 })
@@ -196,7 +196,7 @@ test('2.13 tasks move from drained and lost nodes, but not from paused and unkno
   await h.addNodes(1)
   await h.setNodeState(d, 'down')
   await h.until('moved', () => h.running(id).length === 8 && on(d) === 0)
-  // The old tasks are not known to have stopped.
+  // No node has reported that the old tasks stopped.
   const old = h.tasks(id).filter(({ nodeId }) => nodeId === d)
   assert.deepEqual(
     old.map((task) => [task.status.state, task.desiredState]),
@@ -237,7 +237,7 @@ test('3.9 tasks whose service is gone are stopped before they are deleted', asyn
   await h.stop()
 })
 
-test('1.4 entries of the log stay small whatever the labels of the service', async () => {
+test('1.4 log entries stay small even if the service has large labels', async () => {
   const h = new Harness({ agents: false })
   const Labels = { big: 'x'.repeat(100_000) }
   const id = await h.createService(replicated('web', 40, { Labels, UpdateConfig: { Parallelism: 0 } }))

@@ -13,7 +13,7 @@ function withPolicy(policy: RestartPolicy) {
   return aService({ TaskTemplate: { RestartPolicy: policy } })
 }
 
-/** A cluster with one running task of a service with this policy. */
+/** Starts a cluster with a running service that has this restart policy. */
 async function running(RestartPolicy: RestartPolicy, replicas = 1) {
   const h = new Harness()
   const nodes = await h.addNodes(2)
@@ -23,7 +23,7 @@ async function running(RestartPolicy: RestartPolicy, replicas = 1) {
   return { h, id, nodes, fail: () => h.report(h.running(id)[0]?.id ?? '', Failed) }
 }
 
-test('7.1 the condition decides by how the task has ended', () => {
+test('7.1 the restart condition is checked against how the task ended', () => {
   const restarts = (Condition: string) =>
     [Complete, Failed, Rejected, Shutdown, Orphaned].filter((state) =>
       shouldRestart(aTask(withPolicy({ Condition }), { state })),
@@ -80,7 +80,7 @@ test('7.9 the delay doubles from the fourth quick failure in a row, up to a limi
     const { delayMs } = delay(quick, 100, state)
     assert.ok(delayMs <= mostMs && delayMs >= mostMs * 0.9, `${delayMs} after ${quick}`)
   }
-  // What ends well and is run again and again, such as a periodic job, keeps its rhythm.
+  // A task that completes and is restarted, such as a periodic job, gets no backoff.
   const done = aTask(service, { state: Complete, restart: { attempts: 9, quickFailures: 8 } })
   assert.equal(nextRestart(service, done, 100, 0, false).delayMs, 5000)
   const stable = delay(8, 61_000)
@@ -213,7 +213,7 @@ test('7.7 a lost or drained task is replaced whatever the policy, and does not c
   }
 })
 
-test('7.6 a replacement waits for one minute until the old task has stopped', async () => {
+test('7.6 a replacement waits up to one minute for the old task to stop', async () => {
   const { h, id } = await running({ Delay: 0 })
   h.behaviours.set('app:1', { stopMs: 500_000 })
   await h.setAvailability(h.running(id)[0]?.nodeId ?? '', 'drain')
@@ -270,7 +270,7 @@ test('7.6 a replacement does not wait for a node that is down or removed', async
   await h.stop()
 })
 
-test('7.10 an old task that ends while its successor starts gets no second one', () => {
+test('7.10 an old task that ends while its successor starts gets no second successor', () => {
   const service = aService({ TaskTemplate: { ContainerSpec: { Image: 'app:2' } } }, { specVersion: 2 })
   const old = aTask(service, { specVersion: 1, spec: { ContainerSpec: { Image: 'app:1' } }, state: Failed })
   const view = {
@@ -295,7 +295,7 @@ test('7.10 a rollback replaces a failed task in spite of the restart policy', as
   assert.equal(h.running(id).length, 1)
   await h.rollbackService(id)
   await h.until('running', () => h.running(id).length === 2)
-  // One that fails with the old spec is not tried again and again.
+  // A task that fails with the restored spec is not retried.
   await h.report(h.running(id)[0]?.id ?? '', Failed)
   await h.run(20_000)
   assert.equal(h.running(id).length, 1)

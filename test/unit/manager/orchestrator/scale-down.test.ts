@@ -13,7 +13,7 @@ interface Place {
   readonly more?: Partial<Node>
 }
 
-/** The slots that stay of one task on each of the places, in their order from slot 1. */
+/** Puts one task in each place, starting with slot 1, and returns the slots that remain after scaling down. */
 function kept(
   replicas: number,
   places: readonly Place[],
@@ -36,7 +36,7 @@ function kept(
 
 const on = (node: string, zone: string, rack = ''): Place => ({ node, labels: { zone, rack } })
 
-test('3.5 branches of a label to spread over lose tasks in turn, the fuller first', () => {
+test('3.5 spread branches lose tasks in turn, the fullest first', () => {
   const places = [on('a1', 'a'), on('a2', 'a'), on('a3', 'a'), on('a4', 'a'), on('b1', 'b'), on('b2', 'b')]
   assert.deepEqual(kept(4, places, ['zone']), [1, 2, 5, 6])
   assert.deepEqual(kept(3, places, ['zone']), [1, 2, 5])

@@ -8,7 +8,7 @@ import { emptyTables } from '../../../../src/store/schema.js'
 import { Harness, ms, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 import { aNode, aService, aTask } from './builders.js'
 
-/** A cluster of three nodes with one service, and what users hear of it. */
+/** Starts a cluster of three nodes with one service, and returns helpers that read its state. */
 async function withService(spec: ServiceSpec) {
   const h = new Harness()
   await h.addNodes(3)
@@ -39,7 +39,7 @@ test('a new service is pending until every replica runs', async () => {
   await h.stop()
 })
 
-test('a service that finds no node has the reason of the scheduler', async () => {
+test("a service that finds no node reports the scheduler's reason", async () => {
   const { h, id, now } = await withService(
     replicated('web', 1, { TaskTemplate: { Placement: { Constraints: ['node.id==x'] } } }),
   )
@@ -83,7 +83,7 @@ test('a service whose tasks end soon after their start is failing, also while on
   await h.stop()
 })
 
-test('a service that is not restarted is complete when its tasks ended well, else failing', async () => {
+test('a service that is not restarted is complete if its tasks succeeded, and otherwise failing', async () => {
   const RestartPolicy = { Condition: 'none' }
   const withTask = (Image: string) =>
     withService(replicated('once', 2, { TaskTemplate: { RestartPolicy, ContainerSpec: { Image } } }))
@@ -96,7 +96,7 @@ test('a service that is not restarted is complete when its tasks ended well, els
   await Promise.all([good.h.stop(), bad.h.stop()])
 })
 
-test('an update is under way from its first moment until all replicas have the new spec', async () => {
+test('a service is updating from the start of an update until all replicas have the new spec', async () => {
   const { h, id, now, becomes } = await withService(replicated('web', 3))
   await becomes('converged')
   await h.updateService(id, withImage('app:2'))
@@ -127,7 +127,7 @@ test('a failed update is paused, or rolled back until the next update', async ()
   const { reason, running } = await becomes('rolled-back')
   assert.match(reason, /^the update to revision \d failed and was rolled back$/)
   assert.equal(running, 2)
-  // A deployment of the same spec takes note of the failure.
+  // A deployment of the same spec clears the failed update's status.
   const noted = h.store.update((tx) => tx.update('services', id, { updateStatus: undefined }))
   await h.run(10)
   await noted
@@ -149,7 +149,7 @@ test('a rollback by a user ends as converged', async () => {
   await h.stop()
 })
 
-test('a service that wants no tasks is stopped', async () => {
+test('a service with zero replicas is stopped', async () => {
   const { h, id, now, becomes } = await withService(replicated('web', 2))
   await becomes('converged')
   await h.updateService(id, (spec) => ({ ...spec, Mode: { Replicated: { Replicas: 0 } } }))
@@ -157,7 +157,7 @@ test('a service that wants no tasks is stopped', async () => {
   await h.stop()
 })
 
-test('a global service wants a task on each node that takes tasks', async () => {
+test('a global service needs a task on each node that accepts tasks', async () => {
   const { h, now, becomes } = await withService({ ...replicated('agent', 0), Mode: { Global: {} } })
   assert.deepEqual((await becomes('converged')).desired, 3)
   const [node = ''] = await h.addNodes(1)
@@ -168,7 +168,7 @@ test('a global service wants a task on each node that takes tasks', async () => 
   await h.stop()
 })
 
-test('a job is under way until it has all its completions', async () => {
+test('a job is updating until it has all its completions', async () => {
   const Mode = { ReplicatedJob: { MaxConcurrent: 1, TotalCompletions: 3 } }
   const TaskTemplate = { ...restartsSoon, ContainerSpec: { Image: 'app:ends' } }
   const { h, id, now, becomes } = await withService({ Name: 'job', Mode, TaskTemplate })
@@ -181,7 +181,7 @@ test('a job is under way until it has all its completions', async () => {
   await h.stop()
 })
 
-test('a service says in one sentence what its tasks wait for, or why they failed', () => {
+test('the reason explains in one sentence what the tasks wait for, or why they failed', () => {
   const { Pending, Preparing, Ready, Failed, Shutdown } = TaskState
   const web = aService({}, { id: 'web' })
   const reason = (service: Service, ...tasks: readonly Task[]) => {

@@ -9,7 +9,7 @@ import { inOrder } from './builders.js'
 
 const { Failed, Running, Shutdown, Starting, Ready } = TaskState
 
-/** A cluster with a service of which all tasks run `app:1`. */
+/** Starts a cluster with a service whose tasks all run `app:1`. */
 async function deployed(config: UpdateConfig, replicas = 4, more: ServiceSpec = {}) {
   const h = new Harness()
   await h.addNodes(3)
@@ -29,7 +29,7 @@ async function deployed(config: UpdateConfig, replicas = 4, more: ServiceSpec = 
   }
 }
 
-test('6.6 an update replaces every task, and says when it began and ended', async () => {
+test('6.6 an update replaces every task, and records its start and end times', async () => {
   const { h, id, state, message, runs } = await deployed({})
   const beforeMs = h.env.nowMs()
   await h.updateService(id, withImage('app:2'))
@@ -95,7 +95,7 @@ test('6.8 the parallelism is 1 without any settings', async () => {
   await h.stop()
 })
 
-test('6.9 the delay passes between one slot that runs and the next', async () => {
+test('6.9 the update waits for the delay after each slot is running', async () => {
   const { h, id, runs } = await deployed({ Delay: 10 * second }, 3)
   await h.updateService(id, withImage('app:2'))
   await h.run(5000)
@@ -146,7 +146,7 @@ test('6.12 start-first: the old task stops when the new one runs', async () => {
   await h.stop()
 })
 
-test('an update counts on new tasks only once they take connections', async () => {
+test('an update counts a new task as ready only once it accepts connections', async () => {
   for (const Order of ['start-first', 'stop-first'] as const) {
     const { h, id, runs } = await deployed({ Order }, 2)
     h.behaviours.set('app:2', { listenMs: 3000 })
@@ -196,7 +196,7 @@ test('6.12 start-first: the old task stays if the new one fails, and there is ne
   await h.stop()
 })
 
-test('6.16 pause: a failure stops the update, which says why', async () => {
+test('6.16 pause: a failure pauses the update and reports the reason', async () => {
   const { h, id, state, message, runs, made } = await deployed({})
   h.behaviours.set('app:2', { refuses: 'failed' })
   await h.updateService(id, withImage('app:2'))
@@ -247,7 +247,7 @@ test('6.18 rollback: a failure restores the previous spec, which is then forgott
   assert.equal(service.spec.TaskTemplate?.ContainerSpec?.Image, 'app:1')
   assert.equal(service.previousSpec, undefined)
   assert.equal(service.previousSpecVersion, undefined)
-  // But the history still has what failed.
+  // The revision history still contains the failed spec.
   const kept = revisionsOf(h.store.view, id)
   assert.deepEqual(
     kept.map(({ spec, replacedBy }) => [spec.TaskTemplate?.ContainerSpec?.Image, replacedBy]),
@@ -259,7 +259,7 @@ test('6.18 rollback: a failure restores the previous spec, which is then forgott
   await h.stop()
 })
 
-test('a rollback repairs the service at once, without the restart delay of what failed', async () => {
+test("a rollback repairs the service immediately, without the failed task's restart delay", async () => {
   const TaskTemplate = { ContainerSpec: { Image: 'app:1' }, RestartPolicy: { Delay: 30 * second } }
   const { h, id, state, runs } = await deployed({ FailureAction: 'rollback' }, 1, { TaskTemplate })
   h.behaviours.set('app:2', { refuses: 'failed' })
@@ -327,7 +327,7 @@ test('6.15 the ratio of failed slots decides, and each slot counts once', async 
   h.behaviours.set('app:2', { endsAfterMs: 1000 })
   await h.updateService(id, withImage('app:2'))
   await h.until('a failure', () => h.service(id).updateStatus?.rollout?.failures === 1)
-  // One of four is taken, however often it fails.
+  // One failed slot of four is tolerated, however often it fails. The second one pauses the update.
   await h.until('paused', () => state() === 'paused')
   const { rollout } = h.service(id).updateStatus ?? {}
   assert.deepEqual(rollout, { slots: 4, failures: 2 })
@@ -475,7 +475,7 @@ test('6.24 a new leader updates no more slots at once than the settings allow', 
   await h.stop()
 })
 
-test('6.14 a task counts by the time that it ran, even if its end is not committed yet', async () => {
+test("6.14 a task's run time is known even if its end is not committed yet", async () => {
   const { h, id, state, runs } = await deployed({ Monitor: 2 * second, Delay: 60 * second }, 2)
   await h.updateService(id, withImage('app:2'))
   await h.until('first', () => runs('app:2') === 1)
@@ -483,7 +483,7 @@ test('6.14 a task counts by the time that it ran, even if its end is not committ
   const first = h.running(id).find((task) => task.spec.ContainerSpec?.Image === 'app:2')
   assert.ok(first?.nodeId !== undefined)
   const { id: taskId, nodeId, status } = first
-  // The slot is looked at for another reason while the report is in flight.
+  // A drain makes the loop plan the slot while the status report is still uncommitted.
   const drained = h.store.update((tx) => {
     tx.update('nodes', nodeId, { spec: { Availability: 'drain' } })
   })

@@ -44,7 +44,7 @@ test('8.10 tasks leave a volume that is being drained, unless they have ended', 
   assert.deepEqual(tasksToStop(drained, tasks), ['a'])
 })
 
-test('9.17 a volume leaves a node when no task uses it there', () => {
+test('9.17 a volume is unpublished from a node when no task uses it there', () => {
   const volume = aVolume({
     publishStatus: [status('n1', 'published'), status('n2', 'published'), status('n3', 'pending-publish')],
   })
@@ -57,7 +57,7 @@ test('9.17 a volume leaves a node when no task uses it there', () => {
   assert.equal(stillDesired(settled, tasks), undefined)
 })
 
-test('8.10, 9.17 the loop stops them, with a reason that stays, and frees the volume when they have stopped', async () => {
+test('8.10, 9.17 the loop stops the tasks with a lasting reason, and frees the volume once they have stopped', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const run = async () => {
@@ -91,7 +91,7 @@ test('8.10, 9.17 the loop stops them, with a reason that stays, and frees the vo
   await runner.stop()
 })
 
-test('changes that concern no volume are ignored', async () => {
+test('changes that affect no volume are ignored', async () => {
   const env = new SimulatedEnv()
   const { store } = memoryStore(env)
   const loop = volumeEnforcer(env, store, () => undefined)

@@ -7,7 +7,7 @@ import type { ServiceSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { schedulerLoop } from '../../../../src/manager/scheduler/index.js'
 import { Harness, replicated, withImage } from '../../../sim/orchestrator/harness.js'
 
-/** Replicas where there is room for some of them, with the real allocator and scheduler. */
+/** Starts a service with room for only some of its replicas, using the real allocator and scheduler. */
 async function crowded(nodes: number, template: TaskSpec, more: ServiceSpec = {}, replicas = 3, room = 2) {
   const h = new Harness({ loops: [...orchestratorLoops, allocatorLoop, schedulerLoop], placement: false })
   for (const id of await h.addNodes(nodes)) {

@@ -10,7 +10,7 @@ const service = (Name: string, Labels?: Readonly<Record<string, string>>) =>
 
 const awayFromDb = { 'skep.anti-affinity': 'db' }
 
-/** A cluster with these services, and a way to change them. */
+/** Creates a cluster with these services, and a function to change them. */
 function start(...services: readonly Service[]) {
   const tables = emptyTables()
   for (const one of services) tables.services.set(one.id, one)
@@ -23,7 +23,7 @@ function start(...services: readonly Service[]) {
   return { facts, note }
 }
 
-test('a service that comes or goes matters to tasks that want to be near it, or away from it', () => {
+test('adding or removing a service retries the tasks with an affinity or anti-affinity to it', () => {
   const { facts, note } = start()
   const db = facts.selected({ name: 'db' })
   assert.equal(note(undefined, service('web')), false)
@@ -33,7 +33,7 @@ test('a service that comes or goes matters to tasks that want to be near it, or 
   assert.deepEqual([...db], [])
 })
 
-test('only new labels of a service let waiting tasks retry', () => {
+test('a service update retries waiting tasks only if its labels change', () => {
   const web = service('web', awayFromDb)
   const { note } = start(web)
   const scaled = { ...web, spec: { ...web.spec, Mode: { Replicated: { Replicas: 9 } } } }

@@ -16,7 +16,7 @@ function explain(tables: ReturnType<typeof emptyTables>, task: Task) {
   return explainTask(env, tables, task, never)
 }
 
-test('14.4 every node says what it lacks, with numbers and names', async () => {
+test('14.4 the explanation lists what each node lacks, with numbers and names', async () => {
   const tables = emptyTables()
   const node = (id: string, fields: Partial<Parameters<typeof aNode>[0]> = {}) =>
     tables.nodes.set(id, aNode({ ...fields, id }))
@@ -83,7 +83,7 @@ test('14.4 every node says what it lacks, with numbers and names', async () => {
   assert.deepEqual(nodes[1]?.memoryBytes, { total: 8 * GiB, reserved: 6.8 * GiB, free: 8 * GiB - 6.8 * GiB })
 })
 
-test('a node says why it cannot use the networks of a task', async () => {
+test("the explanation says why a node cannot use a task's networks", async () => {
   const tables = emptyTables()
   const options = { encrypted: '' }
   tables.networks.set('vault', aNetwork({ id: 'vault', driverState: { name: 'overlay', options } }))
@@ -124,7 +124,7 @@ test('14.4 a task that has a node is not counted against itself', async () => {
   assert.deepEqual([nodes[0]?.fits, nodes[0]?.nanoCpus.free], [true, 4e9])
 })
 
-test('14.4 a task that may not start yet says when, and why', async () => {
+test('14.4 the explanation says when and why a delayed task starts', async () => {
   const tables = emptyTables()
   tables.nodes.set('n', aNode({ id: 'n' }))
   tables.services.set('s', aService({ id: 's' }))
@@ -200,7 +200,7 @@ test('14.4 the summary says where a task is, or what keeps it from running', asy
   assert.equal(await say(Running, {}, { specVersion: 1 }), 'runs on host')
 })
 
-test('14.4 a failed constraint shows the value of the node and the wanted one', async () => {
+test("14.4 a failed constraint shows the node's value and the required one", async () => {
   const tables = emptyTables()
   const description = { Hostname: 'h', Engine: { Labels: { disk: 'hdd' } } }
   tables.nodes.set('n', aNode({ id: 'n', description, spec: { Labels: { zone: 'eu' } } }))

@@ -20,13 +20,13 @@ async function fill(store: Store, { nodes, tasks, services = [] }: Objects): Pro
   })
 }
 
-/** A leader that has just started one control loop, in a cluster that has these objects already. */
+/** Starts one control loop on a leader whose store already has these objects. */
 export async function startLoop(loop: LoopFactory, objects: Objects) {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)
   await fill(store, objects)
   new LoopRunner(env, store, [loop]).start()
-  /** Lets time pass, until nothing is left to do. */
+  /** Advances the clock by `ms`, and runs the loop until it is idle. */
   const run = async (ms = 0) => {
     await env.advanceAsync(ms)
     for (let turn = 0; turn < 20; turn++) {
@@ -37,7 +37,7 @@ export async function startLoop(loop: LoopFactory, objects: Objects) {
   return { env, store, log, run }
 }
 
-/** A task that has been running on a node for long. */
+/** Builds a task that has been running on a node for a long time. */
 export function runningTask(id: string, nodeId: string, fields: Partial<Task> = {}): Task {
   const status = { state: TaskState.Running, timestampMs: 0, message: 'started' }
   return aTask({ id, nodeId, serviceId: 'web', status, ...fields })

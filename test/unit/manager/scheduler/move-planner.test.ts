@@ -23,7 +23,7 @@ function factsOf(web: Service): ClusterFacts {
   return new ClusterFacts(tables)
 }
 
-/** All moves of the service, one after the other, as `service task: from > to (reason)`. */
+/** Returns all moves of the service in order, as `service task: from > to (reason)`. */
 function movesOf(nodes: readonly Node[], tasks: readonly Task[], web = service(), settleMs = 0): string[] {
   const set = new NodeSet()
   for (const node of nodes) set.setNode(node)
@@ -69,7 +69,7 @@ test('the emptiest branch of a spread label comes first, whatever its nodes run'
   ])
 })
 
-test('of several moves, the one that evens out most comes first', () => {
+test('the move that improves the balance most comes first', () => {
   const nodes = [inZone('a1', 'a'), inZone('c1', 'c'), inZone('b1', 'b')]
   const tasks = [...on('a1', 6), ...on('b1', 3)]
   assert.equal(
@@ -83,7 +83,7 @@ test('of several moves, the one that evens out most comes first', () => {
   assert.equal(first, 'web web-a-5: a > c (a runs 6 tasks of the service, c runs 0)')
 })
 
-test('a single replica leaves a node only if that runs at least two tasks more', () => {
+test('a single replica moves only if its node runs at least two more tasks than the target', () => {
   const nodes = [aNode({ id: 'a' }), aNode({ id: 'b' })]
   const others = (count: number) => on('a', count, { serviceId: 'other' })
   assert.deepEqual(movesOf(nodes, [...on('a', 1), ...others(1)]), [
@@ -103,7 +103,7 @@ test('a single replica leaves a busy node only if the difference is a tenth of i
   assert.equal(movesOf(nodes, loads(37)).length, 0)
 })
 
-test('with the strategy spread, the reserved part of the nodes counts', () => {
+test('with the spread strategy, the reserved share of the nodes decides', () => {
   const nodes = [aNode({ id: 'a' }), aNode({ id: 'b' })]
   const spread = (NanoCPUs: number) =>
     service({
@@ -118,7 +118,7 @@ test('with the strategy spread, the reserved part of the nodes counts', () => {
   assert.deepEqual(movesOf(nodes, tasks, spread(0.05e9)), [], 'not worth it')
 })
 
-test('only nodes that are ready and have room get tasks, and only nodes that are ready give some away', () => {
+test('tasks move only from ready nodes, and only to ready nodes with room', () => {
   const down = { state: 'down' as const, message: '', addr: '' }
   const paused = aNode({ id: 'b', spec: { Availability: 'pause' } })
   assert.deepEqual(movesOf([aNode({ id: 'a' }), paused], on('a', 4)), [])
@@ -128,7 +128,7 @@ test('only nodes that are ready and have room get tasks, and only nodes that are
   assert.equal(movesOf([aNode({ id: 'a' }), small], on('a', 4), service(large)).length, 1)
 })
 
-test('tasks and nodes that have changed within the settling time take no part', () => {
+test('tasks and nodes that changed within the settling time are left out', () => {
   const since = (sinceMs: number) =>
     aNode({ id: 'b', status: { state: 'ready', message: '', addr: '', sinceMs } })
   const status = (appliedAtMs: number) => ({
@@ -142,7 +142,7 @@ test('tasks and nodes that have changed within the settling time take no part', 
   assert.equal(count(70_000, 70_001), 0)
 })
 
-test('a preview has one move of each service in turn, and says why others stay', async () => {
+test('a preview lists one move per service in turn, and why other services do not move', async () => {
   const tables = emptyTables()
   for (const id of ['a', 'b']) tables.nodes.set(id, aNode({ id }))
   const services = ['web', 'api', 'job'].map((id) =>

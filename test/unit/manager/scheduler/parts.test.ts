@@ -10,7 +10,7 @@ import { emptyTables } from '../../../../src/store/schema.js'
 import { seededRandom } from '../../../lib/simulated-env.js'
 import { runningTask } from './fixture.js'
 
-test('a heap gives the least element first, whatever was added between', () => {
+test('a heap pops the least element first, even between pushes', () => {
   const random = seededRandom(1)
   const numbers = Array.from({ length: 50 }, () => Math.floor(random() * 30))
   const heap = new Heap(numbers.slice(0, 20), (a, b) => a < b)
@@ -23,7 +23,7 @@ test('a heap gives the least element first, whatever was added between', () => {
   assert.equal(heap.pop(), undefined)
 })
 
-test('five failures within five minutes are many, for one node and spec version', () => {
+test('five failures within five minutes count as many, per node and spec version', () => {
   const failures = new Failures()
   for (const atMs of [0, 1000, 2000, 3000]) failures.record('web/1', 'n1', atMs)
   failures.record('web/1', 'n2', 3000)
@@ -40,7 +40,7 @@ test('five failures within five minutes are many, for one node and spec version'
   assert.deepEqual([...failures.of('web/1', 300_000)], [])
 })
 
-test('generic resources: names are claimed one by one, and come back when their task is gone', () => {
+test('named generic resources are claimed one by one, and freed when their task is gone', () => {
   const name = (Value: string) => ({ NamedResourceSpec: { Kind: 'gpu', Value } })
   const count = (Value: number) => ({ DiscreteResourceSpec: { Kind: 'ssd', Value } })
   const pool = poolOf([name('a'), count(2), name('b'), count(1)])
@@ -73,7 +73,7 @@ test('generic resources: names are claimed one by one, and come back when their 
   assert.equal(claimGenerics(left, new Map([['fpga', 1]])), undefined)
 })
 
-test('sizes are told in the unit in which people would', () => {
+test('sizes are formatted in human-readable units', () => {
   assert.deepEqual([1.5e9, 2e9, 1e6, 0].map(cpuText), ['1.5', '2', '0.001', '0'])
   const bytes = [0, 1023, 1024, 1.25 * 2 ** 30, -(2 ** 20), 2 ** 65]
   assert.deepEqual(bytes.map(byteText), ['0 B', '1023 B', '1 KiB', '1.3 GiB', '-1 MiB', '32768 PiB'])

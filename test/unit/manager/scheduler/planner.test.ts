@@ -130,7 +130,7 @@ test('9.1 reservations are held until a task has stopped, and then the waiting t
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00000: 1 })
 })
 
-test('9.3 as many tasks as fit are placed, and the others say why they are not', () => {
+test('9.3 as many tasks as fit are placed, and the others get a reason', () => {
   const decisions = decideAll(planner(manyNodes(2), manyTasks(7, { spec: reserving(2e9) })))
   assert.deepEqual(tasksPerNode(decisions), { n00000: 2, n00001: 2 })
   assert.deepEqual(reasons(decisions), ['no suitable node (insufficient resources on 2 nodes)'])
@@ -201,7 +201,7 @@ test('a task with shipped files gets no node that would mount their archive', ()
 
 const joining = (networkId: string) => ({ networks: [{ networkId, addresses: [], aliases: [] }] })
 
-test('overlay networks: only nodes that can carry them, as soon as there is one', () => {
+test('overlay tasks run only on nodes with a data path, once any node has one', () => {
   const nodes = [
     aNode({ id: 'old' }),
     aNode({ id: 'rootless', dataPath: { addr: '', problem: 'skepd does not run as root' } }),
@@ -317,7 +317,7 @@ test('9.13 branches that already have tasks get less, even if their nodes take n
   assert.deepEqual(tasksPerNode(decisions), { a1: 1, b1: 4 })
 })
 
-test('4.10 a task with a given node is confirmed there, or has only the reason of that node', () => {
+test("4.10 a preassigned task is confirmed on its node, or gets only that node's reason", () => {
   const tasks = [
     aTask({ id: 'ok', serviceId: 's', slot: 0, nodeId: 'n00000' }),
     aTask({ id: 'no', serviceId: 'u', slot: 0, nodeId: 'n00001', spec: reserving(1e12) }),
@@ -346,7 +346,7 @@ test('9.1 waiting tasks are placed when a new label makes a node fit', () => {
   assert.deepEqual(tasksPerNode(decideAll(made)), { n00001: 1 })
 })
 
-test('a reason that keeps changing is written only once in a while', () => {
+test('a reason that keeps changing is written at a limited rate', () => {
   const made = planner(
     manyNodes(1, () => ({ spec: { Availability: 'pause' } })),
     manyTasks(1),

@@ -19,7 +19,7 @@ tables.networks.set('web', aNetwork({ id: 'web', driverState: { name: 'overlay',
 const facts = new ClusterFacts(tables)
 const status = (state: TaskState) => ({ state, timestampMs: 0, message: '' })
 
-/** A cluster of plain maps, changed at random, of which the planner hears. */
+/** A cluster of plain maps that changes at random and reports each change to the planner. */
 class Cluster {
   readonly nodes = new Map<string, Node>()
   readonly tasks = new Map<string, Task>()
@@ -66,7 +66,7 @@ class Cluster {
     this.planner.setTask(task)
   }
 
-  /** What the loop does with decisions: most are written, some are lost while `isCalm` is false. */
+  /** Applies a decision as the loop does. Unless `isCalm`, some writes are lost. */
   write(decision: Decision, isCalm = false): void {
     const task = this.tasks.get(decision.taskId)
     if (task === undefined) return
@@ -160,7 +160,7 @@ class Cluster {
   }
 }
 
-/** Counted from scratch. */
+/** Builds a node set from scratch, to compare with the incremental one. */
 function recount({ nodes, tasks }: Cluster): NodeSet {
   const set = new NodeSet()
   for (const node of nodes.values()) set.setNode(node)
@@ -182,7 +182,7 @@ function summary(set: NodeSet, tasks: Iterable<Task>): unknown {
   return Array.from(set.nodes(), row).sort((a, b) => (a.id < b.id ? -1 : 1))
 }
 
-/** A reason counts every node once (except where it is about replicas, which it does not count). */
+/** Checks that a task's error counts each node once. The max-replicas error is exempt, because it has no count. */
 function checkReason({ id, status }: Task, nodeCount: number, context: string): void {
   const { err = '' } = status
   assert.match(err, /^no suitable node/, `${context}: ${id}`)
@@ -192,7 +192,7 @@ function checkReason({ id, status }: Task, nodeCount: number, context: string): 
   assert.ok(isWhole, `${context}: ${id} says "${err}" of ${nodeCount} nodes`)
 }
 
-/** Each waiting task fits nowhere, and says so; each placed one fitted when it was placed. */
+/** Checks that each waiting task fits on no node, and reports that in its error. */
 function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
   for (const task of cluster.tasks.values()) {
     const isWaiting = task.status.state === TaskState.Pending && task.desiredState <= TaskState.Complete
@@ -214,14 +214,14 @@ function checkWaiting(cluster: Cluster, set: NodeSet, context: string): void {
 const seeds = Array.from({ length: seedCount(4) }, (_, at) => at + 1)
 
 for (const seed of seeds) {
-  test(`incremental counts are right, and no task waits in vain (seed ${seed})`, () => {
+  test(`incremental counts are correct, and no task that fits keeps waiting (seed ${seed})`, () => {
     const cluster = new Cluster(seed)
     let nowMs = 0
     for (let round = 0; round < 80; round++) {
       const context = `seed ${seed}, round ${round}`
       for (let changes = cluster.below(8); changes >= 0; changes--) {
         cluster.change()
-        // Decisions and news come in any order.
+        // Decisions and cluster changes interleave at random.
         if (cluster.below(3) === 0)
           for (const decision of cluster.planner.step(nowMs)) cluster.write(decision)
       }

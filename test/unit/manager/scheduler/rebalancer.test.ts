@@ -15,7 +15,7 @@ function web(fields: Partial<Service> = {}, labels: Readonly<Record<string, stri
   return aService({ id: 'web', spec: { ...spec, Labels: labels, Mode }, ...fields })
 }
 
-/** Four tasks on one of two nodes. */
+/** Starts the rebalancer with four tasks on one of two nodes. */
 function uneven(service: Service) {
   return startLoop(rebalancerLoop, {
     nodes: [aNode({ id: 'n1' }), aNode({ id: 'n2' })],
@@ -52,7 +52,7 @@ test('a rebalancing that was requested before a change of leader begins, and end
   assert.equal(store.view.services.get('web')?.rebalanceRequestedMs, undefined)
 })
 
-test('a service moves by itself only with the label, and only after the nodes have settled', async () => {
+test('a service is rebalanced automatically only with the label, and only after the nodes have settled', async () => {
   for (const [mode, expected] of [
     ['auto', ['n2']],
     ['off', []],
@@ -94,7 +94,7 @@ test('a request for a service that cannot move ends at once', async () => {
   assert.equal(store.view.services.get('web')?.rebalanceRequestedMs, undefined)
 })
 
-test('a move ends if its new task fails, and the service rests for ten minutes', async () => {
+test('a move ends if its new task fails, and the service is not rebalanced for ten minutes', async () => {
   const { store, run } = await uneven(web({}, { 'skep.rebalance': 'auto' }))
   await run(30_000)
   const moving = store.view.tasks.list().find(({ moveTo }) => moveTo !== undefined)

@@ -15,7 +15,7 @@ const tasksOf = (...ids: string[]) =>
     aTask({ id, serviceId: service.id, slot: at + 1, spec: service.spec.TaskTemplate ?? {} }),
   )
 
-test('2.1 pending tasks get a node and the message of Docker, and lose their last error', async () => {
+test("2.1 pending tasks get a node and Docker's status message, and their last error is cleared", async () => {
   const [waiting, fresh] = tasksOf('a', 'b')
   if (waiting === undefined || fresh === undefined) throw new Error('no tasks')
   const told = { ...waiting, status: { ...waiting.status, err: 'no suitable node' } }
@@ -35,7 +35,7 @@ test('2.1 pending tasks get a node and the message of Docker, and lose their las
   })
 })
 
-test('9.1 a task that finds no node says why, once, and is placed when a node joins', async () => {
+test('9.1 a task that finds no node gets its reason once, and is placed when a node joins', async () => {
   const { store, log, run } = await running(
     [aNode({ id: 'n1', spec: { Availability: 'pause' } })],
     tasksOf('a'),
@@ -52,7 +52,7 @@ test('9.1 a task that finds no node says why, once, and is placed when a node jo
   assert.equal(store.view.tasks.get('a')?.nodeId, 'n2')
 })
 
-test('a task that is shut down while it waits for a node ends, and no longer says what it waited for', async () => {
+test('a task that is shut down while it waits for a node ends, and its error is cleared', async () => {
   const { env, store, run } = await running([], tasksOf('a', 'b'))
   await run()
   assert.equal(store.view.tasks.get('a')?.status.err, 'no suitable node')
@@ -87,7 +87,7 @@ test('tasks of a service that waits for another one get no node until it may con
   assert.deepEqual(outcome(), ['n1', 'n1'])
 })
 
-test('a placement that is being written keeps its room when its service begins to wait for another', async () => {
+test('an uncommitted placement keeps its resources when its service starts to wait for a dependency', async () => {
   const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
   const { store, log, run } = await startLoop(schedulerLoop, {
     nodes: [aNode({ id: 'n1' })],
@@ -175,7 +175,7 @@ test('9.2 a node that is drained while a placement is written gets no task', asy
 })
 
 test('9.15 a placement that the log refuses is undone and decided again', async () => {
-  // It takes the whole node, so a placement that still counted would keep it out.
+  // The task needs the whole node, so it would not fit if the refused placement still counted.
   const spec = { Resources: { Reservations: { NanoCPUs: 4e9 } } }
   const { env, store, log, run } = await running([aNode({ id: 'n1' })], [aTask({ id: 'a', spec })])
   log.leads = false

@@ -11,7 +11,7 @@ const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const id = (prefix: string, at: number) => `${prefix}${String(at).padStart(3, '0')}`
 const reserving = (NanoCPUs: number) => ({ Resources: { Reservations: { NanoCPUs } } })
 
-/** A planner over services with labels, given by name. */
+/** A planner with services that are defined by name and labels. */
 class World {
   readonly tables = emptyTables()
   readonly planner = new Planner(new ClusterFacts(this.tables))
@@ -28,7 +28,7 @@ class World {
     return after
   }
 
-  /** Labels of the swarm's spec. */
+  /** Sets the labels of the swarm's spec. */
   setCluster(labels: Readonly<Record<string, string>>): void {
     this.tables.clusters.set('c', {
       ...aService({ id: 'c' }),
@@ -42,7 +42,10 @@ class World {
     })
   }
 
-  /** New tasks, decided about until nothing is left to decide. @returns nodes of the service, sorted. */
+  /**
+   * Creates tasks and runs the planner until it is idle.
+   * @returns the sorted nodes of the service.
+   */
   place(serviceId: string, count: number, fields: Partial<Task> = {}): string[] {
     for (let at = 0; at < count; at++) {
       this.planner.setTask(aTask({ ...fields, id: id(serviceId, at), serviceId, slot: at + 1 }))
@@ -66,7 +69,7 @@ class World {
   }
 }
 
-/** Nodes of 4 CPUs. */
+/** Builds nodes with 4 CPUs each. */
 const nodes = (count: number) => Array.from({ length: count }, (_, at) => aNode({ id: id('n', at) }))
 const strategy = (name: string) => ({ 'skep.placement.strategy': name })
 
@@ -135,7 +138,7 @@ test('14.1, 9.12 nodes with many failures are the last resort whatever the strat
   }
 })
 
-test('14.1, 9.13 spread preferences hold above the strategy', () => {
+test('14.1, 9.13 spread preferences take precedence over the strategy', () => {
   const zones = ['a', 'a', 'b', 'b']
   const world = new World(zones.map((zone, at) => aNode({ id: id('n', at), spec: { Labels: { zone } } })))
   world.service('s', strategy('binpack'))
@@ -171,7 +174,7 @@ test('14.2 affinity to a label of services, which may come later', () => {
   ])
 })
 
-test('14.2 affinity to itself: the first task goes anywhere, the others to it', () => {
+test('14.2 affinity to itself: the first task goes anywhere, and the others follow it', () => {
   const world = new World(nodes(3))
   world.service('ring', { 'skep.affinity': 'ring' })
   assert.equal(new Set(world.place('ring', 4)).size, 1)

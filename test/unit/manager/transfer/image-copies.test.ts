@@ -85,7 +85,7 @@ async function setUp(t: TestContext) {
     spec,
     until,
     digest: () => localDigestOf(spec()) ?? '',
-    /** Gives the tag `app` to a new image on a. @returns its ID. */
+    /** Tags a new image on node a as `app`, and returns its ID. */
     build: async (source: string): Promise<string> => {
       const image = await nodes.a.stored.pull(source, { delayMs: 0 })
       nodes.a.stored.tag(image, 'app')
@@ -102,7 +102,7 @@ async function setUp(t: TestContext) {
       const { changes } = await control.deployStack({ name: 'shop', stack, prune: false, dryRun })
       return changes[0]?.action
     },
-    /** Waits until the engines and the record agree on these holders. */
+    /** Waits until both the engines and the store show the image on exactly these nodes. */
     heldBy: (digest: string, expected: string) =>
       until(`${expected} to hold the image`, () => {
         const actual = Object.entries(nodes).flatMap(([id, { stored }]) =>
@@ -133,7 +133,7 @@ async function setUp(t: TestContext) {
   }
 }
 
-test('a new image under the same tag is a change, an unchanged one is none, and a plan leaves no trace', async (t) => {
+test('a new image under the same tag is a change, an unchanged one is not, and a dry run leaves no trace', async (t) => {
   const { store, nodes, build, deploy, spec } = await setUp(t)
   await assert.rejects(deploy(), {
     code: 'InvalidArgument',
@@ -155,7 +155,7 @@ test('a new image under the same tag is a change, an unchanged one is none, and 
   assert.deepEqual(spec(), first)
 })
 
-test("an ID names an image, a registry's digest does not, and the pin goes with the label", async (t) => {
+test("a local image can be named by ID but not by a registry's digest, and removing the label unpins it", async (t) => {
   const { build, deploy, spec, digest } = await setUp(t)
   const id = await build('first')
   await deploy()
@@ -174,7 +174,7 @@ test("an ID names an image, a registry's digest does not, and the pin goes with 
   )
 })
 
-test('two nodes keep the image of each revision, also after a loss, until the service goes', async (t) => {
+test("two nodes keep each revision's image, even after losing a node, until the service is removed", async (t) => {
   const { store, control, nodes, build, deploy, digest, heldBy, setState, until } = await setUp(t)
   await build('first')
   await deploy()
@@ -199,7 +199,7 @@ test('two nodes keep the image of each revision, also after a loss, until the se
   assert.deepEqual(tags, [['app:latest', 'first:latest', 'second:latest', 'third:latest'], [], []])
 })
 
-test('a copy that a user has removed comes back', async (t) => {
+test('a copy that a user has removed is restored', async (t) => {
   const { nodes, build, deploy, digest, heldBy } = await setUp(t)
   const id = await build('first')
   await deploy()
@@ -221,7 +221,7 @@ test('the node of a task gets the image, and all nodes get the next one while th
   await heldBy(digest(), 'abc')
 })
 
-test('a task is rejected with the reason if the holder is down', async (t) => {
+test('a task is rejected with the reason if the node with the image is down', async (t) => {
   const { build, deploy, digest, addTask, setState, rejection } = await setUp(t)
   await build('first')
   await deploy()
@@ -230,7 +230,7 @@ test('a task is rejected with the reason if the holder is down', async (t) => {
   assert.equal(await rejection('t1'), `No such image: app:latest@${digest()} (a has the image, but is down)`)
 })
 
-test('a holder cannot pass off another image', async (t) => {
+test('a node cannot substitute a different image', async (t) => {
   const { nodes, build, deploy, digest, addTask, rejection } = await setUp(t)
   await build('first')
   await deploy()
@@ -260,6 +260,6 @@ test("an image is in use while a revision or the stack's history has it", async 
     })
     digests.push(digest())
   }
-  // The first update is the only one that is older than the ten revisions.
+  // Only the first update's image is unused, because it has dropped out of the ten kept revisions.
   assert.deepEqual(imageUse(store.view).digests, new Set(digests.toSpliced(1, 1)))
 })

@@ -152,7 +152,7 @@ test('obstacles end a move before any task stops', async (t) => {
   assert.deepEqual([store.view.localVolumes.list(), b.contents()], [before, { data: 'old' }])
 })
 
-test('volumes that share a user move together, and a bind mount must be forgotten first', async (t) => {
+test('volumes that share a replica move together, and a bind mount must be forgotten first', async (t) => {
   const { store, control, record, start } = await setUp(t)
   await record('wal', 'a', 'db.1', 'backup.1')
   await record('dumps', 'a', 'backup.1')
@@ -164,7 +164,7 @@ test('volumes that share a user move together, and a bind mount must be forgotte
   assert.deepEqual(store.view.volumeMoves.get(id)?.volumes, ['data', 'wal', 'dumps'])
 })
 
-test('the leader refuses a move that is unclear, or that a service would not follow', async (t) => {
+test('the leader refuses a move that is ambiguous, or that a service would not follow', async (t) => {
   const { store, record, start, setState } = await setUp(t)
   await assert.rejects(start({ name: '../data' }), { code: 'InvalidArgument' })
   await assert.rejects(start({ to: 'a' }), /already on a/)
@@ -187,7 +187,7 @@ test('the leader refuses a move that is unclear, or that a service would not fol
   assert.equal(store.view.volumeMoves.size, 0)
 })
 
-test('forget takes the copies of unavailable nodes, and spares one in use', async (t) => {
+test('forget removes the records on unavailable nodes, and keeps a copy that is in use', async (t) => {
   const { store, control, record, setState, records } = await setUp(t)
   await record('data', 'b', 'db.2')
   await record('data', 'c', 'db.3')
@@ -205,7 +205,7 @@ test('forget takes the copies of unavailable nodes, and spares one in use', asyn
   assert.deepEqual(records(), ['data a db.1'])
 })
 
-test('forget spares the copy of a task whose node is paused, or restarts its daemon', async (t) => {
+test('forget keeps the copy of a task whose node is paused or restarting its daemon', async (t) => {
   const { store, control, setState } = await setUp(t)
   await store.update((tx) => tx.create('tasks', runningTask))
   await setState('a', 'disconnected')

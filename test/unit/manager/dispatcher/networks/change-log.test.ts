@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ChangeLog } from '../../../../../src/manager/dispatcher/networks/change-log.js'
 
-test('a change log knows what has changed since a revision, or that it has forgotten', () => {
+test('a change log returns the changes since a revision, or undefined if it has dropped them', () => {
   const log = new ChangeLog(10)
   assert.deepEqual(log.since(10), new Set())
   assert.equal(log.since(9), undefined)

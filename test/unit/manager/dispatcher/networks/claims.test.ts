@@ -7,7 +7,7 @@ import { balanced, carrier, overlay, runs } from './objects.js'
 
 const keys = (name: string) => [`${name}0`, `${name}1`].map((key) => `${key.padEnd(43, 'A')}=`)
 
-/** `n3` runs a published container, so it is told of all nodes. `n1` and `n2` connect from 10.1.2.3 and 10.1.2.4. */
+/** `n3` runs a published container, so it learns of all nodes. `n1` and `n2` connect from 10.1.2.3 and 10.1.2.4. */
 async function cluster() {
   const fixture = await Fixture.start()
   await fixture.store.update((tx) => {
@@ -26,7 +26,7 @@ async function cluster() {
 
 test('a node cannot take the address of another one', async () => {
   const { fixture, others } = await cluster()
-  // Before its owner is there, and afterwards.
+  // n1 holds n2's address only until n2 connects.
   await fixture.open('n1', { addr: '10.1.2.4' })
   assert.deepEqual(others(), ['n1 10.1.2.4'])
   const owner = await fixture.open('n2', { addr: '' })
@@ -35,7 +35,7 @@ test('a node cannot take the address of another one', async () => {
   assert.deepEqual(others().sort(), ['n1 10.1.2.3', 'n2 10.1.2.4'])
   const liar = await fixture.open('n1', { addr: '10.1.2.4' })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
-  // While its owner restarts, it gains nothing for later.
+  // n1 cannot take the address permanently while n2 is down for a restart.
   owner.say({ type: 'stopping', scope: 'host' })
   await fixture.run(4000)
   assert.equal(fixture.node('n2')?.status.state, 'down')
@@ -51,7 +51,7 @@ test('if two nodes name the same private address, the first one keeps it', async
   assert.deepEqual(others(), ['n2 192.168.7.2'])
 })
 
-test('a node cannot take the key of another one, also when its owner has a new one', async () => {
+test("a node cannot take another node's key, even after the owner rotates its keys", async () => {
   const { fixture, others } = await cluster()
   const owner = await fixture.open('n2', { addr: '', publicKeys: keys('a') })
   const [first = '', second = ''] = keys('a')
@@ -61,7 +61,7 @@ test('a node cannot take the key of another one, also when its owner has a new o
   await fixture.run(10)
   const liar = await fixture.open('n1', { addr: '', publicKeys: [third, keys('c')[0] ?? ''] })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
-  // The other key changes: the copied one stays its owner's.
+  // The owner changes its other key, and still owns the key that n1 copied.
   owner.say({ type: 'description', description, dataPath: { addr: '', publicKeys: [third, first] } })
   await fixture.run(10)
   assert.deepEqual(others(), ['n2 10.1.2.4'])
@@ -70,12 +70,12 @@ test('a node cannot take the key of another one, also when its owner has a new o
   assert.deepEqual(others().sort(), ['n1 10.1.2.3', 'n2 10.1.2.4'])
 })
 
-test('a host that was set up again has its address as soon as its former node is down', async () => {
+test('a reinstalled host gets its address as soon as its former node is down', async () => {
   const { fixture, others } = await cluster()
   const former = await fixture.open('n2', { addr: '10.1.2.4' })
   await fixture.store.update((tx) => void tx.create('nodes', newObject(carrier('a2', 4))))
   former.link.cut()
-  // The fixture gives both the same address.
+  // The fixture gives both nodes the same address.
   await fixture.run(12_000)
   await fixture.open('a2', { addr: '' })
   assert.deepEqual(others(), ['n2 10.1.2.4'])
@@ -92,7 +92,7 @@ test('another spelling of an address is the same claim', async () => {
   assert.deepEqual(others(), ['n2 10.1.2.4'])
 })
 
-test('other nodes never hear of unusable addresses and keys', async () => {
+test('unusable addresses and keys are not sent to other nodes', async () => {
   const { fixture, others } = await cluster()
   const told = (to: string) => completeTables(buildIndex(fixture.store), to).nodes.get('n1')
   await fixture.open('n1', { addr: '224.0.0.1' })

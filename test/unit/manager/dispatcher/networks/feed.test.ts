@@ -40,13 +40,13 @@ async function cluster(labels: NonNullable<Service['spec']['Labels']> = {}) {
   return { fixture, n1, n2, n3, stop }
 }
 
-/** The kernel has all that the node was told. */
+/** Each agent reports that it has applied all the tables that it received. */
 function acknowledge(...agents: readonly FakeAgent[]): void {
   for (const agent of agents)
     agent.say({ type: 'network-ack', revision: agent.last('network-tables').revision })
 }
 
-/** What the node was told last of its task. */
+/** Returns the desired state that the agent last received for a task. */
 function desired(agent: FakeAgent, taskId: string): TaskState | undefined {
   const changes = agent.of('assignments').flatMap((message) => message.changes)
   const tasks = changes.flatMap((change) =>
@@ -164,7 +164,7 @@ test('a container stops once no node sends it new connections', async () => {
   assert.equal(desired(n1, 't1'), TaskState.Shutdown)
 })
 
-test('nodes that do not answer delay the stop of a container by 5 s, and nodes that are down not at all', async () => {
+test('unresponsive nodes delay the stop of a container by 5 s, and nodes that are down do not delay it', async () => {
   const { fixture, n1, n2, stop } = await cluster()
   await stop('t1')
   await fixture.run(4900)
@@ -188,7 +188,7 @@ test('nodes that do not answer delay the stop of a container by 5 s, and nodes t
   assert.equal(desired(n1, 't6'), TaskState.Shutdown)
 })
 
-test('a service may ask for more time to finish what is under way', async () => {
+test('a service can set a drain delay to finish open requests', async () => {
   const { fixture, n1, n2, stop } = await cluster({ 'skep.drain-delay': '5s' })
   await stop('t1')
   await fixture.run(100)
@@ -199,7 +199,7 @@ test('a service may ask for more time to finish what is under way', async () => 
   assert.equal(desired(n1, 't1'), TaskState.Shutdown)
 })
 
-test('a container that serves nobody stops at once', async () => {
+test('a container that is not serving stops immediately', async () => {
   const { fixture, n1, stop } = await cluster()
   await fixture.store.update((tx) => {
     const starting = { state: TaskState.Starting, timestampMs: 0, message: '' }
@@ -243,7 +243,7 @@ test('changes while a connection is slow are sent later as one message', async (
   )
 })
 
-test('a node that was away gets the new tables before it stops replaced containers', async () => {
+test('a node that was down gets the new tables before it stops replaced containers', async () => {
   const { fixture, n1, stop } = await cluster()
   n1.say({ type: 'leave' })
   await fixture.run(100)
@@ -259,7 +259,7 @@ test('a node that was away gets the new tables before it stops replaced containe
 })
 
 test('containers that end while a new leader reads the cluster are not held back', async () => {
-  /** Each object that the feed reads takes a turn of its own. */
+  /** A clock so slow that the feed reads only one object per event-loop turn. */
   class SlowEnv extends SimulatedEnv {
     override monotonicMs(): number {
       this.jump(4)

@@ -3,7 +3,7 @@ import { vxlanIdsOption } from '../../../../../src/model/objects.js'
 import { TaskState } from '../../../../../src/model/task-state.js'
 import { aNetwork, aNode, aService, aTask } from '../../../../lib/builders.js'
 
-/** Objects as the allocator leaves them. `number` tells addresses apart. */
+/** Builds an allocated overlay network. `number` makes its addresses unique. */
 
 export function overlay(id: string, number: number, spec: Network['spec'] = {}): Network {
   return aNetwork({

@@ -13,7 +13,7 @@ const networkIds = ['ingress', 'a', 'b', 'c']
 const nodeIds = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
 const states = [TaskState.Assigned, TaskState.Running, TaskState.Running, TaskState.Failed]
 
-/** Changes anything that the tables are made of. */
+/** Makes a random change to an object that the network tables depend on. */
 function change(tx: Tx, env: SimulatedEnv): void {
   const pick = <T>(items: readonly T[]): T => items[env.randomInt(items.length)] ?? assert.fail()
   const some = () => networkIds.filter(() => env.randomInt(3) === 0)
@@ -68,7 +68,7 @@ for (let seed = 1; seed <= 12; seed++) {
       })
       const fresh = buildIndex(store)
       for (const [id, node] of told) {
-        // Only nodes that are concerned are told, and some of them late.
+        // Only affected nodes get an update, and some of them get it late.
         if (!concerned.has(id) || env.randomInt(3) === 0) continue
         concerned.delete(id)
         node.tables = after(node.tables, node.set)

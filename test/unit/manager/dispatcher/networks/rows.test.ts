@@ -29,7 +29,7 @@ test('an overlay network has a row once it has its addresses', () => {
   assert.equal(networkRow(overlay('n', 1, { Labels: { [predefinedNetworkLabel]: 'true' } })), undefined)
 })
 
-test('nodes are reached at the address that they name, or else where managers see them', () => {
+test("a node's row has its reported address, or else the address that managers see", () => {
   const addr = (fields: Partial<Node>) => nodeRow(carrier('n1', 1, fields))?.addr
   assert.equal(addr({}), '192.0.2.1')
   assert.equal(addr({ dataPath: { addr: '198.51.100.1' } }), '198.51.100.1')
@@ -50,7 +50,7 @@ test('a node that cannot carry traffic has no row', () => {
   assert.equal(nodeRow(carrier('n1', 1, { status: { state: 'ready', message: '', addr: '' } })), undefined)
 })
 
-test('a node tells the others its keys and further addresses', () => {
+test("a node's row includes its keys and additional addresses", () => {
   const known = { id: 'n1', index: 1, addr: '192.0.2.1' }
   assert.deepEqual(nodeRow(carrier('n1', 1)), known)
   const more = {
@@ -68,7 +68,7 @@ function serving(fields: Partial<Task>, node?: Node): boolean | undefined {
   return endpointRow(runs('t', 'n1', ['net'], fields), attachment, node)?.serving
 }
 
-test('a container serves while it runs, listens and is wanted, and its node is up', () => {
+test('a container serves while it runs, listens and is meant to run, and its node is up', () => {
   const running = { state: TaskState.Running, timestampMs: 0, message: '' }
   assert.equal(serving({}), true)
   assert.equal(serving({ desiredState: TaskState.Complete }), true, 'a job')
@@ -85,7 +85,7 @@ test('a container serves while it runs, listens and is wanted, and its node is u
   assert.equal(serving({ status: { ...running, state: TaskState.Pending } }), undefined)
 })
 
-test('a container has its name, its ID and its hostname as names', () => {
+test("a container's DNS names are its name, its ID and its hostname", () => {
   assert.ok(attachment !== undefined)
   const container = { containerId: 'abcdef0123456789', pid: 1, exitCode: 0 }
   const status = { state: TaskState.Running, timestampMs: 0, message: '', container }
@@ -95,14 +95,14 @@ test('a container has its name, its ID and its hostname as names', () => {
   assert.deepEqual(names, ['web.3.t', 'abcdef012345', 'web-3.n1'])
 })
 
-test('a container that attached itself to a network brings its names along', () => {
+test('a standalone container supplies its own DNS names', () => {
   const place = { networkId: 'net', addresses: ['10.0.1.7/24'], aliases: ['tool'] }
   const spec = { NetworkAttachmentSpec: { ContainerID: 'c' } }
   assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), place, undefined)?.names, ['tool'])
   assert.equal(endpointRow(runs('t', 'n1', ['net']), { ...place, addresses: [] }, undefined), undefined)
 })
 
-test('a hostname that cannot be expanded is no name', () => {
+test('a hostname template that cannot be expanded yields no DNS name', () => {
   assert.ok(attachment !== undefined)
   const spec = { ContainerSpec: { Hostname: '{{.Nonsense}}' } }
   assert.deepEqual(endpointRow(runs('t', 'n1', ['net'], { spec }), attachment, carrier('n1', 1))?.names, [
