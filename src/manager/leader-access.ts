@@ -74,14 +74,14 @@ export class LeaderAccess {
     for (const reject of this.#waiting) reject(stoppedError())
   }
 
-  #until<T>(endMs: number, answer: Promise<T>): Promise<T> {
+  #until<T>(endMs: number, response: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#stopped) reject(stoppedError())
       const cancel = this.#env.after(endMs - this.#env.monotonicMs(), () =>
         reject(clusterError('DeadlineExceeded', 'context deadline exceeded')),
       )
       this.#waiting.add(reject)
-      answer.then(resolve, reject).finally(() => {
+      response.then(resolve, reject).finally(() => {
         this.#waiting.delete(reject)
         cancel()
       })
@@ -115,9 +115,9 @@ export function hasNotReachedLeader(error: unknown): boolean {
  * Wraps an idempotent call. Converts a loss of leadership into the error that makes the caller retry on the next
  * leader.
  */
-export async function repeatable<T>(answer: () => Promise<T>): Promise<T> {
+export async function repeatable<T>(call: () => Promise<T>): Promise<T> {
   try {
-    return await answer()
+    return await call()
   } catch (error) {
     const texts = [noLeaderText, lostLeadershipText]
     const isLost = error instanceof SwarmError && texts.some((text) => error.message.includes(text))

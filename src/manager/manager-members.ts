@@ -51,7 +51,7 @@ export class ManagerMembers implements RaftMembers {
   readonly #raft: MemberLog
   readonly #store: Store
   /** On a follower, the reachability of each manager as the leader last reported it. */
-  #told: ReadonlyMap<string, Reachability> = new Map()
+  #reported: ReadonlyMap<string, Reachability> = new Map()
 
   #onJoined: () => void = () => undefined
 
@@ -124,11 +124,11 @@ export class ManagerMembers implements RaftMembers {
     )
   }
 
-  learnReachabilities(told: unknown): void {
-    if (!Value.Check(Type.Record(Type.String(), Type.String()), told)) return
+  learnReachabilities(reported: unknown): void {
+    if (!Value.Check(Type.Record(Type.String(), Type.String()), reported)) return
     const known = (word: string): Reachability =>
       word === 'reachable' || word === 'unreachable' ? word : 'unknown'
-    this.#told = new Map(Object.entries(told).map(([nodeId, word]) => [nodeId, known(word)]))
+    this.#reported = new Map(Object.entries(reported).map(([nodeId, word]) => [nodeId, known(word)]))
   }
 
   /**
@@ -230,7 +230,7 @@ export class ManagerMembers implements RaftMembers {
     if (member.kind === 'learner') return 'unknown'
     if (this.#raft.leadership.isLeader) return member.active === false ? 'unreachable' : 'reachable'
     if (isLeader) return 'reachable'
-    return this.#told.get(member.nodeId) ?? 'unknown'
+    return this.#reported.get(member.nodeId) ?? 'unknown'
   }
 
   /**

@@ -193,8 +193,12 @@ export class Manager {
   /** The role in which a node may act now: see `presentRole`. */
   roleOf(identity: NodeIdentity, certificate?: Certificate): NodeRole | undefined {
     // The leader's store is up to date, so only a follower trusts a newer certificate.
-    const isNews = certificate !== undefined && !this.isLeading
-    return presentRole(this.view, identity, isNews ? { certificate, nowMs: this.#env.nowMs() } : undefined)
+    const mayBeNewer = certificate !== undefined && !this.isLeading
+    return presentRole(
+      this.view,
+      identity,
+      mayBeNewer ? { certificate, nowMs: this.#env.nowMs() } : undefined,
+    )
   }
 
   /** Calls `listener` when nodes are removed or change their role. */

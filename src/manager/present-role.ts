@@ -22,13 +22,13 @@ export function presentRole(
   }
   if (node.witness === true) return 'witness'
   if (role !== 'manager' || node.role === 'manager') return role
-  return shown !== undefined && isNews(shown.certificate, node) ? 'manager' : 'worker'
+  return shown !== undefined && isNewer(shown.certificate, node) ? 'manager' : 'worker'
 }
 
 /**
  * Whether the certificate is newer than the one in the store. Equal times count, because external CAs may round them.
  */
-function isNews({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
+function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
   if (certificate?.certificatePem === undefined) return false
   const known = parseCertificate(certificate.certificatePem)
   return known.notBeforeMs <= notBeforeMs && !known.der.equals(der)

@@ -4,7 +4,7 @@ import { clusterError } from '../model/errors.js'
 import type { Store } from '../store/store.js'
 
 /** How long the leader waits for a resignation to complete before it responds. The leaving manager can then retry. */
-const answerWithinMs = 3000
+const responseTimeoutMs = 3000
 
 /**
  * Demotes a manager that is leaving the swarm, and waits until it is out of Raft. Writes the desired role first, so the
@@ -42,7 +42,7 @@ export async function resign(
       unwatch()
       settle()
     }
-    const cancelTimer = env.after(answerWithinMs, () =>
+    const cancelTimer = env.after(responseTimeoutMs, () =>
       end(() => reject(clusterError('DeadlineExceeded', `node ${nodeId} is still a manager`))),
     )
     const unwatch = store.watch(() => {

@@ -28,8 +28,8 @@ export class RootRotator {
   #desiredPem = ''
   #cancelTimer: (() => void) | undefined
   /** Monotonic time of the next scheduled pass. */
-  #lookAtMs = Infinity
-  readonly #looks = new SerialQueue()
+  #dueAtMs = Infinity
+  readonly #passes = new SerialQueue()
   #waitsFor = ''
   #isStopped = false
 
@@ -37,16 +37,16 @@ export class RootRotator {
     this.#env = env
     this.#store = store
     this.#unwatch = store.watch(({ changes }) => {
-      if (changes.some((change) => this.#concerns(change))) this.#lookAfter(settleMs)
+      if (changes.some((change) => this.#concerns(change))) this.#schedule(settleMs)
     })
-    this.#lookAfter(0)
+    this.#schedule(0)
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#unwatch()
     this.#cancelTimer?.()
-    await this.#looks.idle()
+    await this.#passes.idle()
   }
 
   /**
@@ -59,23 +59,23 @@ export class RootRotator {
     return isRotating || change.before?.description !== change.after?.description
   }
 
-  #lookAfter(delayMs: number): void {
+  #schedule(delayMs: number): void {
     const atMs = this.#env.monotonicMs() + delayMs
-    if (this.#isStopped || this.#lookAtMs <= atMs) return
+    if (this.#isStopped || this.#dueAtMs <= atMs) return
     this.#cancelTimer?.()
-    this.#lookAtMs = atMs
+    this.#dueAtMs = atMs
     this.#cancelTimer = this.#env.after(delayMs, () => {
-      this.#lookAtMs = Infinity
-      this.#looks
-        .run(() => this.#look())
+      this.#dueAtMs = Infinity
+      this.#passes
+        .run(() => this.#reconcile())
         .catch((error: unknown) => {
           this.#env.log.warn({ err: errorText(error) }, 'the rotation of the root CA failed; retrying')
-          this.#lookAfter(askAgainMs)
+          this.#schedule(askAgainMs)
         })
     })
   }
 
-  async #look(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const cluster = clusterOf(this.#store.view)
     if (cluster === undefined || this.#isStopped) return
     const { rotation, certPem } = cluster.rootCa
@@ -104,7 +104,7 @@ export class RootRotator {
       const isDue = askedAtMs === undefined || (isRotating && nowMs - askedAtMs >= askAgainMs)
       return certificate?.status !== 'rotate' && isDue
     })
-    if (isRotating && idle.length < there.length) this.#lookAfter(askAgainMs)
+    if (isRotating && idle.length < there.length) this.#schedule(askAgainMs)
     return idle.slice(0, Math.max(0, nodesAtOnce - underWay))
   }
 

@@ -79,8 +79,8 @@ export class Allocator implements Loop {
   }
 
   completeService(tx: Tx, service: NewObject<Service>): NewObject<Service> {
-    if (!this.#mayGive('services')) return service
-    return unlessScarce(service, () => {
+    if (!this.#canAllocate('services')) return service
+    return tryComplete(service, () => {
       const endpoint = this.#allocation.allocateService(tx, service)
       return { ...service, endpoint }
     })
@@ -88,14 +88,14 @@ export class Allocator implements Loop {
 
   completeTask(tx: Tx, task: NewObject<Task>): NewObject<Task> {
     const service = tx.services.get(task.serviceId ?? '')
-    if (!needsGrant(task) || service === undefined || !this.#mayGive('tasks')) return task
+    if (!needsGrant(task) || service === undefined || !this.#canAllocate('tasks')) return task
     if (!this.#isAllocated(service)) return task
-    return unlessScarce(task, () => ({ ...task, ...this.#grant(tx, task, service) }))
+    return tryComplete(task, () => ({ ...task, ...this.#grant(tx, task, service) }))
   }
 
   completeNode(_tx: Tx, node: NewObject<Node>): NewObject<Node> {
     if (this.#mustRestart || this.#unread !== undefined) return node
-    return unlessScarce(node, () => ({ ...node, index: this.#allocation.allocateNode(node.id) }))
+    return tryComplete(node, () => ({ ...node, index: this.#allocation.allocateNode(node.id) }))
   }
 
   discarded(id: string): void {
@@ -300,7 +300,7 @@ export class Allocator implements Loop {
         this.#allocate(tx, kind, id)
       }
       this.#retryFreed()
-      this.#tellOfShortage(tx)
+      this.#logShortages(tx)
     })
     return ids.length
   }
@@ -317,7 +317,7 @@ export class Allocator implements Loop {
     return ids
   }
 
-  #tellOfShortage(view: View): void {
+  #logShortages(view: View): void {
     for (const { networkId, free, size } of this.#allocation.takeShort()) {
       const network = view.networks.get(networkId)?.spec.Name
       this.#env.log.warn({ network, free, size }, 'network is running out of addresses')
@@ -408,7 +408,7 @@ export class Allocator implements Loop {
   }
 
   /** Whether a new object can be allocated at creation, before the next tick. It must not overtake waiting objects. */
-  #mayGive(kind: 'services' | 'tasks'): boolean {
+  #canAllocate(kind: 'services' | 'tasks'): boolean {
     return !this.#mustRestart && this.#unread === undefined && this.#waiting[kind].size === 0
   }
 
@@ -445,7 +445,7 @@ function needsGrant({ status, desiredState }: NewObject<Task>): boolean {
 }
 
 /** Returns the object unchanged if allocation fails. The next tick then retries and records the reason. */
-function unlessScarce<T>(object: T, complete: () => T): T {
+function tryComplete<T>(object: T, complete: () => T): T {
   try {
     return complete()
   } catch (error) {

@@ -57,7 +57,7 @@ export class NetworkSpaces {
   readonly #vxlanIds = new VxlanIds()
   readonly #spaces = new Map<string, Space>()
   /** Networks with few free addresses, and whether `takeShort` has reported them. */
-  readonly #short = new Map<string, 'new' | 'told'>()
+  readonly #short = new Map<string, 'new' | 'reported'>()
 
   /** Returns the number of free and total addresses in the network's IP family with the fewest free addresses. */
   counts(networkId: string): { readonly free: number; readonly size: number } {
@@ -75,7 +75,7 @@ export class NetworkSpaces {
   /** Returns the networks that ran low on addresses since the last call. Each is reported once per shortage. */
   takeShort(): readonly string[] {
     const ids = [...this.#short].filter(([, state]) => state === 'new').map(([id]) => id)
-    for (const id of ids) this.#short.set(id, 'told')
+    for (const id of ids) this.#short.set(id, 'reported')
     return ids
   }
 

@@ -27,7 +27,7 @@ export interface AbsenceHost {
   /** How long a successful probe extends the deadline. */
   readonly timeoutMs: number
   /** Called when the node counts as disconnected, and again when the evidence changes. */
-  onAway(evidence: Evidence | undefined): void
+  onDisconnected(evidence: Evidence | undefined): void
   onExpired(): void
 }
 
@@ -69,7 +69,7 @@ export class Absence {
   }
 
   #begin(): void {
-    if (this.cause === 'lost') this.#host.onAway(this.#evidence)
+    if (this.cause === 'lost') this.#host.onDisconnected(this.#evidence)
     if (this.#evidence !== 'engine-stopped') void this.#probe()
   }
 
@@ -82,7 +82,7 @@ export class Absence {
     this.#expireAt(this.#env.monotonicMs() + timeoutMs)
     if (this.#evidence === 'host-responds') return
     this.#evidence = 'host-responds'
-    this.#host.onAway(this.#evidence)
+    this.#host.onDisconnected(this.#evidence)
   }
 
   #expireAt(atMs: number): void {

@@ -55,27 +55,27 @@ export class AssignmentSet {
   takeChanges(): AssignmentChange[] {
     const files: AssignmentChange[] = []
     const tasks: AssignmentChange[] = []
-    const mayGo: FileRef[] = []
+    const maybeUnused: FileRef[] = []
     for (const id of [...this.#touched].sort()) {
-      const told = this.#tasks.get(id)
+      const sent = this.#tasks.get(id)
       const task = this.#assigned(id)
       if (task === undefined) {
-        if (told === undefined) continue
+        if (sent === undefined) continue
         this.#tasks.delete(id)
         tasks.push({ op: 'remove', kind: 'task', id })
-        mayGo.push(...fileRefs(told))
+        maybeUnused.push(...fileRefs(sent))
         continue
       }
       this.#tasks.set(id, task)
       if (needsFiles(task)) files.push(...this.#use(task))
-      else if (told !== undefined && needsFiles(told)) mayGo.push(...fileRefs(told))
-      if (told === undefined || !isToldAlready(told, task)) {
+      else if (sent !== undefined && needsFiles(sent)) maybeUnused.push(...fileRefs(sent))
+      if (sent === undefined || !isAlreadySent(sent, task)) {
         tasks.push({ op: 'update', kind: 'task', task: taskAssignment(this.#view, task) })
       }
     }
     const touched = new Set(this.#touched)
     this.#touched.clear()
-    return [...files, ...tasks, ...this.#release(mayGo, touched)]
+    return [...files, ...tasks, ...this.#release(maybeUnused, touched)]
   }
 
   #assigned(id: string): Task | undefined {
@@ -124,7 +124,7 @@ export class AssignmentSet {
 export function concernsNode(before: Task | undefined, after: Task | undefined): boolean {
   if (before === undefined || after === undefined || before.nodeId !== after.nodeId) return true
   const isSame = isAssigned(before) === isAssigned(after) && needsFiles(before) === needsFiles(after)
-  return !isSame || !isToldAlready(before, after)
+  return !isSame || !isAlreadySent(before, after)
 }
 
 function isAssigned({ status }: Task): boolean {
@@ -140,16 +140,16 @@ function needsFiles(task: Task): boolean {
  * Whether the node already has this version of the task. Ignores the status, which the node itself reports. Comparing
  * by identity works because the store reuses unchanged fields.
  */
-function isToldAlready(told: Task, task: Task): boolean {
+function isAlreadySent(sent: Task, task: Task): boolean {
   return (
-    told.desiredState === task.desiredState &&
-    told.spec === task.spec &&
-    told.networks === task.networks &&
-    told.endpoint === task.endpoint &&
-    told.serviceAnnotations === task.serviceAnnotations &&
-    told.logDriver === task.logDriver &&
-    told.assignedGenericResources === task.assignedGenericResources &&
-    told.registryAuth === task.registryAuth
+    sent.desiredState === task.desiredState &&
+    sent.spec === task.spec &&
+    sent.networks === task.networks &&
+    sent.endpoint === task.endpoint &&
+    sent.serviceAnnotations === task.serviceAnnotations &&
+    sent.logDriver === task.logDriver &&
+    sent.assignedGenericResources === task.assignedGenericResources &&
+    sent.registryAuth === task.registryAuth
   )
 }
 

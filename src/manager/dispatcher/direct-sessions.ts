@@ -2,11 +2,11 @@ import type { Env } from '../../env/env.js'
 import { CloseCode } from '../../wire/index.js'
 import type { Session } from './session.js'
 
-const lookEveryMs = 1000
+const checkEveryMs = 1000
 /** Each check redirects one in this many eligible sessions, which spreads the cost of reconnecting. */
-const movesPerLook = 10
+const redirectOneIn = 10
 /** Minimum interval between redirects of one node, which may reconnect to the leader by chance. */
-const askAgainMs = 10_000
+const redirectAgainMs = 10_000
 
 /**
  * Redirects the leader's direct sessions to managers that can relay them. If the leader dies, no surviving manager sees
@@ -17,9 +17,9 @@ export class DirectSessions {
   readonly #hasRelays: () => boolean
   readonly #sessions = new Set<Session>()
   /** When each node was last redirected, in monotonic time. */
-  readonly #asked = new Map<string, number>()
+  readonly #redirected = new Map<string, number>()
   /** Cancels the periodic check. Undefined while there are no sessions. */
-  #cancelLook: (() => void) | undefined
+  #cancelCheck: (() => void) | undefined
 
   /** @param hasRelays whether another manager can accept sessions. */
   constructor(env: Env, hasRelays: () => boolean) {
@@ -29,7 +29,7 @@ export class DirectSessions {
 
   add(session: Session): void {
     this.#sessions.add(session)
-    this.#cancelLook ??= this.#lookLater()
+    this.#cancelCheck ??= this.#scheduleCheck()
   }
 
   delete(session: Session): void {
@@ -37,22 +37,25 @@ export class DirectSessions {
   }
 
   stop(): void {
-    this.#cancelLook?.()
+    this.#cancelCheck?.()
   }
 
-  #lookLater(): () => void {
-    return this.#env.after(lookEveryMs, () => {
-      this.#cancelLook = this.#sessions.size > 0 ? this.#lookLater() : undefined
-      if (this.#hasRelays()) this.#sendSomeAway()
+  #scheduleCheck(): () => void {
+    return this.#env.after(checkEveryMs, () => {
+      this.#cancelCheck = this.#sessions.size > 0 ? this.#scheduleCheck() : undefined
+      if (this.#hasRelays()) this.#redirectSome()
     })
   }
 
-  #sendSomeAway(): void {
+  #redirectSome(): void {
     const nowMs = this.#env.monotonicMs()
-    for (const [nodeId, askedMs] of this.#asked) if (nowMs - askedMs > askAgainMs) this.#asked.delete(nodeId)
-    const movable = [...this.#sessions].filter(({ nodeId, isOpen }) => isOpen && !this.#asked.has(nodeId))
-    for (const session of movable.slice(0, Math.ceil(movable.length / movesPerLook))) {
-      this.#asked.set(session.nodeId, nowMs)
+    for (const [nodeId, atMs] of this.#redirected)
+      if (nowMs - atMs > redirectAgainMs) this.#redirected.delete(nodeId)
+    const movable = [...this.#sessions].filter(
+      ({ nodeId, isOpen }) => isOpen && !this.#redirected.has(nodeId),
+    )
+    for (const session of movable.slice(0, Math.ceil(movable.length / redirectOneIn))) {
+      this.#redirected.set(session.nodeId, nowMs)
       session.close(CloseCode.Elsewhere, 'another manager has more time for this node')
     }
   }

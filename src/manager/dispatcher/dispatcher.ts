@@ -30,7 +30,7 @@ import { PushQueue } from './push-queue.js'
 import { RateLimit } from './rate-limit.js'
 import { RelayLink } from './relay/relay-link.js'
 import { SessionRelay } from './relay/session-relay.js'
-import { SessionFacts, concernsItsSession } from './session-facts.js'
+import { SessionFacts, affectsSession } from './session-facts.js'
 import { Session, type SessionHost } from './session.js'
 import { StoreWriter } from './store-writer.js'
 import { reportedStatus } from './task-status.js'
@@ -370,7 +370,7 @@ class Term implements SessionHost {
       this.#facts.heartbeatPeriodMs,
     )
     if (session.isClosed || this.#sessions.get(nodeId) !== session) return
-    this.#queue.tell(session)
+    this.#queue.pushSession(session)
   }
 
   #checked({ nodeId }: Session, facts: NodeFacts): NodeFacts {
@@ -427,7 +427,8 @@ class Term implements SessionHost {
   }
 
   #onCommit(commit: Commit): void {
-    if (this.#facts.onCommit(commit)) for (const session of this.#sessions.values()) this.#tellOpen(session)
+    if (this.#facts.onCommit(commit))
+      for (const session of this.#sessions.values()) this.#pushSessionIfOpen(session)
     // Runs before tasks are pushed, because the network feed may delay a task's stop request.
     this.networks.onCommit(commit)
     for (const change of commit.changes) {
@@ -437,8 +438,8 @@ class Term implements SessionHost {
           this.#pushTask(change.id, change.after?.nodeId ?? change.before?.nodeId)
       } else if (change.table === 'nodes') {
         if (change.after === undefined) this.#removeNode(change.id)
-        else if (concernsItsSession(change.before, change.after))
-          this.#tellOpen(this.#sessions.get(change.id))
+        else if (affectsSession(change.before, change.after))
+          this.#pushSessionIfOpen(this.#sessions.get(change.id))
       }
     }
     this.logs.onCommit(commit)
@@ -470,8 +471,8 @@ class Term implements SessionHost {
     if (session?.isOpen === true) this.#queue.push(session)
   }
 
-  #tellOpen(session: Session | undefined): void {
-    if (session?.isOpen === true) this.#queue.tell(session)
+  #pushSessionIfOpen(session: Session | undefined): void {
+    if (session?.isOpen === true) this.#queue.pushSession(session)
   }
 
   #openSession(nodeId: string): Session | undefined {

@@ -30,7 +30,7 @@ const missedBeats = 1.3
 const unknownGracePeriods = 4
 
 /** `Status.Message` of a disconnected node. */
-const awayMessages: Readonly<Record<Evidence | 'none', string>> = {
+const disconnectMessages: Readonly<Record<Evidence | 'none', string>> = {
   none: 'the connection to skepd was lost',
   'daemon-stopped': 'skepd has stopped; its tasks stay for up to 2 minutes',
   'engine-stopped': 'skepd has stopped, together with its containers',
@@ -263,8 +263,8 @@ export class NodeLiveness {
     const absence: Absence = new Absence(this.#env, facts, {
       probe: this.#host.probeOf(nodeId),
       timeoutMs: this.#timeoutMs,
-      onAway: (evidence) => {
-        const message = awayMessages[evidence ?? 'none']
+      onDisconnected: (evidence) => {
+        const message = disconnectMessages[evidence ?? 'none']
         this.#env.log.info({ node: nodeId, reason: message }, 'node is disconnected')
         this.#write(nodeId, { state: 'disconnected', message, ...(evidence !== undefined && { evidence }) })
       },

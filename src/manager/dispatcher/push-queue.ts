@@ -24,7 +24,7 @@ export class PushQueue {
   readonly #source: PushSource
   readonly #toPush = new Set<Session>()
   /** Sessions that need a `session` message before their other changes. */
-  readonly #toTell = new Set<Session>()
+  readonly #needSession = new Set<Session>()
   #isScheduled = false
   /** Monotonic time before which the next round does not start. */
   #restUntilMs = 0
@@ -41,14 +41,14 @@ export class PushQueue {
   }
 
   /** Queues a `session` message, because the session is new or the message's content has changed. */
-  tell(session: Session): void {
-    this.#toTell.add(session)
+  pushSession(session: Session): void {
+    this.#needSession.add(session)
     this.push(session)
   }
 
   delete(session: Session): void {
     this.#toPush.delete(session)
-    this.#toTell.delete(session)
+    this.#needSession.delete(session)
   }
 
   #schedule(): void {
@@ -64,7 +64,7 @@ export class PushQueue {
     const sessions = [...this.#toPush]
     this.#toPush.clear()
     await inSlices(this.#env, sessions, (session) => {
-      if (this.#toTell.delete(session)) this.#tell(session)
+      if (this.#needSession.delete(session)) this.#sendSession(session)
       session.pushChanges()
     })
     this.#restUntilMs = this.#env.monotonicMs() + Math.min(sessions.length * restMsPerMessage, maxRestMs)
@@ -73,7 +73,7 @@ export class PushQueue {
   }
 
   /** Sends the `session` message. The first one opens the session, and precedes all other messages. */
-  #tell(session: Session): void {
+  #sendSession(session: Session): void {
     const message = this.#source.sessionMessage(session)
     if (message === undefined) return
     session.send(message)

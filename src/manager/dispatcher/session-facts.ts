@@ -113,7 +113,7 @@ export class SessionFacts {
 }
 
 /** Whether a change must be sent to the node itself. Ignores status and description, which the node reported. */
-export function concernsItsSession(before: Node | undefined, after: Node): boolean {
+export function affectsSession(before: Node | undefined, after: Node): boolean {
   return (
     before === undefined ||
     before.spec !== after.spec ||

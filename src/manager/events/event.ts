@@ -99,13 +99,13 @@ function toTaskEvent(
   const attributes: Attributes = {}
   if (before !== undefined && after !== undefined) {
     const isOtherState = before.status.state !== after.status.state
-    const isOtherWish = before.desiredState !== after.desiredState
-    if (!isOtherState && !isOtherWish) return undefined
+    const isOtherDesired = before.desiredState !== after.desiredState
+    if (!isOtherState && !isOtherDesired) return undefined
     if (isOtherState) {
       attributes['state.old'] = taskStateName(before.status.state)
       attributes['state.new'] = taskStateName(after.status.state)
     }
-    if (isOtherWish) {
+    if (isOtherDesired) {
       attributes['desiredstate.old'] = taskStateName(before.desiredState)
       attributes['desiredstate.new'] = taskStateName(after.desiredState)
     }

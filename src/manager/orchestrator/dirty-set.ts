@@ -92,8 +92,8 @@ export class DirtySet {
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
     // Moves off a node continue while an update is paused.
     const paused = isPaused(after) && before !== undefined && !isPaused(before)
-    const mayGoOn = before?.waitsFor !== undefined && after.waitsFor === undefined
-    if (specChanged || begun || cleared || paused || mayGoOn) this.services.add(id)
+    const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
+    if (specChanged || begun || cleared || paused || unblocked) this.services.add(id)
   }
 
   #noteTask(before: Task | undefined, after: Task | undefined): void {
@@ -138,8 +138,8 @@ export class DirtySet {
 
   /** Whether a task of an update has just become unschedulable. With start-first, its predecessor may be blocking it. */
   #isKeptOut(before: Task | undefined, { status }: Task, serviceId: string): boolean {
-    const isNews = before?.status.err !== status.err
-    return status.state === TaskState.Pending && isNews && this.#underWay.has(serviceId)
+    const hasNewError = before?.status.err !== status.err
+    return status.state === TaskState.Pending && hasNewError && this.#underWay.has(serviceId)
   }
 
   #noteNode(id: string, before: Node | undefined, after: Node | undefined): void {

@@ -50,12 +50,12 @@ function authDiffers(service: DirtyService, task: DirtyTask): boolean {
 const compared = new WeakMap<TaskSpec, WeakMap<TaskSpec, boolean>>()
 
 function sameButPlacement(a: TaskSpec, b: TaskSpec): boolean {
-  let responses = compared.get(a)
-  if (responses === undefined) compared.set(a, (responses = new WeakMap()))
-  let same = responses.get(b)
+  let results = compared.get(a)
+  if (results === undefined) compared.set(a, (results = new WeakMap()))
+  let same = results.get(b)
   if (same === undefined) {
     same = sameValue({ ...a, Placement: undefined }, { ...b, Placement: undefined })
-    responses.set(b, same)
+    results.set(b, same)
   }
   return same
 }

@@ -36,7 +36,7 @@ const maxBackOffMs = 20_000
  */
 const maxRejectedBackOffMs = 300_000
 /** Number of quick failures that use the policy's own delay, before the backoff starts. */
-const patience = 3
+const failuresBeforeBackOff = 3
 
 export interface NextRestart {
   readonly restart: TaskRestart
@@ -65,7 +65,7 @@ export function nextRestart(
   const failed = isDead(task) && task.status.state !== TaskState.Complete
   const quick = failed && ran < Math.max(stableMs, rules.delayMs)
   const quickFailures = quick ? (before?.quickFailures ?? 0) + 1 : 0
-  const factor = 2 ** Math.min(Math.max(0, quickFailures - patience), 30)
+  const factor = 2 ** Math.min(Math.max(0, quickFailures - failuresBeforeBackOff), 30)
   const limitMs = task.status.state === TaskState.Rejected ? maxRejectedBackOffMs : maxBackOffMs
   const backOffMs = Math.min(rules.delayMs * factor, limitMs) * (1 - jitter(task.id))
   const delayMs = sameSpec ? Math.max(rules.delayMs, Math.round(backOffMs)) : 0

@@ -121,13 +121,13 @@ class ServiceLoop implements Loop {
   *#stepsOf(serviceIds: readonly string[]): Generator<OwnedStep<string>> {
     for (const serviceId of serviceIds) {
       let planned: readonly PlanStep[] = []
-      const look = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
+      const group = (tx: Tx) => void this.#slotsOf(tx.tasks.by('service', serviceId))
       const plan = (tx: Tx) => {
         if (this.#marks.services.delete(serviceId)) planned = this.#planService(tx, serviceId)
       }
       const cost = this.#store.view.tasks.countBy('service', serviceId) + 1
       // Grouping the tasks of a large service is slow, so it gets its own event-loop turn.
-      if (cost > costPerTransaction) yield { owner: serviceId, step: { cost, run: look } }
+      if (cost > costPerTransaction) yield { owner: serviceId, step: { cost, run: group } }
       yield { owner: serviceId, step: { cost, run: plan } }
       for (const step of planned) yield { owner: serviceId, step }
     }
@@ -202,7 +202,7 @@ class ServiceLoop implements Loop {
     }
     const known = this.#rollouts.get(id)
     const rollout = known?.matches(planned) === true ? known : new Rollout(planned)
-    rollout.beginLook()
+    rollout.beginScan()
     // Steps are skipped if the service has changed meanwhile, because that change triggers a new plan.
     const current = (tx: Tx) => {
       const service = tx.services.get(id)
@@ -213,7 +213,7 @@ class ServiceLoop implements Loop {
       const some = places.slice(at, at + slotsPerStep)
       const run = (tx: Tx) => {
         const service = current(tx)
-        if (service !== undefined) this.#lookAt(tx, service, rollout, some)
+        if (service !== undefined) this.#scanSlots(tx, service, rollout, some)
       }
       steps.push({ cost: some.length * costPerSlot, run })
     }
@@ -229,14 +229,14 @@ class ServiceLoop implements Loop {
     return [...steps, { cost: 1, run: conclude }]
   }
 
-  #lookAt(tx: Tx, service: Service, rollout: Rollout, places: readonly Place[]): void {
+  #scanSlots(tx: Tx, service: Service, rollout: Rollout, places: readonly Place[]): void {
     const slots = places.map((place) => ({ place, tasks: tx.tasks.by('slot', placeKey(service.id, place)) }))
     for (const { place, tasks } of slots) {
       // Marks only replicated slots, because `#planGlobal` has already marked all global ones.
       if ('slot' in place && needsAttention(fillingTasks(service, tasks), tx))
         this.#marks.markSlot({ serviceId: service.id, place })
     }
-    rollout.look(this.#viewOf(tx, service), slots)
+    rollout.scan(this.#viewOf(tx, service), slots)
   }
 
   #viewOf(tx: Tx, service: Service) {

@@ -27,7 +27,7 @@ export class ClusterFacts {
   /** Cached IDs of the matching services, by selector. */
   readonly #selections = new Map<string, Selection>()
   /** IDs of the services that have a required anti-affinity. */
-  #keepingAway: Set<string> | undefined
+  #excluding: Set<string> | undefined
   /** Tracks cluster volumes. The caller must report the tasks that use them. */
   readonly volumes: VolumeSet
 
@@ -70,15 +70,15 @@ export class ClusterFacts {
   }
 
   /** Returns the IDs of the services whose required anti-affinity selects this service. */
-  keptAwayBy(service: Service): ReadonlySet<string> {
-    this.#keepingAway ??= new Set(
+  excludedBy(service: Service): ReadonlySet<string> {
+    this.#excluding ??= new Set(
       this.view.services
         .list()
-        .filter(keepsAway)
+        .filter(excludesOthers)
         .map(({ id }) => id),
     )
     const ids = new Set<string>()
-    for (const id of this.#keepingAway) {
+    for (const id of this.#excluding) {
       const terms = placementOf(this.view.services.get(id)?.spec.Labels).antiAffinity
       if (terms.some((term) => !term.preferred && isSelected(term.selector, service))) ids.add(id)
     }
@@ -114,9 +114,9 @@ export class ClusterFacts {
       if (is) ids.add(id)
       else ids.delete(id)
     }
-    if (after !== undefined && keepsAway(after)) this.#keepingAway?.add(id)
-    else this.#keepingAway?.delete(id)
-    if (before !== undefined && keepsAway(before)) matters = true
+    if (after !== undefined && excludesOthers(after)) this.#excluding?.add(id)
+    else this.#excluding?.delete(id)
+    if (before !== undefined && excludesOthers(before)) matters = true
     return matters
   }
 }
@@ -129,7 +129,7 @@ function isHard({ preferred }: AffinityTerm): boolean {
   return !preferred
 }
 
-function keepsAway({ spec }: Service): boolean {
+function excludesOthers({ spec }: Service): boolean {
   return placementOf(spec.Labels).antiAffinity.some(isHard)
 }
 

@@ -106,9 +106,9 @@ function byLeaf(nodeClass: NodeClass, states: () => readonly NodeInfo[]) {
     for (const state of states()) {
       const leaf = nodeClass.leafOf(state)
       if (leaf === undefined) continue
-      const filed = sorted.get(leaf)
-      if (filed === undefined) sorted.set(leaf, [state])
-      else filed.push(state)
+      const inLeaf = sorted.get(leaf)
+      if (inLeaf === undefined) sorted.set(leaf, [state])
+      else inLeaf.push(state)
     }
     return sorted
   }

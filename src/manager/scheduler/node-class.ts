@@ -23,14 +23,14 @@ export class Leaf {
     for (const bucket of this.buckets) yield* bucket ?? []
   }
 
-  file(state: NodeInfo, fullness: number): void {
+  add(state: NodeInfo, fullness: number): void {
     const bucket = this.buckets[fullness]
     if (bucket === undefined) this.buckets[fullness] = new Set([state])
     else bucket.add(state)
     this.size++
   }
 
-  unfile(state: NodeInfo, fullness: number): void {
+  remove(state: NodeInfo, fullness: number): void {
     this.buckets[fullness]?.delete(state)
     this.size--
   }
@@ -51,7 +51,7 @@ export class NodeClass {
   readonly #nodes: NodeSet
   readonly #requirements: Requirements
   readonly #byShare: boolean
-  readonly #filed = new Map<NodeInfo, NodeClassKey>()
+  readonly #entries = new Map<NodeInfo, NodeClassKey>()
   readonly #leaves = new Map<string, Leaf>()
   #position = -1
 
@@ -68,7 +68,7 @@ export class NodeClass {
 
   /** Returns a node's leaf, or undefined if the node does not pass this class's filters. */
   leafOf(state: NodeInfo): Leaf | undefined {
-    return this.#filed.get(state)?.leaf
+    return this.#entries.get(state)?.leaf
   }
 
   /** Returns the node's values of the spread labels. A missing label yields an empty string. */
@@ -80,36 +80,36 @@ export class NodeClass {
     const { journal, journalStart } = this.#nodes
     const end = journalStart + journal.length
     if (this.#position < journalStart) {
-      this.#filed.clear()
+      this.#entries.clear()
       this.#leaves.clear()
-      for (const state of this.#nodes.nodes()) this.#file(state)
+      for (const state of this.#nodes.nodes()) this.#update(state)
     } else {
       for (let at = this.#position - journalStart; at < journal.length; at++) {
         const state = journal[at]
-        if (state !== undefined) this.#file(state)
+        if (state !== undefined) this.#update(state)
       }
     }
     this.#position = end
   }
 
-  #file(state: NodeInfo): void {
-    const old = this.#filed.get(state)
+  #update(state: NodeInfo): void {
+    const old = this.#entries.get(state)
     const fullness = this.#byShare ? Math.floor(state.reservedShare * shareSteps) : state.active
     if (old?.eligibility === state.eligibility) {
       if (old.leaf === undefined || old.fullness === fullness) return
-      old.leaf.unfile(state, old.fullness)
-      old.leaf.file(state, fullness)
-      this.#filed.set(state, { ...old, fullness })
+      old.leaf.remove(state, old.fullness)
+      old.leaf.add(state, fullness)
+      this.#entries.set(state, { ...old, fullness })
       return
     }
-    old?.leaf?.unfile(state, old.fullness)
+    old?.leaf?.remove(state, old.fullness)
     if (state.removed) {
-      this.#filed.delete(state)
+      this.#entries.delete(state)
       return
     }
     const leaf = suits(state, this.#requirements) ? this.#leafAt(this.pathOf(state)) : undefined
-    leaf?.file(state, fullness)
-    this.#filed.set(state, { eligibility: state.eligibility, leaf, fullness })
+    leaf?.add(state, fullness)
+    this.#entries.set(state, { eligibility: state.eligibility, leaf, fullness })
   }
 
   #leafAt(path: readonly string[]): Leaf {

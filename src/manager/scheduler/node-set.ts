@@ -21,9 +21,9 @@ export class NodeSet implements Neighbours {
   readonly #nodes = new Map<string, NodeInfo>()
   readonly #loads = new Map<string, Load>()
   /** Loads of tasks whose node is not in the set, by node ID and task ID. */
-  readonly #homeless = new Map<string, Map<string, Load>>()
+  readonly #withoutNode = new Map<string, Map<string, Load>>()
   readonly #activeByService = new Map<string, Map<NodeInfo, number>>()
-  readonly #lookedOutFor = new Set<string>()
+  readonly #watched = new Set<string>()
   #order = 0
   /** How many nodes can carry overlay networks. */
   #onDataPath = 0
@@ -96,8 +96,8 @@ export class NodeSet implements Neighbours {
   }
 
   /** Registers services that waiting tasks have an affinity to. Their first task on a node then triggers a retry. */
-  lookOutFor(services: Iterable<string>): void {
-    for (const id of services) this.#lookedOutFor.add(id)
+  watchServices(services: Iterable<string>): void {
+    for (const id of services) this.#watched.add(id)
   }
 
   removeTask(taskId: string): void {
@@ -121,8 +121,8 @@ export class NodeSet implements Neighbours {
   #addNode(node: Node): void {
     const state = new NodeInfo(node, this.#order++, this)
     this.#nodes.set(node.id, state)
-    const loads = this.#homeless.get(node.id)
-    this.#homeless.delete(node.id)
+    const loads = this.#withoutNode.get(node.id)
+    this.#withoutNode.delete(node.id)
     for (const load of loads?.values() ?? []) this.#count(load, state)
     this.#improved(state)
   }
@@ -144,8 +144,8 @@ export class NodeSet implements Neighbours {
 
   #count(load: Load, state: NodeInfo | undefined): void {
     if (state === undefined) {
-      const loads = this.#homeless.get(load.nodeId)
-      if (loads === undefined) this.#homeless.set(load.nodeId, new Map([[load.taskId, load]]))
+      const loads = this.#withoutNode.get(load.nodeId)
+      if (loads === undefined) this.#withoutNode.set(load.nodeId, new Map([[load.taskId, load]]))
       else loads.set(load.taskId, load)
       return
     }
@@ -157,9 +157,9 @@ export class NodeSet implements Neighbours {
   #uncount(load: Load): void {
     const state = this.#nodes.get(load.nodeId)
     if (state === undefined) {
-      const loads = this.#homeless.get(load.nodeId)
+      const loads = this.#withoutNode.get(load.nodeId)
       loads?.delete(load.taskId)
-      if (loads?.size === 0) this.#homeless.delete(load.nodeId)
+      if (loads?.size === 0) this.#withoutNode.delete(load.nodeId)
       return
     }
     state.delete(load)
@@ -172,7 +172,7 @@ export class NodeSet implements Neighbours {
     let counts = this.#activeByService.get(serviceId)
     if (counts === undefined) this.#activeByService.set(serviceId, (counts = new Map()))
     addTo(counts, state, amount)
-    if (amount === 1 && this.#lookedOutFor.has(serviceId) && counts.get(state) === 1) this.improvements++
+    if (amount === 1 && this.#watched.has(serviceId) && counts.get(state) === 1) this.improvements++
     if (counts.size === 0) this.#activeByService.delete(serviceId)
   }
 

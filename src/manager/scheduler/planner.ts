@@ -59,7 +59,7 @@ export class Planner {
   readonly #queue = new TaskQueue()
   readonly #preassigned = new Map<string, Preassigned>()
   readonly #dataTasks = new DataTasks()
-  readonly #unwanted = new Set<string>()
+  readonly #toShutDown = new Set<string>()
   /** Blocked tasks whose error must still be written: the reason, by task ID. */
   readonly #held = new Map<string, string>()
   readonly #facts: ClusterFacts
@@ -103,8 +103,8 @@ export class Planner {
     else this.#queue.delete(task.id)
     if (isQueued && task.nodeId !== undefined) this.#setPreassigned(task)
     else this.#preassigned.delete(task.id)
-    if (isPending && task.desiredState === TaskState.Shutdown) this.#unwanted.add(task.id)
-    else this.#unwanted.delete(task.id)
+    if (isPending && task.desiredState === TaskState.Shutdown) this.#toShutDown.add(task.id)
+    else this.#toShutDown.delete(task.id)
   }
 
   /** Keeps a task from being placed, and reports `reason` as its error. */
@@ -120,7 +120,7 @@ export class Planner {
     this.#queue.delete(taskId)
     this.#preassigned.delete(taskId)
     this.#dataTasks.delete(taskId)
-    this.#unwanted.delete(taskId)
+    this.#toShutDown.delete(taskId)
   }
 
   /** Records that a task failed on its node. Repeated failures make the node a worse choice for the service. */
@@ -138,7 +138,7 @@ export class Planner {
       this.#queue.size +
         this.#preassigned.size +
         this.#dataTasks.waiting +
-        this.#unwanted.size +
+        this.#toShutDown.size +
         this.#held.size >
       0
     )
@@ -183,8 +183,8 @@ export class Planner {
   /** Returns the monotonic time when the next delayed error message is due, if there is one. */
   nextDueMs(): number | undefined {
     let dueMs: number | undefined
-    for (const { untold, quietUntilMs } of this.#queue.awake()) {
-      if (untold.size > 0 && (dueMs === undefined || quietUntilMs < dueMs)) dueMs = quietUntilMs
+    for (const { unreported, quietUntilMs } of this.#queue.awake()) {
+      if (unreported.size > 0 && (dueMs === undefined || quietUntilMs < dueMs)) dueMs = quietUntilMs
     }
     return dueMs
   }
@@ -192,22 +192,22 @@ export class Planner {
   /** Queues a preassigned task. If its error lacks the last reason because that write was lost, it is tried again. */
   #setPreassigned(task: Task): void {
     const { triedAt, reason } = this.#preassigned.get(task.id) ?? {}
-    const isTold = reason !== undefined && task.status.err === reason
-    this.#preassigned.set(task.id, { task, triedAt: isTold ? triedAt : undefined, reason })
+    const isReported = reason !== undefined && task.status.err === reason
+    this.#preassigned.set(task.id, { task, triedAt: isReported ? triedAt : undefined, reason })
   }
 
   #shutDownStep(): readonly Decision[] | undefined {
-    if (this.#unwanted.size === 0) return undefined
-    const ids = [...this.#unwanted].slice(0, decisionsPerStep)
-    for (const id of ids) this.#unwanted.delete(id)
+    if (this.#toShutDown.size === 0) return undefined
+    const ids = [...this.#toShutDown].slice(0, decisionsPerStep)
+    for (const id of ids) this.#toShutDown.delete(id)
     return ids.map((taskId) => ({ kind: 'shut down', taskId }))
   }
 
   #heldStep(): readonly Decision[] | undefined {
     if (this.#held.size === 0) return undefined
-    const told = [...this.#held].slice(0, decisionsPerStep)
-    for (const [taskId] of told) this.#held.delete(taskId)
-    return told.map(([taskId, reason]) => ({ kind: 'explain', taskId, reason }))
+    const batch = [...this.#held].slice(0, decisionsPerStep)
+    for (const [taskId] of batch) this.#held.delete(taskId)
+    return batch.map(([taskId, reason]) => ({ kind: 'explain', taskId, reason }))
   }
 
   #dataStep(nowMs: number): readonly Decision[] | undefined {
@@ -228,7 +228,7 @@ export class Planner {
 
   #decideByData(task: Task, nowMs: number): Decision | undefined {
     const requirements = requirementsOf(task, this.#facts)
-    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
+    for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const placed = (key: string) => this.#dataTasks.placed(key)
     const choice = chooseByData(task, { view: this.#facts.view, nodes: this.nodes, requirements, placed })
     if (choice.kind === 'wait') return { kind: 'explain', taskId: task.id, reason: choice.reason }
@@ -259,7 +259,7 @@ export class Planner {
   #confirm(entry: Preassigned, nodeId = entry.task.nodeId ?? ''): Decision | undefined {
     const { task } = entry
     const requirements = requirementsOf(task, this.#facts)
-    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
+    for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const state = this.nodes.get(nodeId)
     const filter = state === undefined ? undefined : failingFilter(state, requirements)
     if (state === undefined || filter !== undefined) {
@@ -348,21 +348,21 @@ export class Planner {
     group.triedAt = this.nodes.improvements
     group.reason = reason
     const tasks = [...group.tasks.values()]
-    const isNews = group.untold.size === 0 && tasks.every(({ status }) => !status.err)
-    group.untold.clear()
-    for (const { id, status } of tasks) if (status.err !== reason) group.untold.add(id)
-    if (isNews) group.quietUntilMs = nowMs
-    if (group.untold.size > 0) this.#queue.wake(group)
+    const isFirstError = group.unreported.size === 0 && tasks.every(({ status }) => !status.err)
+    group.unreported.clear()
+    for (const { id, status } of tasks) if (status.err !== reason) group.unreported.add(id)
+    if (isFirstError) group.quietUntilMs = nowMs
+    if (group.unreported.size > 0) this.#queue.wake(group)
     else this.#queue.rest(group)
   }
 
   #explainStep(nowMs: number): readonly Decision[] | undefined {
     for (const group of this.#queue.awake()) {
-      if (group.untold.size === 0 || group.quietUntilMs > nowMs) continue
+      if (group.unreported.size === 0 || group.quietUntilMs > nowMs) continue
       const { reason } = group
-      const ids = [...group.untold].slice(0, decisionsPerStep)
-      for (const id of ids) group.untold.delete(id)
-      if (group.untold.size === 0) {
+      const ids = [...group.unreported].slice(0, decisionsPerStep)
+      for (const id of ids) group.unreported.delete(id)
+      if (group.unreported.size === 0) {
         group.quietUntilMs = nowMs + quietMs
         this.#queue.rest(group)
       }
@@ -372,7 +372,7 @@ export class Planner {
   }
 
   #findReason(requirements: Requirements): string {
-    for (const { services } of requirements.affinity) this.nodes.lookOutFor(services)
+    for (const { services } of requirements.affinity) this.nodes.watchServices(services)
     const reason = noSuitableNode(countFilters(this.nodes.nodes(), requirements))
     if (this.#infeasibleAt !== this.nodes.improvements) this.#infeasible.clear()
     this.#infeasibleAt = this.nodes.improvements

@@ -10,7 +10,7 @@ import { ordersByShare, type Requirements } from './requirements.js'
 /** @param others the leaf's nodes that have a task of the service, or failures. */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy } = view.requirements
-  if (hasWishes(view.requirements)) {
+  if (hasPreferences(view.requirements)) {
     return new LeafRanking(view, noNodes, () => [...leaf.nodes()])
   }
   if (strategy === 'random') return new RandomRanking(leaf, view)
@@ -21,7 +21,7 @@ interface Ranked {
   readonly state: NodeInfo
   readonly failures: number
   /** Number of preferred affinities met, minus preferred anti-affinities violated. */
-  readonly wishes: number
+  readonly preferences: number
   readonly activeOfService: number
   /** The node's task count or reserved share, depending on the strategy. */
   readonly fullness: number
@@ -83,7 +83,7 @@ class LeafRanking implements Ranking {
     return {
       state,
       failures: failures.get(state) ?? 0,
-      wishes: hasWishes(requirements) ? wishesMet(state, requirements) : 0,
+      preferences: hasPreferences(requirements) ? preferencesMet(state, requirements) : 0,
       activeOfService: this.#view.activeOf(state),
       fullness: ordersByShare(requirements.strategy) ? state.reservedShare : state.active,
     }
@@ -105,21 +105,21 @@ function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   }
 }
 
-function hasWishes({ preferredAffinity, preferredAntiAffinity }: Requirements): boolean {
+function hasPreferences({ preferredAffinity, preferredAntiAffinity }: Requirements): boolean {
   return preferredAffinity.length + preferredAntiAffinity.length > 0
 }
 
 /**
  * Returns the number of preferred affinities that a node meets, minus the preferred anti-affinities that it violates.
  */
-export function wishesMet(state: NodeInfo, requirements: Requirements): number {
+export function preferencesMet(state: NodeInfo, requirements: Requirements): number {
   const { preferredAffinity, preferredAntiAffinity } = requirements
   const met = preferredAffinity.filter((target) => meetsAffinity(state, target, requirements)).length
   return met - preferredAntiAffinity.filter(({ services }) => state.hasAnyOf(services)).length
 }
 
 function byFailures(a: Ranked, b: Ranked): number {
-  return a.failures - b.failures || b.wishes - a.wishes
+  return a.failures - b.failures || b.preferences - a.preferences
 }
 
 function emptierFirst(a: Ranked, b: Ranked): boolean {

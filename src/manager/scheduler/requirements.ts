@@ -116,8 +116,8 @@ const noAffinity: readonly AffinityTarget[] = []
 function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
   const service = facts.service(task.serviceId)
   const { strategy = facts.defaultStrategy, affinity, antiAffinity } = placementOf(service?.spec.Labels)
-  const keptAwayBy = service === undefined ? noServices : facts.keptAwayBy(service)
-  if (affinity.length + antiAffinity.length + keptAwayBy.size === 0) {
+  const excludedBy = service === undefined ? noServices : facts.excludedBy(service)
+  if (affinity.length + antiAffinity.length + excludedBy.size === 0) {
     return {
       strategy,
       affinity: noAffinity,
@@ -130,7 +130,7 @@ function affinityOf(task: Task, facts: ClusterFacts): AffinityRequirements {
     terms
       .filter((term) => term.preferred === preferred)
       .map(({ selector, text }) => ({ services: facts.selected(selector), text }))
-  const others = Array.from(keptAwayBy, (id) => ({
+  const others = Array.from(excludedBy, (id) => ({
     services: new Set([id]),
     text: `${facts.service(id)?.spec.Name ?? id}, which keeps others away`,
   }))

@@ -9,7 +9,7 @@ export interface Group {
   /** The error that users see on the group's unplaced tasks. */
   reason: string
   /** IDs of the tasks whose `Status.Err` does not contain `reason` yet. */
-  readonly untold: Set<string>
+  readonly unreported: Set<string>
   /** Monotonic time before which a changed reason is not written. */
   quietUntilMs: number
 }
@@ -59,15 +59,22 @@ export class TaskQueue {
     const key = groupKey(task)
     let group = this.#groups.get(key)
     if (group === undefined) {
-      group = { key, tasks: new Map(), triedAt: undefined, reason: '', untold: new Set(), quietUntilMs: 0 }
+      group = {
+        key,
+        tasks: new Map(),
+        triedAt: undefined,
+        reason: '',
+        unreported: new Set(),
+        quietUntilMs: 0,
+      }
       this.#groups.set(key, group)
     }
     if (!group.tasks.has(task.id)) group.triedAt = undefined
     group.tasks.set(task.id, task)
-    if (group.triedAt === undefined || task.status.err === group.reason) group.untold.delete(task.id)
-    else group.untold.add(task.id)
+    if (group.triedAt === undefined || task.status.err === group.reason) group.unreported.delete(task.id)
+    else group.unreported.add(task.id)
     this.#groupOf.set(task.id, group)
-    if (group.triedAt === undefined || group.untold.size > 0) this.#awake.add(group)
+    if (group.triedAt === undefined || group.unreported.size > 0) this.#awake.add(group)
   }
 
   delete(taskId: string): void {
@@ -75,7 +82,7 @@ export class TaskQueue {
     if (group === undefined) return
     this.#groupOf.delete(taskId)
     group.tasks.delete(taskId)
-    if (group.untold.size > 0) group.untold.delete(taskId)
+    if (group.unreported.size > 0) group.unreported.delete(taskId)
     if (group.tasks.size > 0) return
     this.#groups.delete(group.key)
     this.#awake.delete(group)

@@ -99,11 +99,11 @@ test('the leader decides which managers are reachable', async () => {
   raft.voter('m2', 'n2', { active: false })
   const expected = { leader: false, reachability: 'unreachable', addr: 'n2:2377', lag: 0 }
   assert.deepEqual(members.statusOf('n2'), expected)
-  const told = members.reachabilities()
+  const reported = members.reachabilities()
   raft.isLeader = false
   assert.equal(members.statusOf('n2')?.reachability, 'unknown')
   assert.equal(members.statusOf('n1')?.reachability, 'reachable')
-  members.learnReachabilities(told)
+  members.learnReachabilities(reported)
   assert.equal(members.statusOf('n2')?.reachability, 'unreachable')
   members.learnReachabilities('nonsense')
   assert.equal(members.statusOf('n2')?.reachability, 'unreachable')

@@ -86,13 +86,13 @@ test('a removed node has no role, even after its blacklist entry has expired', a
 
 test('a commit names the nodes whose role has changed', async () => {
   const store = await storeWith({ role: 'manager' })
-  const told: string[][] = []
-  store.watch((commit) => told.push([...nodesWithOtherRoles(commit)]))
+  const reported: string[][] = []
+  store.watch((commit) => reported.push([...nodesWithOtherRoles(commit)]))
   await store.update((tx) => void tx.update('nodes', 'n', { managerAddr: '10.0.0.1:2377' }))
   await store.update((tx) => void tx.update('nodes', 'n', { role: 'worker' }))
   await store.update((tx) => {
     tx.update('clusters', 'cluster1', { blacklistedCertificates: { n: 1, unseen: 1 } })
     tx.remove('nodes', 'n')
   })
-  assert.deepEqual(told, [[], ['n'], ['n', 'unseen']])
+  assert.deepEqual(reported, [[], ['n'], ['n', 'unseen']])
 })

@@ -24,7 +24,7 @@ function visit(next: unknown, before: unknown, name: string): unknown {
   }
   if (!isObject(next) || !isObject(before)) return next
   return Object.fromEntries(
-    Object.entries(next).map(([member, value]) => [member, visit(value, before[member], member)]),
+    Object.entries(next).map(([field, value]) => [field, visit(value, before[field], field)]),
   )
 }
 

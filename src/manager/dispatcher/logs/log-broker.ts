@@ -28,7 +28,8 @@ export class LogBroker {
     this.#view = view
     this.#nodes = {
       session,
-      isAway: (nodeId) => ['down', 'disconnected'].includes(view.nodes.get(nodeId)?.status.state ?? 'down'),
+      isUnavailable: (nodeId) =>
+        ['down', 'disconnected'].includes(view.nodes.get(nodeId)?.status.state ?? 'down'),
       tasks: (nodeId) => view.tasks.by('node', nodeId),
       hasTask: (taskId) => view.tasks.get(taskId) !== undefined,
     }

@@ -17,7 +17,7 @@ export interface LogNodes {
   /** The open session of a node. */
   session(nodeId: string): { send(message: ManagerMessage): void } | undefined
   /** Whether the node is known to be disconnected or down. */
-  isAway(nodeId: string): boolean
+  isUnavailable(nodeId: string): boolean
   tasks(nodeId: string): readonly Task[]
   hasTask(taskId: string): boolean
 }
@@ -26,7 +26,7 @@ interface NodeStream {
   readonly nodeId: string
   /** The subscription ID that the node uses. Each new request to the node gets a new ID. */
   name: string
-  state: 'open' | 'away' | 'ended'
+  state: 'open' | 'waiting' | 'ended'
   readonly queue: LogQueue<TaskLogMessage>
   queuedBytes: number
   /** Bytes that the reader consumed since the node last received credit. */
@@ -102,7 +102,7 @@ export class LogSubscription {
     const stream: NodeStream = {
       nodeId,
       name: '',
-      state: 'away',
+      state: 'waiting',
       queue: new LogQueue(),
       queuedBytes: 0,
       takenBytes: 0,
@@ -110,19 +110,19 @@ export class LogSubscription {
     }
     this.#nodes.set(nodeId, stream)
     this.#ask(stream)
-    if (stream.state === 'away') this.#await(stream, 'is not available')
+    if (stream.state === 'waiting') this.#await(stream, 'is not available')
   }
 
   /** Resumes a node's stream at its last position after the node reconnects. */
   nodeOpened(nodeId: string): void {
     const stream = this.#nodes.get(nodeId)
-    if (stream?.state === 'away') this.#ask(stream)
+    if (stream?.state === 'waiting') this.#ask(stream)
   }
 
   nodeLost(nodeId: string): void {
     const stream = this.#nodes.get(nodeId)
     if (stream?.state !== 'open') return
-    stream.state = 'away'
+    stream.state = 'waiting'
     this.#await(stream, 'disconnected unexpectedly')
   }
 
@@ -270,7 +270,7 @@ export class LogSubscription {
    */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
-    stream.cancelTimer = this.#env.after(this.#host.isAway(nodeId) ? 0 : waitTimeoutMs, () => {
+    stream.cancelTimer = this.#env.after(this.#host.isUnavailable(nodeId) ? 0 : waitTimeoutMs, () => {
       if (!this.request.options.follow) {
         this.#end(stream, [`node ${nodeId} ${how}`])
         return

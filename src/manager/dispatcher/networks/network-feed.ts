@@ -34,7 +34,7 @@ export class NetworkFeed {
   readonly #index: NetworkIndex
   readonly #drains: Drains
   readonly #stopping = new AbortController()
-  readonly #concerned = new Set<string>()
+  readonly #affected = new Set<string>()
   #cancelGathering: (() => void) | undefined
   /** Tasks that were told to stop before the tables were built. */
   readonly #early = new Set<string>()
@@ -78,14 +78,14 @@ export class NetworkFeed {
       if (!this.#isUp(id)) this.#drains.lost(id)
       else if (before?.status.state === 'down') this.#drainReturned(id)
     }
-    this.#concern(nodeIds)
+    this.#markAffected(nodeIds)
   }
 
-  #concern(nodeIds: Iterable<string>): void {
-    for (const nodeId of nodeIds) this.#concerned.add(nodeId)
-    if (this.#concerned.size === 0 || this.#cancelGathering !== undefined) return
-    const delayMs = Math.min(this.#concerned.size * gatherMsPerNode, maxGatherMs)
-    this.#cancelGathering = this.#env.after(delayMs, () => this.#tell())
+  #markAffected(nodeIds: Iterable<string>): void {
+    for (const nodeId of nodeIds) this.#affected.add(nodeId)
+    if (this.#affected.size === 0 || this.#cancelGathering !== undefined) return
+    const delayMs = Math.min(this.#affected.size * gatherMsPerNode, maxGatherMs)
+    this.#cancelGathering = this.#env.after(delayMs, () => this.#notify())
   }
 
   stop(): void {
@@ -114,7 +114,7 @@ export class NetworkFeed {
     index.isBuilt = true
     this.#drain([...this.#early].flatMap((id) => tasks.get(id) ?? []).filter(isStopping))
     this.#early.clear()
-    this.#concern(index.nodes.keys())
+    this.#markAffected(index.nodes.keys())
   }
 
   #noteEarly(id: string, task: Task): void {
@@ -155,9 +155,9 @@ export class NetworkFeed {
     return this.#index.nodes.has(nodeId) && this.#view.nodes.get(nodeId)?.status.state !== 'down'
   }
 
-  #tell(): void {
+  #notify(): void {
     this.#cancelGathering = undefined
-    for (const nodeId of this.#concerned) this.#listener.onTables(nodeId)
-    this.#concerned.clear()
+    for (const nodeId of this.#affected) this.#listener.onTables(nodeId)
+    this.#affected.clear()
   }
 }

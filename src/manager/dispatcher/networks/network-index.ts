@@ -159,7 +159,7 @@ export class NetworkIndex {
     if (known !== undefined) this.#dropTable(known)
     if (row === undefined) return
     this.#addTable(row)
-    this.#concern(id)
+    this.#markAffected(id)
     // No spec names the ingress network, so all services must be checked. This is rare, because there is only one.
     const { services } = this.#view
     const users = row.ingress ? services.unsorted() : services.by('network', id)
@@ -176,11 +176,11 @@ export class NetworkIndex {
       const wasPublishing = this.#isPublishing
       const row = service && now.includes(networkId) ? serviceRow(service, table.network) : undefined
       const isNew = table.setService(this.#revision, id, row)
-      if (isNew) this.#concern(networkId)
+      if (isNew) this.#markAffected(networkId)
       if (this.#isPublishing !== wasPublishing)
         for (const nodeId of this.#nodes.keys()) this.#effect.nodeIds.add(nodeId)
     }
-    this.#file(id, now)
+    this.#setNetworksOf(id, now)
   }
 
   setTask(id: string, task: Task | undefined): void {
@@ -194,15 +194,15 @@ export class NetworkIndex {
       const table = this.#tables.get(networkId)
       if (table === undefined) continue
       const known = table.endpoints.get(id)
-      const place = task?.networks.find((network) => network.networkId === networkId)
-      const row = task && place && endpointRow(task, place, node)
+      const attachment = task?.networks.find((network) => network.networkId === networkId)
+      const row = task && attachment && endpointRow(task, attachment, node)
       if (!table.setEndpoint(this.#revision, id, row)) continue
       hasServed ||= known?.serving === true
       if (known !== undefined) this.#joinOrLeave(known.nodeId, table)
       if (row !== undefined) this.#joinOrLeave(row.nodeId, table)
-      this.#concern(networkId)
+      this.#markAffected(networkId)
     }
-    this.#file(id, now)
+    this.#setNetworksOf(id, now)
     if (hasServed && task !== undefined && isStopping(task)) this.#effect.draining.push(task)
   }
 
@@ -218,18 +218,18 @@ export class NetworkIndex {
 
   #setRow(id: string, row: DataPathNode | undefined): void {
     const dispute = this.#claims.disputeOf(id)
-    const isNews = !isDeepStrictEqual(this.#disputes.get(id), dispute)
-    if (!isNews && isDeepStrictEqual(this.#nodes.get(id), row)) return
+    const hasChanged = !isDeepStrictEqual(this.#disputes.get(id), dispute)
+    if (!hasChanged && isDeepStrictEqual(this.#nodes.get(id), row)) return
     if (dispute === undefined) this.#disputes.delete(id)
     else this.#disputes.set(id, dispute)
-    if (isNews && dispute !== undefined) this.#effect.disputes.push(dispute)
+    if (hasChanged && dispute !== undefined) this.#effect.disputes.push(dispute)
     if (row === undefined) this.#nodes.delete(id)
     else this.#nodes.set(id, row)
     this.#nodeLog.note(this.#revision, id)
     this.#effect.nodeIds.add(id)
     for (const networkId of this.#networksOfNode.get(id) ?? []) {
       this.#tables.get(networkId)?.noteMember(this.#revision, id)
-      this.#concern(networkId)
+      this.#markAffected(networkId)
     }
     for (const nodeId of this.#ingress?.members.keys() ?? []) this.#effect.nodeIds.add(nodeId)
   }
@@ -240,7 +240,7 @@ export class NetworkIndex {
   }
 
   #dropTable({ network: { id }, members }: TrackedTable): void {
-    this.#concern(id)
+    this.#markAffected(id)
     for (const nodeId of members.keys()) this.#networksOfNode.get(nodeId)?.delete(id)
     this.#tables.delete(id)
     if (this.#ingressId === id) this.#ingressId = undefined
@@ -254,7 +254,7 @@ export class NetworkIndex {
     return this.#ingress?.hasServices === true
   }
 
-  #file(id: string, networkIds: readonly string[]): void {
+  #setNetworksOf(id: string, networkIds: readonly string[]): void {
     if (networkIds.length === 0) this.#networksOf.delete(id)
     else this.#networksOf.set(id, networkIds)
   }
@@ -272,7 +272,7 @@ export class NetworkIndex {
   }
 
   /** Marks all nodes that have this network's table as needing an update. */
-  #concern(networkId: string): void {
+  #markAffected(networkId: string): void {
     // Skipped during the initial build, after which all nodes are updated anyway.
     if (this.isBuilt) this.#addAudience(networkId, this.#effect.nodeIds)
   }

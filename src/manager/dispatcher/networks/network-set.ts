@@ -15,7 +15,7 @@ export class NetworkSet {
   readonly #index: NetworkIndex
   readonly #nodeId: string
   /** IDs of the networks whose tables the node has. */
-  #told = new Set<string>()
+  #sent = new Set<string>()
   /** The revision last sent. Undefined if the node needs a complete set. */
   #revision: number | undefined
   #port = 0
@@ -41,7 +41,7 @@ export class NetworkSet {
     }
     const changes = this.#changes(self) ?? this.#complete()
     this.#revision = this.#index.revision
-    this.#told = new Set(this.#index.tablesOf(this.#nodeId))
+    this.#sent = new Set(this.#index.tablesOf(this.#nodeId))
     this.#port = this.#index.port
     this.#self = self
     this.#hasAllNodes = this.#index.needsAllNodes(this.#nodeId)
@@ -65,33 +65,33 @@ export class NetworkSet {
     const networkIds = this.#index.tablesOf(this.#nodeId)
     const networks: NetworkChange[] = []
     const nodeIds = new Set<string>()
-    const look = (ids: Iterable<string>) => {
+    const include = (ids: Iterable<string>) => {
       for (const id of ids) nodeIds.add(id)
     }
     for (const id of networkIds) {
       const table = this.#index.table(id)
       if (table === undefined) continue
-      const isKnown = this.#told.has(id)
+      const isKnown = this.#sent.has(id)
       const change = isKnown ? table.changeSince(since) : table.whole()
       if (change !== undefined) networks.push(change)
       const members = isKnown ? table.membersSince(since) : table.members.keys()
       if (members === undefined) return undefined
-      look(members)
+      include(members)
     }
-    const removedNetworks = [...this.#told].filter((id) => !networkIds.has(id))
+    const removedNetworks = [...this.#sent].filter((id) => !networkIds.has(id))
     for (const id of removedNetworks) {
       const table = this.#index.table(id)
       const gone = table?.membersSince(since)
       if (table === undefined || gone === undefined) return undefined
-      look(gone)
-      look(table.members.keys())
+      include(gone)
+      include(table.members.keys())
     }
     const needsAll = this.#index.needsAllNodes(this.#nodeId)
-    if (needsAll !== this.#hasAllNodes) look(this.#index.nodes.keys())
+    if (needsAll !== this.#hasAllNodes) include(this.#index.nodes.keys())
     if (needsAll || this.#hasAllNodes) {
       const changed = this.#index.nodesSince(since)
       if (changed === undefined) return undefined
-      look(changed)
+      include(changed)
     }
     if (self !== this.#self) nodeIds.add(this.#nodeId)
     return {

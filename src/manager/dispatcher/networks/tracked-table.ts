@@ -13,7 +13,7 @@ export class TrackedTable {
   readonly #rowLog: ChangeLog
   readonly #memberLog: ChangeLog
   /** Caches the last result of `changeSince`, because many nodes need the same change. */
-  #told: { readonly since: number; readonly change: NetworkChange } | undefined
+  #cached: { readonly since: number; readonly change: NetworkChange } | undefined
 
   constructor(network: DataPathNetwork, revision: number) {
     this.network = network
@@ -80,7 +80,7 @@ export class TrackedTable {
 
   /** Returns the changes after `revision`, or the whole table if the log does not reach back that far. */
   changeSince(revision: number): NetworkChange | undefined {
-    if (this.#told?.since === revision) return this.#told.change
+    if (this.#cached?.since === revision) return this.#cached.change
     const ids = this.#rowLog.since(revision)
     if (ids === undefined) return this.whole()
     if (ids.size === 0) return undefined
@@ -88,13 +88,13 @@ export class TrackedTable {
     const services = [...ids].flatMap((id) => this.#services.get(id) ?? [])
     const removed = [...ids].filter((id) => !this.#endpoints.has(id) && !this.#services.has(id))
     const change = { id: this.network.id, endpoints, services, removed }
-    this.#told = { since: revision, change }
+    this.#cached = { since: revision, change }
     return change
   }
 
   #note(revision: number, id: string): void {
     this.#rowLog.note(revision, id)
-    this.#told = undefined
+    this.#cached = undefined
   }
 
   #count(revision: number, nodeId: string, amount: 1 | -1): void {

@@ -85,7 +85,7 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 /**
  * Sorts slots for scaling down; the last ones are removed. It removes, in this order, slots that:
  * 1. have several tasks, or no node;
- * 2. are in the spread branch, then on the node, with the most replicas (with `binpack`, step 4 prefers emptier nodes);
+ * 2. are in the spread branch, then on the node, with the most replicas (`binpack`: on the node with the fewest, after 4);
  * 3. do not run;
  * 4. are on a node that accepts no tasks;
  * 5. have the highest numbers.

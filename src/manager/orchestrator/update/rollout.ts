@@ -99,14 +99,14 @@ export class Rollout {
   /** Slots on nodes that are being drained. */
   readonly #leaving = new Map<string, Place>()
   /** IDs of the tasks whose status already says that they wait to leave. */
-  readonly #told = new Set<string>()
+  readonly #notified = new Set<string>()
   /** When the drain last made progress. `drainTimeoutMs` counts from here. */
   #progressAtMs = 0
   #stableAtMs = 0
 
   /** True until the first scan, which finds the slots that a previous leader started. */
   #isNew = true
-  /** Slots that `look` has found since `beginLook`. */
+  /** Slots that `scan` has found since `beginScan`. */
   #found = nothingFound()
   /** An extra limit on the number of slots in progress, regardless of the update settings. */
   #mostActive = Infinity
@@ -133,13 +133,13 @@ export class Rollout {
     return true
   }
 
-  /** Starts a new scan of the service's slots. Call `look` for each batch of slots, then `enqueue`. */
-  beginLook(): void {
+  /** Starts a new scan of the service's slots. Call `scan` for each batch of slots, then `enqueue`. */
+  beginScan(): void {
     this.#found = nothingFound()
   }
 
   /** Scans a batch of slots for those that need an update or a move. */
-  look(
+  scan(
     view: Omit<RolloutView, 'tasksOf' | 'fitsInsteadOf' | 'awaitsImage'>,
     slots: readonly RolloutSlot[],
   ): void {
@@ -172,7 +172,7 @@ export class Rollout {
   /** Queues the slots that the scan found, except those already in progress. */
   enqueue(service: Service): void {
     const { idle, running, updates, slots, isReconnecting } = this.#found
-    this.beginLook()
+    this.beginScan()
     // No user asked for a restart to join the data path, so it replaces at most half of the slots at a time.
     this.#mostActive = isReconnecting && !isUpdating(service) ? Math.max(1, Math.floor(slots / 2)) : Infinity
     this.#isNew = false
@@ -219,7 +219,7 @@ export class Rollout {
     const tidied = updates.some(({ create }) => create === undefined)
     const isFull = updates.length >= most && this.#queue.length > 0
     const more = tidied || overdue.length > 0 || isFull
-    const waitingTaskIds = this.#tellWaiting(view, most - updates.length)
+    const waitingTaskIds = this.#newlyWaiting(view, most - updates.length)
     if (this.#active.size > 0 || more || isHeld) {
       const updateStatus = this.#begun(view)
       const recheckAtMs = Math.min(dueMs, this.#overdueAtMs(), isHeld ? nowMs + imageRecheckMs : Infinity)
@@ -295,7 +295,7 @@ export class Rollout {
   }
 
   /** Returns the queued tasks on draining nodes whose status does not yet say that they wait to leave. */
-  #tellWaiting(view: RolloutView, most: number): readonly string[] {
+  #newlyWaiting(view: RolloutView, most: number): readonly string[] {
     const ids: string[] = []
     if (this.#leaving.size === 0) return ids
     const queued = this.#queue.map(({ place }) => placeKey(view.service.id, place))
@@ -303,8 +303,8 @@ export class Rollout {
       const place = this.#leaving.get(key)
       if (place === undefined) continue
       for (const { id } of leavingTasks({ place, tasks: view.tasksOf(key) }, view)) {
-        if (ids.length >= most || this.#told.has(id)) continue
-        this.#told.add(id)
+        if (ids.length >= most || this.#notified.has(id)) continue
+        this.#notified.add(id)
         ids.push(id)
       }
     }

@@ -5,7 +5,7 @@ import { hasRoom, suits } from '../filters/index.js'
 import { branchPath } from '../node-class.js'
 import type { NodeSet } from '../node-set.js'
 import type { NodeInfo } from '../node-info.js'
-import { wishesMet } from '../ranking.js'
+import { preferencesMet } from '../ranking.js'
 import { requirementsOf, type Requirements } from '../requirements.js'
 
 /** A proposal to move one task to another node. */
@@ -155,7 +155,7 @@ class ServiceView {
 
   /** Returns the improvement from moving a task between two nodes, or undefined if the move is not worthwhile. */
   gain(from: NodeInfo, to: NodeInfo): Gain | undefined {
-    if (wishesMet(to, this.#requirements) < wishesMet(from, this.#requirements)) return undefined
+    if (preferencesMet(to, this.#requirements) < preferencesMet(from, this.#requirements)) return undefined
     const paths = [this.pathOf(from), this.pathOf(to)] as const
     const descriptors = this.#requirements.spreadOver
     for (const [at, descriptor] of descriptors.entries()) {

@@ -30,12 +30,12 @@ export async function previewRebalance(
   const moves: Move[] = []
   const obstacles: RebalancePreview['obstacles'][number][] = []
   let open: Service[] = []
-  const look = (service: Service) => {
+  const check = (service: Service) => {
     const obstacle = obstacleOf(service, view.tasks.by('service', service.id), facts)
     if (obstacle === undefined) open.push(service)
     else obstacles.push({ serviceId: service.id, serviceName: service.spec.Name ?? '', ...obstacle })
   }
-  await inSlices(env, services, look, signal)
+  await inSlices(env, services, check, signal)
   // Plans one move per service in each round, as the rebalancer does.
   while (open.length > 0 && moves.length < maxMoves && !signal.aborted) {
     const round = open

@@ -206,10 +206,10 @@ class Rebalancer implements Loop {
       const service = view.services.get(id)
       // A service with a move in progress is marked again when that move ends.
       if (service === undefined || !this.#isDesired(service) || busy.has(id)) continue
-      const lookAgainMs = this.#obstructedUntilMs(service, facts)
-      if (lookAgainMs === undefined) ready.push(service)
-      else if (lookAgainMs === Infinity) done.push(id)
-      else this.#due.set(id, lookAgainMs)
+      const recheckAtMs = this.#obstructedUntilMs(service, facts)
+      if (recheckAtMs === undefined) ready.push(service)
+      else if (recheckAtMs === Infinity) done.push(id)
+      else this.#due.set(id, recheckAtMs)
     }
     const moves = await this.#planMoves(ready, facts, done, signal)
     if (this.#hasMoved && moves.length + this.#moving.size === 0) {
@@ -258,7 +258,7 @@ class Rebalancer implements Loop {
     const nodes = room > 0 ? await nodesAsTheyWillBe(this.#env, this.#store.view, signal) : new NodeSet()
     const nowMs = this.#store.clock.nowMs()
     const moves: Move[] = []
-    const look = (service: Service) => {
+    const check = (service: Service) => {
       const isAsked = service.rebalanceRequestedMs !== undefined
       const planner = new MovePlanner(nodes, facts, { nowMs, settleMs: isAsked ? 0 : settleMs })
       const tasks = this.#store.view.tasks.by('service', service.id)
@@ -269,7 +269,7 @@ class Rebalancer implements Loop {
       else if (!isAsked && !planner.hasSettled(tasks)) this.#due.set(service.id, retryAtMs)
       else done.push(service.id)
     }
-    await inSlices(this.#env, services, look, signal)
+    await inSlices(this.#env, services, check, signal)
     return moves
   }
 

@@ -301,7 +301,7 @@ test('a node that far exceeds its window is unsubscribed', async () => {
   const request = { selector: web, options: once, starts: new Map() }
   const host = {
     session: () => ({ send: ({ type }: ManagerMessage) => void sent.push(type) }),
-    isAway: () => false,
+    isUnavailable: () => false,
     tasks: () => [],
     hasTask: () => true,
   }

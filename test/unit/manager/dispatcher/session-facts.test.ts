@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { concernsItsSession, SessionFacts } from '../../../../src/manager/dispatcher/session-facts.js'
+import { affectsSession, SessionFacts } from '../../../../src/manager/dispatcher/session-facts.js'
 import { emptyTables } from '../../../../src/store/schema.js'
 import { aNode } from '../../../lib/builders.js'
 
@@ -45,12 +45,12 @@ test('with more than 2,000 nodes heartbeats are rarer', () => {
 test('a node is sent changes to its spec, role and certificate, but not to its status', () => {
   const certificate = { role: 'worker', status: 'issued' } as const
   const node = { ...aNode({ id: 'n' }), certificate }
-  assert.equal(concernsItsSession(undefined, node), true)
-  assert.equal(concernsItsSession(node, { ...node, status: { ...node.status, message: 'x' } }), false)
-  assert.equal(concernsItsSession(node, { ...node, certificate: { ...certificate } }), false)
-  assert.equal(concernsItsSession(node, { ...node, certificate: { ...certificate, status: 'rotate' } }), true)
-  assert.equal(concernsItsSession(node, { ...node, role: 'manager' }), true)
-  assert.equal(concernsItsSession(node, { ...node, spec: { ...node.spec } }), true)
+  assert.equal(affectsSession(undefined, node), true)
+  assert.equal(affectsSession(node, { ...node, status: { ...node.status, message: 'x' } }), false)
+  assert.equal(affectsSession(node, { ...node, certificate: { ...certificate } }), false)
+  assert.equal(affectsSession(node, { ...node, certificate: { ...certificate, status: 'rotate' } }), true)
+  assert.equal(affectsSession(node, { ...node, role: 'manager' }), true)
+  assert.equal(affectsSession(node, { ...node, spec: { ...node.spec } }), true)
   const { facts } = factsOf(1)
   assert.equal(facts.message('s', node).node.certificateStatus, 'issued')
   assert.ok(!('certificateStatus' in facts.message('s', aNode({ id: 'n' })).node))

@@ -37,9 +37,9 @@ async function openMember(db: DatabaseThread, sealer: Sealer, entries: MemoryLog
   store.watch((commit) => events.onCommit(commit))
   const persistence = new ObjectPersistence(env, db, sealer, store, () => undefined, events)
   for (const { index, data } of entries) if (index > appliedIndex) store.apply(index, data)
-  const told = async (query = everything) =>
+  const listed = async (query = everything) =>
     (await events.range(query)).map(({ type, action, id }) => `${type} ${action} ${id}`)
-  return { env, store, log, events, persistence, told }
+  return { env, store, log, events, persistence, listed }
 }
 
 const create = (store: Store, id: string) =>
@@ -55,34 +55,34 @@ test('a restart neither loses nor repeats an event, wherever the process ended',
   await first.store.update((tx) => tx.remove('services', 's1'))
   await create(first.store, 's3')
   const all = ['service create s1', 'service create s2', 'service remove s1', 'service create s3']
-  assert.deepEqual(await first.told(), all)
+  assert.deepEqual(await first.listed(), all)
   // After the crash, the last two changes exist only in the Raft log.
   const second = await openMember(db, sealer, first.log.entries)
-  assert.deepEqual(await second.told(), all)
+  assert.deepEqual(await second.listed(), all)
   await second.persistence.stop()
   const third = await openMember(db, sealer, second.log.entries)
-  assert.deepEqual(await third.told(), all)
+  assert.deepEqual(await third.listed(), all)
 })
 
 test('events that are being written to disk are returned once', async (t) => {
   const sealer = Sealer.of(new Uint8Array(32).fill(7))
-  const { store, events, persistence, told } = await openMember(await openDatabase(t), sealer)
+  const { store, events, persistence, listed } = await openMember(await openDatabase(t), sealer)
   await create(store, 's1')
   const { ops } = events.take()
   assert.equal([...ops].length, 2, 'one row and the manifest')
-  assert.deepEqual(await told(), ['service create s1'])
+  assert.deepEqual(await listed(), ['service create s1'])
   const flushed = persistence.flush()
-  const asked = told()
+  const asked = listed()
   await create(store, 's2')
   await flushed
   assert.deepEqual(await asked, ['service create s1'])
-  assert.deepEqual(await told(), ['service create s1', 'service create s2'])
+  assert.deepEqual(await listed(), ['service create s1', 'service create s2'])
 })
 
 test('the oldest events are deleted, and events of tasks do not displace others', async (t) => {
   const sealer = Sealer.of(new Uint8Array(32).fill(7))
   const db = await openDatabase(t)
-  const { env, store, log, persistence, told } = await openMember(db, sealer)
+  const { env, store, log, persistence, listed } = await openMember(db, sealer)
   await create(store, 's0')
   for (let round = 0; round < 12; round++) {
     env.advance(1000)
@@ -92,19 +92,19 @@ test('the oldest events are deleted, and events of tasks do not displace others'
     })
     await persistence.flush()
   }
-  const all = await told()
+  const all = await listed()
   assert.equal(all.length, 10_001)
   assert.deepEqual(all.slice(0, 2), ['service create s0', 'task create t2000'])
-  assert.deepEqual(await told({ ...everything, tasks: false }), ['service create s0'])
+  assert.deepEqual(await listed({ ...everything, tasks: false }), ['service create s0'])
   const afterRestart = await openMember(db, sealer, log.entries)
   await create(afterRestart.store, 's1')
   await afterRestart.persistence.flush()
-  assert.equal((await afterRestart.told()).length, 10_002)
+  assert.equal((await afterRestart.listed()).length, 10_002)
 })
 
 test('a range of time includes both of its ends', async (t) => {
   const sealer = Sealer.of(new Uint8Array(32).fill(7))
-  const { env, store, persistence, told } = await openMember(await openDatabase(t), sealer)
+  const { env, store, persistence, listed } = await openMember(await openDatabase(t), sealer)
   const startMs = env.nowMs()
   for (const id of ['s1', 's2', 's3', 's4']) {
     await create(store, id)
@@ -112,7 +112,7 @@ test('a range of time includes both of its ends', async (t) => {
     env.advance(1000)
   }
   const ns = (seconds: number) => BigInt(startMs + seconds * 1000) * 1_000_000n
-  assert.deepEqual(await told({ since: ns(1), until: ns(2), tasks: false }), [
+  assert.deepEqual(await listed({ since: ns(1), until: ns(2), tasks: false }), [
     'service create s2',
     'service create s3',
   ])
@@ -121,7 +121,7 @@ test('a range of time includes both of its ends', async (t) => {
 test('events are encrypted on disk, and a new data key re-encrypts all of them', async (t) => {
   const db = await openDatabase(t)
   const sealer = Sealer.of(new Uint8Array(32).fill(7))
-  const { store, persistence, told } = await openMember(db, sealer)
+  const { store, persistence, listed } = await openMember(db, sealer)
   await create(store, 'verysecretname')
   await persistence.flush()
   const rows = await db.read('SELECT data FROM events')
@@ -129,7 +129,7 @@ test('events are encrypted on disk, and a new data key re-encrypts all of them',
   sealer.rotateTo(2, new Uint8Array(32).fill(8))
   await persistence.reseal(new AbortController().signal)
   sealer.forgetFormer()
-  assert.deepEqual(await told(), ['service create verysecretname'])
+  assert.deepEqual(await listed(), ['service create verysecretname'])
 })
 
 test('events that arrive during a write are kept, however many they are', async () => {

@@ -47,11 +47,11 @@ test('anti-affinity holds in both directions, for services that come later too',
   const db = service('db')
   const web = service('web', awayFromDb)
   const { facts, note } = start(db)
-  const keptAwayBy = () => [...facts.keptAwayBy(db)]
-  assert.deepEqual(keptAwayBy(), [])
+  const excludedBy = () => [...facts.excludedBy(db)]
+  assert.deepEqual(excludedBy(), [])
   note(undefined, web)
-  assert.deepEqual(keptAwayBy(), ['id of web'])
-  assert.deepEqual([...facts.keptAwayBy(web)], [])
+  assert.deepEqual(excludedBy(), ['id of web'])
+  assert.deepEqual([...facts.excludedBy(web)], [])
   assert.equal(note(web, undefined), true, 'its nodes are free for the database')
-  assert.deepEqual(keptAwayBy(), [])
+  assert.deepEqual(excludedBy(), [])
 })

@@ -354,8 +354,8 @@ test('a reason that keeps changing is written at a limited rate', () => {
   const [waiting] = manyTasks(1)
   assert.deepEqual(reasons(decideAll(made, 0)), ['no suitable node (1 node not available for new tasks)'])
   if (waiting === undefined) throw new Error('no task')
-  const told = 'no suitable node (1 node not available for new tasks)'
-  made.setTask({ ...waiting, status: { ...waiting.status, err: told } })
+  const reported = 'no suitable node (1 node not available for new tasks)'
+  made.setTask({ ...waiting, status: { ...waiting.status, err: reported } })
   made.setNode(aNode({ id: 'later', spec: { Availability: 'pause' } }))
   assert.deepEqual(decideAll(made, 10), [])
   assert.equal(made.nextDueMs(), 1000)

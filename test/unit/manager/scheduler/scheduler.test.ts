@@ -18,8 +18,8 @@ const tasksOf = (...ids: string[]) =>
 test("2.1 pending tasks get a node and Docker's status message, and their last error is cleared", async () => {
   const [waiting, fresh] = tasksOf('a', 'b')
   if (waiting === undefined || fresh === undefined) throw new Error('no tasks')
-  const told = { ...waiting, status: { ...waiting.status, err: 'no suitable node' } }
-  const { env, store, run } = await running([aNode({ id: 'n1' }), aNode({ id: 'n2' })], [told, fresh])
+  const reported = { ...waiting, status: { ...waiting.status, err: 'no suitable node' } }
+  const { env, store, run } = await running([aNode({ id: 'n1' }), aNode({ id: 'n2' })], [reported, fresh])
   await run()
   assert.deepEqual(
     store.view.tasks

@@ -94,15 +94,15 @@ test('another spelling of an address is the same claim', async () => {
 
 test('unusable addresses and keys are not sent to other nodes', async () => {
   const { fixture, others } = await cluster()
-  const told = (to: string) => completeTables(buildIndex(fixture.store), to).nodes.get('n1')
+  const sent = (to: string) => completeTables(buildIndex(fixture.store), to).nodes.get('n1')
   await fixture.open('n1', { addr: '224.0.0.1' })
   assert.deepEqual(others(), [])
   assert.match(fixture.node('n1')?.dataPath?.problem ?? '', /224\.0\.0\.1 cannot be the address of a node/)
   await fixture.open('n1', { addr: '127.0.0.1' })
   assert.deepEqual(others(), [])
-  assert.equal(told('n1')?.addr, '127.0.0.1')
+  assert.equal(sent('n1')?.addr, '127.0.0.1')
   const otherAddrs = ['FD00::1', 'fd00:0::1', '::1', '241.0.0.1']
   await fixture.open('n1', { addr: '', otherAddrs, publicKeys: [`${'B'.repeat(43)}=`, keys('a')[0] ?? ''] })
-  assert.deepEqual(told('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', otherAddrs: ['fd00::1'] })
+  assert.deepEqual(sent('n3'), { id: 'n1', index: 1, addr: '10.1.2.3', otherAddrs: ['fd00::1'] })
   assert.equal(fixture.node('n1')?.dataPath?.publicKeys, undefined)
 })

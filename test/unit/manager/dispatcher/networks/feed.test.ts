@@ -115,8 +115,8 @@ test('an update of a service sends nothing to nodes outside its networks', async
   await fixture.store.update((tx) => tx.create('tasks', newObject(runs('t4', 'n2', ['front']))))
   await fixture.run(2000)
   assert.equal(n3.messages.length, before[1])
-  const told = n1.messages.slice(before[0])
-  assert.ok(told.some(({ type }) => type === 'network-tables'))
+  const sent = n1.messages.slice(before[0])
+  assert.ok(sent.some(({ type }) => type === 'network-tables'))
 })
 
 test('all nodes learn about published ports, and the nodes that serve them learn about all others', async () => {
@@ -236,9 +236,9 @@ test('changes while a connection is slow are sent later as one message', async (
   assert.equal(n1.of('network-tables').length, before)
   n1.far.bufferedAmount = 0
   await fixture.run(300)
-  const told = n1.of('network-tables').slice(before)
+  const sent = n1.of('network-tables').slice(before)
   assert.deepEqual(
-    told.map(({ kind, networks }) => [kind, networks[0]?.endpoints.length]),
+    sent.map(({ kind, networks }) => [kind, networks[0]?.endpoints.length]),
     [['incremental', 20]],
   )
 })

@@ -61,19 +61,19 @@ for (let seed = 1; seed <= 12; seed++) {
     store.watch((commit) => {
       for (const id of index.onCommit(commit).nodeIds) concerned.add(id)
     })
-    const told = new Map(nodeIds.map((id) => [id, { set: new NetworkSet(index, id), tables: nothing(id) }]))
+    const sent = new Map(nodeIds.map((id) => [id, { set: new NetworkSet(index, id), tables: nothing(id) }]))
     for (let round = 0; round < 400; round++) {
       await store.update((tx) => {
         for (let changes = env.randomInt(4); changes >= 0; changes--) change(tx, env)
       })
       const fresh = buildIndex(store)
-      for (const [id, node] of told) {
+      for (const [id, node] of sent) {
         // Only affected nodes get an update, and some of them get it late.
         if (!concerned.has(id) || env.randomInt(3) === 0) continue
         concerned.delete(id)
         node.tables = after(node.tables, node.set)
       }
-      for (const [id, { tables }] of told) {
+      for (const [id, { tables }] of sent) {
         if (concerned.has(id) || !fresh.nodes.has(id)) continue
         const expected = completeTables(fresh, id)
         assert.deepEqual(sorted(tables), sorted(expected), `seed ${seed}, round ${round}, node ${id}`)
