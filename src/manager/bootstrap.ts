@@ -10,7 +10,6 @@ export interface NewCluster {
   readonly cluster: Omit<Cluster, 'version' | 'createdAtMs' | 'updatedAtMs'>
 }
 
-/** The node that a leader runs on. */
 export interface LeaderNode {
   readonly id: string
   readonly availability: NodeSpec['Availability'] & string

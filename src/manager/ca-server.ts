@@ -43,7 +43,6 @@ export const CertificateRequestSchema = Type.Object({
 })
 export type CertificateRequest = Static<typeof CertificateRequestSchema>
 
-/** The node that asks for a certificate. */
 interface Requester {
   readonly id: string
   readonly role: Role

@@ -102,7 +102,6 @@ export function applyForwarded(
   return writeOf(control, name as keyof Control)(args)
 }
 
-/** The spec of a service in the arguments of a write. */
 export function serviceSpecIn(name: keyof Control, args: unknown): ServiceSpec {
   if (name !== 'createService' && name !== 'updateService') return {}
   return (args as Parameters<Control[typeof name]>[0]).spec

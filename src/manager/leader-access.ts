@@ -19,10 +19,7 @@ const leaderlessMs = 5000
 const firstElectionMs = 15_000
 const retryMs = 25
 
-/**
- * Makes requests wait for a leader during an election. If there has been no leader for a long time, they fail
- * immediately.
- */
+/** Makes requests wait for a leader during an election. After a long time without a leader, they fail at once. */
 export class LeaderAccess {
   readonly #env: Env
   readonly #hasLeader: () => boolean
@@ -99,10 +96,7 @@ function stoppedError(): SwarmError {
 
 const unreachedCodes: readonly string[] = ['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH']
 
-/**
- * Whether a call certainly did not reach the leader. A call that timed out or lost its connection may have taken
- * effect.
- */
+/** Whether a call certainly did not reach the leader. After a timeout or a broken connection, it may have. */
 export function hasNotReachedLeader(error: unknown): boolean {
   if (!hasCode(error, 'Unavailable')) return false
   if (error.message.includes(noLeaderText) || error.message.includes('more than one redirect to leader'))
@@ -111,10 +105,7 @@ export function hasNotReachedLeader(error: unknown): boolean {
   return unreachedCodes.includes(code)
 }
 
-/**
- * Wraps an idempotent call. Converts a loss of leadership into the error that makes the caller retry on the next
- * leader.
- */
+/** Wraps an idempotent call, so that a loss of leadership makes the caller retry on the next leader. */
 export async function repeatable<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call()

@@ -30,7 +30,7 @@ export interface LogReaderHost {
 }
 
 const reconnectBackoff = { firstMs: 20, maxMs: 500 }
-/** So long a reader that does not follow waits for a leader. */
+/** How long a reader without `follow` waits for a leader. */
 const waitTimeoutMs = 20_000
 
 /**

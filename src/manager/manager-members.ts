@@ -80,9 +80,7 @@ export class ManagerMembers implements RaftMembers {
     return this.find(nodeId) !== undefined
   }
 
-  /**
-   * Whether a reachable voting manager other than `nodeId` exists. Witnesses do not count, because they serve no nodes.
-   */
+  /** Whether a reachable voting manager other than `nodeId` exists. Witnesses do not count. */
   hasOtherManagers(nodeId: string): boolean {
     return this.list().some(
       (member) =>
@@ -179,10 +177,7 @@ export class ManagerMembers implements RaftMembers {
     return { addr }
   }
 
-  /**
-   * Removes a node from Raft.
-   * @throws {SwarmError} FailedPrecondition if that would lose the quorum.
-   */
+  /** Removes a node from Raft. @throws {SwarmError} FailedPrecondition if that would lose the quorum. */
   async remove(nodeId: string): Promise<void> {
     const member = this.find(nodeId)
     if (member === undefined) return
@@ -233,10 +228,7 @@ export class ManagerMembers implements RaftMembers {
     return this.#reported.get(member.nodeId) ?? 'unknown'
   }
 
-  /**
-   * Awaits a membership change. Raft allows only one at a time, so a refusal becomes Unavailable and the caller
-   * retries.
-   */
+  /** Awaits a membership change. Raft allows one at a time, so a refusal becomes the retryable Unavailable. */
   async #changing(change: Promise<void>): Promise<void> {
     try {
       await change

@@ -115,10 +115,8 @@ export class Manager {
       readonly forward: Forward
       /** Returns the name of the matching network on this host's engine, if any. */
       readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
-      /** The local images of this manager's engine. */
       readonly images: ImageSource
       readonly leader: LeaderRelay
-      /** Opens a tunnel from this manager to a node. */
       readonly openTunnel: (nodeId: string, purpose: string) => Promise<Duplex>
       /** This node's log of changes to the store. */
       readonly events: EventLog

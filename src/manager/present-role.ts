@@ -25,19 +25,14 @@ export function presentRole(
   return shown !== undefined && isNewer(shown.certificate, node) ? 'manager' : 'worker'
 }
 
-/**
- * Whether the certificate is newer than the one in the store. Equal times count, because external CAs may round them.
- */
+/** Whether the certificate is newer than the stored one. Equal times count, as external CAs may round them. */
 function isNewer({ notBeforeMs, der }: Certificate, { certificate }: Node): boolean {
   if (certificate?.certificatePem === undefined) return false
   const known = parseCertificate(certificate.certificatePem)
   return known.notBeforeMs <= notBeforeMs && !known.der.equals(der)
 }
 
-/**
- * Returns the nodes that a commit removed or gave a new role. New nodes are omitted, because they have no connections
- * yet.
- */
+/** Returns the nodes that a commit removed or gave a new role. New nodes have no connections, so are omitted. */
 export function nodesWithOtherRoles({ changes }: Commit): ReadonlySet<string> {
   return new Set(
     changes.flatMap((change) => {

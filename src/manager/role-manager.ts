@@ -77,7 +77,7 @@ export class RoleManager {
       if (this.#isStopped || !this.#members.leads) return true
       const node = this.#store.view.nodes.get(member.nodeId)
       const isGone = node === undefined && member.nodeId !== this.#nodeId
-      // A node can be demoted while it joins raft.
+      // A worker can be a Raft member if it was demoted while it was joining.
       if (isGone || node?.role === 'worker') {
         const step = this.#members.remove(member.nodeId)
         if (!(await this.#tried(`${member.nodeId}, which is no manager, stays in raft`, step))) isDone = false
@@ -125,9 +125,7 @@ export class RoleManager {
   }
 }
 
-/**
- * Whether a change affects a node's role. A new manager is handled later, when `onJoined` reports that it joined Raft.
- */
+/** Whether a change affects a node's role. `onJoined` reports new managers later, when they join Raft. */
 function concernsRoles(change: Change): boolean {
   if (change.table !== 'nodes') return false
   const { before, after } = change

@@ -49,10 +49,7 @@ export class RootRotator {
     await this.#passes.idle()
   }
 
-  /**
-   * Whether a change needs a pass. Outside a rotation, a node matters only if its description, with the issuer,
-   * changed.
-   */
+  /** Whether a change needs a pass. Outside a rotation, only a node's description can report a new issuer. */
   #concerns(change: Change): boolean {
     if (change.table !== 'nodes') return change.table === 'clusters'
     const isRotating = clusterOf(this.#store.view)?.rootCa.rotation !== undefined

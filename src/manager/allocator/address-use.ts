@@ -5,7 +5,7 @@ import type { View } from '../../store/schema.js'
 
 type AddressView = Pick<View, 'networks' | 'services' | 'tasks'>
 
-/** A network is short of addresses when fewer than this share of them is left. */
+/** A network is low on addresses when less than this fraction of them is free. */
 export const lowShare = 0.1
 
 /** The number of used and available addresses in a subnet. */
@@ -44,9 +44,7 @@ export function addressUseOf(view: AddressView, network: Network): readonly Subn
   })
 }
 
-/**
- * Returns the networks that are low on addresses, for `docker info`. Counts exactly only in networks with many tasks.
- */
+/** Returns the networks that are low on addresses, for `docker info`. Counts exactly only in busy networks. */
 export function networksShortOfAddresses(view: AddressView): readonly Network[] {
   return view.networks.list().filter((network) => {
     const sizes = (network.ipam?.configs ?? []).flatMap(({ subnet, range }) => {

@@ -125,7 +125,6 @@ export class Allocation {
     }
   }
 
-  /** Frees all ports of a service except these. */
   keepPorts(serviceId: string, ports: Endpoint['ports']): void {
     this.#ports.free(serviceId)
     this.#ports.restore(serviceId, ports)
@@ -175,7 +174,6 @@ export class Allocation {
     this.#indexOfNode.delete(nodeId)
   }
 
-  /** Frees the addresses of a task. */
   freeTask(id: string): void {
     for (const { networkId, address } of this.#held.get(id) ?? []) this.#free(networkId, address)
     this.#held.delete(id)

@@ -248,10 +248,7 @@ function overlayState({ spec }: Network, vxlanIds: readonly number[]): NonNullab
   return { name: driverOf(spec), options: { ...spec.Options, [vxlanIdsOption]: vxlanIds.join(',') } }
 }
 
-/**
- * Returns the subnets that a network needs, IPv4 first: those in the spec, plus one for each enabled family without
- * any.
- */
+/** Returns a network's subnet configs, IPv4 first. Adds an empty one for each enabled family that has none. */
 function desiredConfigs({ spec }: Network) {
   const given = (spec.IPAM?.Config ?? []).map((config) => ({
     family: parseIpSubnet(config.Subnet ?? '')?.family ?? 4,

@@ -29,10 +29,7 @@ export class NumberSpace {
     return true
   }
 
-  /**
-   * Reserves a number from before a restart, and continues the sequence after it, so that freed numbers are reused
-   * late.
-   */
+  /** Reserves a number from before a restart, and continues after it, so that freed numbers are reused late. */
   restore(number: number): void {
     if (this.take(number) && number >= this.#cursor && number <= this.#last)
       this.#cursor = number === this.#last ? this.#first : number + 1

@@ -52,7 +52,6 @@ export class PortSpace {
     return 'none left'
   }
 
-  /** Frees all ports of a service. */
   free(serviceId: string): void {
     for (const { protocol, number } of this.#heldBy.get(serviceId) ?? []) {
       this.#space(protocol).free(number)

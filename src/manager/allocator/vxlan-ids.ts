@@ -13,10 +13,7 @@ export class VxlanIds {
     return ids
   }
 
-  /**
-   * Allocates a network's VXLAN IDs. On failure, allocates nothing and returns the conflicting ID, if any, as
-   * `missing`.
-   */
+  /** Allocates all VXLAN IDs of a network, or none. On failure, `missing` is the conflicting ID, if any. */
   take({ spec }: Network): readonly number[] | { readonly missing: number | undefined } {
     const chosen = idsIn(spec.Options)
     if (chosen.length === 0) {

@@ -133,9 +133,7 @@ export class Attachments {
   }
 }
 
-/**
- * Size limit for one node's attachments, enough for about 3,000. Managers store them and send their names to all peers.
- */
+/** Size limit for one node's attachments (about 3,000), because managers store and distribute all their names. */
 const maxBytesPerNode = 1024 * 1024
 const bytesOf = (names: readonly string[]) => names.reduce((sum, name) => sum + name.length + 16, 256)
 

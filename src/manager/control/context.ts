@@ -8,10 +8,7 @@ import type { Store } from '../../store/store.js'
 export interface ControlContext {
   readonly env: Env
   readonly store: Store
-  /**
-   * Returns the name of the matching network on this host's engine, if any. Used to explain why a service cannot use
-   * that network.
-   */
+  /** Looks up a network on this host's engine, so that an error can explain why services cannot use it. */
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
   readonly members: RaftMembers
   /** This manager's TLS credentials. Without them, it cannot call external CAs. */

@@ -33,10 +33,7 @@ export function findService(view: View, ref: string): Service {
   return find('service', view.services, ref, named)
 }
 
-/**
- * Finds a node by ID, hostname or ID prefix. Nodes may share a hostname.
- * @throws like `findService`.
- */
+/** Finds a node by ID, hostname or ID prefix. Nodes may share a hostname. @throws like `findService`. */
 export function findNode(view: View, ref: string): Node {
   const named = view.nodes
     .by('name', ref.toLowerCase())
@@ -51,18 +48,12 @@ export function findTask(view: View, ref: string): Task {
   return find('task', view.tasks, ref, task !== undefined && taskName(task) === ref ? [task] : [])
 }
 
-/**
- * Matches names case-insensitively.
- * @throws like `findService`.
- */
+/** Matches names case-insensitively. @throws like `findService`. */
 export function findSecret(view: View, ref: string): Secret {
   return find('secret', view.secrets, ref, view.secrets.by('name', ref.toLowerCase()))
 }
 
-/**
- * Matches names case-insensitively.
- * @throws like `findService`.
- */
+/** Matches names case-insensitively. @throws like `findService`. */
 export function findConfig(view: View, ref: string): Config {
   return find('config', view.configs, ref, view.configs.by('name', ref.toLowerCase()))
 }

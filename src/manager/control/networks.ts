@@ -25,10 +25,7 @@ export async function createNetwork(
   return { id }
 }
 
-/**
- * Creates a network inside an existing transaction. The spec must be normalised.
- * @throws like `createNetwork`.
- */
+/** Creates a network inside an existing transaction. The spec must be normalised. @throws like `createNetwork`. */
 export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, isPlugin = false): void {
   const name = spec.Name ?? ''
   if (tx.networks.by('name', name.toLowerCase()).length > 0) {
@@ -45,7 +42,6 @@ export function addNetwork(tx: Tx, { id, spec }: Pick<Network, 'id' | 'spec'>, i
   tx.create('networks', { id, spec })
 }
 
-/** Implements `Control.removeNetwork`. */
 export async function removeNetwork(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },

@@ -32,7 +32,6 @@ export async function updateNode(
   })
 }
 
-/** Implements `Control.removeNode`. */
 export async function removeNode(
   { store, members }: ControlContext,
   { id: ref, force }: Parameters<Control['removeNode']>[0],

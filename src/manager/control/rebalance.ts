@@ -3,7 +3,6 @@ import type { Control } from './interface.js'
 
 const servicesPerTransaction = 200
 
-/** Implements `Control.requestRebalance`. */
 export async function requestRebalance(
   { store }: ControlContext,
   { ids }: Parameters<Control['requestRebalance']>[0],

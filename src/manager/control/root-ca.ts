@@ -24,7 +24,6 @@ const keyAloneText = 'if a signing CA key is provided, the signing CA cert must 
 /** Bit number of keyCertSign in the X.509 KeyUsage extension. */
 const certSignFlag = 5
 
-/** The new root of a rotation. */
 interface NextRoot {
   readonly certPem: string
   readonly keyPem: string | undefined

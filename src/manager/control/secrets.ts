@@ -23,7 +23,6 @@ type Kind = 'secret' | 'config'
 const limitBytes = { secret: 512_000, config: 1_024_000 } as const
 const tables = { secret: 'secrets', config: 'configs' } as const
 
-/** Implements `Control.createSecret`. */
 export async function createSecret(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createSecret']>[0],
@@ -37,7 +36,6 @@ export async function createSecret(
   return { id }
 }
 
-/** Implements `Control.createConfig`. */
 export async function createConfig(
   context: ControlContext,
   { spec: sent }: Parameters<Control['createConfig']>[0],
@@ -68,10 +66,7 @@ export function checkedSecret(sent: SecretSpec): SecretSpec {
   return spec
 }
 
-/**
- * Validates a config's spec and returns its stored form.
- * @throws {SwarmError} InvalidArgument.
- */
+/** Validates a config's spec and returns its stored form. @throws {SwarmError} InvalidArgument. */
 export function checkedConfig(sent: ConfigSpec): ConfigSpec {
   const spec = canonical(ConfigSpecSchema, sent)
   checkSecretOrConfigName(spec.Name)
@@ -79,7 +74,6 @@ export function checkedConfig(sent: ConfigSpec): ConfigSpec {
   return spec
 }
 
-/** Implements `Control.updateSecret`. */
 export async function updateSecret(
   { store }: ControlContext,
   { id: ref, version, spec }: Parameters<Control['updateSecret']>[0],
@@ -92,7 +86,6 @@ export async function updateSecret(
   })
 }
 
-/** Implements `Control.updateConfig`. */
 export async function updateConfig(
   { store }: ControlContext,
   { id: ref, version, spec }: Parameters<Control['updateConfig']>[0],
@@ -105,7 +98,6 @@ export async function updateConfig(
   })
 }
 
-/** Implements `Control.removeSecret`. */
 export async function removeSecret(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },
@@ -117,7 +109,6 @@ export async function removeSecret(
   })
 }
 
-/** Implements `Control.removeConfig`. */
 export async function removeConfig(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },

@@ -25,8 +25,7 @@ type Args = Parameters<Control['updateSwarm']>[0]
 export async function updateSwarm(context: ControlContext, args: Args): Promise<void> {
   const spec = normaliseSwarmSpec(args.spec)
   validateSwarmSpec(spec)
-  // Computing the next root may call external CAs, so it happens outside the transaction. Retries if the root changed
-  // in the meantime.
+  // The next root may need an external CA, so it is computed outside the transaction, and again after a conflict.
   for (let isDone = false; !isDone;) {
     const { rootCa: before } = existingCluster(context.store.view)
     const rootCa = await nextRootCa(context, before, args.spec.CAConfig ?? {})
@@ -81,7 +80,6 @@ export function normaliseSwarmSpec(sent: SwarmSpec): SwarmSpec {
   })
 }
 
-/** Implements `Control.noteBackup`. */
 export async function noteBackup({ store }: ControlContext): Promise<void> {
   await store.update((tx) => {
     for (const { id } of tx.clusters.list()) tx.update('clusters', id, { lastBackupMs: tx.nowMs })

@@ -193,9 +193,7 @@ function checkNodes(source: Node, target: Node): void {
   throw refusal(`node ${name} takes no tasks: run \`docker node update --availability active ${name}\` first`)
 }
 
-/**
- * Returns the volume and all volumes that share a replica with it, transitively. A task needs all its data on one node.
- */
+/** Returns the volume and all that share a replica with it, transitively, because a task needs them on one node. */
 function withCompanions(view: View, name: string, source: Node): readonly string[] {
   const names = new Set([name])
   for (const known of names) {
@@ -244,7 +242,7 @@ function mustNotMergeReplicas(view: View, name: string, source: Node, target: No
   )
 }
 
-/** Refuses if a service would not follow the volume, because it could then continue on the old copy. */
+/** Refuses a move if a service would not follow the volume, because it could then keep using the old copy. */
 function checkUsers(view: View, name: string, source: Node, target: Node): void {
   const volume = namedVolume(name)
   const running = tasksUsing(view, volume, source.id).map(({ serviceAnnotations }) => serviceAnnotations.name)

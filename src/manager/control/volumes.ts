@@ -62,7 +62,6 @@ function checkSecretsExist(tx: Tx, { Secrets }: ClusterVolumeSpec): void {
   throw clusterError('NotFound', `${what} not found: [${missing.join(' ')}]`)
 }
 
-/** Implements `Control.updateVolume`. */
 export async function updateVolume(
   { store }: ControlContext,
   { id: ref, version, availability }: Parameters<Control['updateVolume']>[0],
@@ -83,7 +82,6 @@ export async function updateVolume(
   })
 }
 
-/** Implements `Control.removeVolume`. */
 export async function removeVolume(
   { store }: ControlContext,
   { id: ref, force }: Parameters<Control['removeVolume']>[0],

@@ -4,7 +4,7 @@ import { restartGraceMs } from '../../model/node-absence.js'
 import type { Evidence } from '../../model/objects.js'
 import { verdictTimer } from './verdict-timer.js'
 
-/** Linux sends each peer one ICMP error per second. */
+/** Probes are this far apart because Linux sends each peer only one ICMP error per second. */
 export const probeIntervalMs = 1000
 
 /** Resolves with true if the node's host responds and has not rebooted since its skepd last ran. Never rejects. */

@@ -48,10 +48,7 @@ export class AssignmentSet {
     return this.takeChanges()
   }
 
-  /**
-   * Returns the changes since the last call, in this order: new secrets and configs, tasks, removed secrets and
-   * configs.
-   */
+  /** Returns the changes since the last call. New secrets and configs precede the tasks; removed ones follow. */
   takeChanges(): AssignmentChange[] {
     const files: AssignmentChange[] = []
     const tasks: AssignmentChange[] = []

@@ -2,9 +2,7 @@ import type { Env } from '../../env/env.js'
 import { brakeDelayMs } from '../../model/brake.js'
 import type { Store } from '../../store/store.js'
 
-/**
- * The brake needs at least this many lost nodes, however small the cluster. The tasks of fewer nodes move immediately.
- */
+/** The brake needs at least this many lost nodes, however small the cluster is. */
 const leastNodes = 3
 
 /**

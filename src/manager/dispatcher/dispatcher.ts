@@ -47,10 +47,7 @@ export interface DispatcherOptions {
   readonly dialLeader?: () => Promise<Connection>
   /** Whether other managers can relay sessions. Default: false. */
   readonly hasRelays?: () => boolean
-  /**
-   * Whether this manager's own agent is running, even without a session. Both run in one process, so no heartbeat is
-   * needed. Default: false.
-   */
+  /** Whether this manager's own agent, in the same process, is running even without a session. Default: false. */
   readonly isOwnAgentAlive?: () => boolean
   /** Returns undefined if the node's host cannot be probed, which is the default. */
   readonly probeOf?: (nodeId: string) => HostProbe | undefined
@@ -176,7 +173,7 @@ class Term implements SessionHost {
   readonly #facts: SessionFacts
   readonly #rateLimit: RateLimit
   readonly #unwatch: () => void
-  /** All connections, also those that have not said hello yet. */
+  /** All connections, including those that have not sent `hello` yet. */
   readonly #connections = new Set<Session>()
   readonly #direct: DirectSessions
   /** Connections from managers that relay sessions. */
@@ -401,10 +398,7 @@ class Term implements SessionHost {
     session.send({ type: 'status-ack', report, refused })
   }
 
-  /**
-   * Writes task statuses.
-   * @returns the updates that can never be written, which the node must not send again.
-   */
+  /** Writes task statuses. @returns the updates that can never be written, which the node must not send again. */
   async #noteStatuses(updates: StatusReport['updates']): Promise<readonly RefusedStatus[]> {
     try {
       const note = (tx: Tx) => updates.forEach(({ taskId, status }) => this.#noteStatus(tx, taskId, status))

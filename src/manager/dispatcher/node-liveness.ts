@@ -17,10 +17,7 @@ import { verdictTimer } from './verdict-timer.js'
 
 /** Time that a healthy agent needs to connect to another manager. */
 const reconnectMs = 3000
-/**
- * Time to reconnect for an agent whose manager died. The agent may notice only when its next heartbeat gets no
- * response.
- */
+/** Time to reconnect for an agent whose manager died. It may notice that only at its next heartbeat. */
 const relayGoneGraceMs = 12_000
 /** Heartbeats that a silent node may miss. Behaviour: moby/swarmkit manager/dispatcher/dispatcher.go. */
 const missedHeartbeats = 3
@@ -167,7 +164,7 @@ export class NodeLiveness {
     const node = this.#view.nodes.get(nodeId)
     const lost = { cause: 'lost', graceMs: this.#timeoutMs } as const
     if (closeCode === CloseCode.GoingAway) {
-      // Agents of cluster version 1 send no `stopping`. A witness has no tasks to keep.
+      // Agents of cluster version 1 close the session instead of sending `stopping`. A witness has no tasks to keep.
       if (node?.witness === true) this.left(nodeId, 'the witness has stopped')
       else this.stopping(nodeId, 'daemon')
     } else if (closeCode === CloseCode.Broken) {
@@ -233,10 +230,7 @@ export class NodeLiveness {
     return { description, dataPath, claimedSince: since.length > 0 ? Object.fromEntries(since) : undefined }
   }
 
-  /**
-   * Starts the node's heartbeat timer. Heartbeats do not reset it; when it fires early, it rearms for the remaining
-   * time.
-   */
+  /** Starts the node's heartbeat timer. If a heartbeat arrived meanwhile, the timer rearms instead of expiring. */
   #guard(nodeId: string, watched: Watched, delayMs: number): void {
     watched.timerDueMs = this.#env.monotonicMs() + delayMs
     watched.cancelTimer = verdictTimer(this.#env, delayMs, () => {

@@ -40,7 +40,6 @@ export class SessionFacts {
     return Math.max(this.#heartbeatPeriodMs, this.#view.nodes.size / heartbeatsPerMs)
   }
 
-  /** The heartbeat period in the cluster's spec. */
   get configuredPeriodMs(): number {
     return this.#heartbeatPeriodMs
   }

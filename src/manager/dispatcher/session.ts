@@ -108,10 +108,7 @@ export class Session {
     this.#end()
   }
 
-  /**
-   * Marks one of the node's tasks as possibly changed.
-   * @returns whether the caller should schedule `pushChanges`.
-   */
+  /** Marks one of the node's tasks as possibly changed. @returns whether the caller should schedule `pushChanges`. */
   touch(taskId: string): boolean {
     this.#assignments.touch(taskId)
     return this.isOpen

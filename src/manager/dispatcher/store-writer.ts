@@ -13,10 +13,7 @@ interface Write {
 /** Maximum number of objects changed per transaction. Behaviour: moby/swarmkit manager/state/store/memory.go. */
 const maxWeight = 200
 
-/**
- * Batches the small writes of one event-loop turn into a few transactions. After a leader change, thousands of nodes
- * report at once.
- */
+/** Batches the writes of one event-loop turn, because thousands of nodes report at once after a leader change. */
 export class StoreWriter {
   readonly #env: Env
   readonly #store: Store

@@ -1,9 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Task, TaskStatus } from '../../model/objects.js'
 
-/**
- * Limits the ports in a task status, to protect the Raft log. The engine may choose one number per port and IP family.
- */
+/** Limits the ports in a task status, to protect the Raft log. The engine may report each port per IP family. */
 const mostPorts = ({ endpoint }: Task) => 64 + 2 * (endpoint?.ports.length ?? 0)
 
 /**

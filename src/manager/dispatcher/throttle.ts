@@ -1,9 +1,7 @@
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/**
- * Throttles a node's expensive requests when only the latest one matters. After a short burst, it runs one per second.
- */
+/** Throttles a node's expensive requests to one per second after a short burst. Only the latest request runs. */
 export class Throttle {
   readonly #env: Env
   readonly #budget: Budget

@@ -107,10 +107,7 @@ export class EventLog implements Companion {
     }
   }
 
-  /**
-   * Loads the event log from a database that has `eventSchema`.
-   * @throws {SealError} if a row is damaged.
-   */
+  /** Loads the event log from a database that has `eventSchema`. @throws {SealError} if a row is damaged. */
   static async open(env: Env, db: Pick<Database, 'read'>, sealer: Sealer): Promise<EventLog> {
     const rows = (await db.read('SELECT * FROM events ORDER BY seq')).map((row) => {
       const number = (column: string) => numberColumn(row, column)
@@ -124,7 +121,6 @@ export class EventLog implements Companion {
     return new EventLog(env, db, sealer, rows)
   }
 
-  /** Describes the rows on disk. */
   get manifest(): Manifest {
     return manifestOf(kinds.flatMap((kind) => this.#kept[kind]))
   }
@@ -178,8 +174,7 @@ export class EventLog implements Companion {
     })
     const outdated = kinds.map((kind) => ({ kind, seqs: this.#outdated(kind, countOf(rows, kind)) }))
     const done = () => {
-      // Creates a new array, because `range` may still be reading the old one. The oldest events may have been dropped
-      // meanwhile.
+      // Copies the array, because `range` may be reading it. Its oldest events may have been dropped meanwhile.
       const last = taken[takenCount - 1]
       this.#pending = this.#pending.slice(this.#pending.findLastIndex((event) => event === last) + 1)
       for (const { kind, seqs } of outdated) this.#kept[kind].splice(0, seqs.length)

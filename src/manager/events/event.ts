@@ -86,9 +86,7 @@ function nodeName(node: Node | undefined): string {
 
 type Attributes = Record<string, string>
 
-/**
- * Builds a task event. These are the most frequent events, so it sets the attributes directly instead of sorting them.
- */
+/** Builds a task event. These are so frequent that it sets the attributes directly instead of sorting them. */
 function toTaskEvent(
   before: Task | undefined,
   after: Task | undefined,

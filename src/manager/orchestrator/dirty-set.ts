@@ -50,9 +50,7 @@ export class DirtySet {
     return ref
   }
 
-  /**
-   * Returns how long a task was RUNNING before it ended. Undefined if it never ran, or this leader did not see it run.
-   */
+  /** Returns how long a task was RUNNING before it ended, or undefined if this leader did not see it run. */
   ranMs(task: Task): number | undefined {
     const noted = this.#ranMs.get(task.id)
     if (noted !== undefined) return noted
@@ -90,7 +88,7 @@ export class DirtySet {
     const specChanged = before?.spec !== after.spec || before.specVersion !== after.specVersion
     const begun = isUpdating(after) && this.#underWay.get(id)?.matches(after) !== true
     const cleared = after.updateStatus === undefined && before?.updateStatus !== undefined
-    // Moves off a node continue while an update is paused.
+    // A pause needs a new plan, because drains and moves continue while an update is paused.
     const paused = isPaused(after) && before !== undefined && !isPaused(before)
     const unblocked = before?.waitsFor !== undefined && after.waitsFor === undefined
     if (specChanged || begun || cleared || paused || unblocked) this.services.add(id)
@@ -110,8 +108,7 @@ export class DirtySet {
       }
       if (this.#concernsSlot(before, after, serviceId)) this.#markSlotOf(after)
       if (after.status.isolated !== before.status.isolated) this.services.add(serviceId)
-      // A move needs a service plan, because it counts against the update parallelism. A cancelled move needs only the
-      // slot.
+      // A move counts against the service's update parallelism. A cancelled move affects only the slot.
       if (before.moveTo !== after.moveTo) {
         if (after.moveTo === undefined) this.#markSlotOf(after)
         else this.services.add(serviceId)
@@ -122,7 +119,7 @@ export class DirtySet {
   #noteRemoved(task: Task, serviceId: string): void {
     this.forgetRun(task.id)
     if (isLive(task)) this.services.add(serviceId)
-    // Its successor in the slot no longer has to wait for it.
+    // The next task in the slot no longer has to wait for the deleted one.
     else if (!isDead(task)) this.#markSlotOf(task)
   }
 

@@ -1,7 +1,4 @@
-/**
- * Compares two JSON values deeply. A missing field, an empty list and `undefined` are equal, as they are after a round
- * trip through protobuf.
- */
+/** Compares JSON values deeply. As in protobuf, a missing field, an empty list and `undefined` are equal. */
 export function sameValue(a: unknown, b: unknown): boolean {
   if (a === b) return true
   if (isNothing(a) || isNothing(b)) return isNothing(a) && isNothing(b)

@@ -25,15 +25,9 @@ function withinWindow(timesMs: readonly number[], endMs: number, windowMs: numbe
 
 /** A task counts as stable after running this long, or for its restart delay if that is longer. */
 export const stableMs = 60_000
-/**
- * Limit of the restart backoff. It is low, because a program that exits until its database is up must start soon after
- * it.
- */
+/** The restart backoff limit is low, so that a program that waits for its database starts soon after it. */
 const maxBackOffMs = 20_000
-/**
- * Backoff limit for rejected tasks. It is higher, because they usually lack their image and registries rate-limit
- * pulls.
- */
+/** The backoff limit is higher for rejected tasks, which usually lack their image. Registries rate-limit pulls. */
 const maxRejectedBackOffMs = 300_000
 /** Number of quick failures that use the policy's own delay, before the backoff starts. */
 const failuresBeforeBackOff = 3
@@ -94,9 +88,7 @@ export function isUnstable(task: Task, nowMs: number): boolean {
   return (task.restart?.quickFailures ?? 0) > 0 && ranMs < Math.max(stableMs, delayMs)
 }
 
-/**
- * Returns a fraction from 0 to 0.1, derived from the task ID, so that tasks that fail together do not restart together.
- */
+/** Derives a fraction from 0 to 0.1 from a task ID, so that tasks that fail together do not restart together. */
 function jitter(id: string): number {
   let sum = 0
   for (const char of id) sum = (sum * 31 + char.charCodeAt(0)) % 101

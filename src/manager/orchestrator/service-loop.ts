@@ -376,10 +376,7 @@ function fillSlot(tx: Tx, write: TaskWriter, serviceId: string, place: Place): v
   write.create(service, place, { desiredState: waits ? TaskState.Ready : TaskState.Running })
 }
 
-/**
- * Whether the slot needs its own plan: it has several tasks, or one that has ended, is waiting, or is on an invalid
- * node.
- */
+/** Whether the slot has several tasks, or one that has ended, is waiting to start, or is on an invalid node. */
 function needsAttention(filling: readonly Task[], tx: Tx): boolean {
   if (filling.length > 1) return true
   return filling.some((task) => {

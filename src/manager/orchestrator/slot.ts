@@ -16,12 +16,10 @@ export function placeOf(task: Pick<Task, 'slot' | 'nodeId'>): Place {
   return task.slot === 0 && task.nodeId !== undefined ? { nodeId: task.nodeId } : { slot: task.slot }
 }
 
-/** Tasks of a replicated service by slot number. */
 export function groupBySlot(tasks: readonly Task[]): ReadonlyMap<number, readonly Task[]> {
   return groupBy(tasks, (task) => task.slot)
 }
 
-/** Tasks of a global service by node ID. */
 export function groupByNode(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   return groupBy(tasks, (task) => task.nodeId ?? '')
 }

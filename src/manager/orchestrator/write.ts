@@ -15,9 +15,7 @@ const updateBytes = 150
 
 const sizes = new WeakMap<ServiceSpec, number>()
 
-/**
- * Estimates the size of a new task in the log. It copies the service's labels and endpoint, but shares the task spec.
- */
+/** Estimates a new task's size in the log. It copies the service's labels and endpoint, but shares the spec. */
 function newTaskBytes({ spec, registryAuth }: Service): number {
   let size = sizes.get(spec)
   if (size === undefined) {

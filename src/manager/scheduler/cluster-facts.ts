@@ -85,10 +85,7 @@ export class ClusterFacts {
     return ids
   }
 
-  /**
-   * Updates the caches for a change.
-   * @returns whether tasks that were unschedulable may now fit.
-   */
+  /** Updates the caches for a change. @returns whether tasks that were unschedulable may now fit. */
   note(change: Change): boolean {
     switch (change.table) {
       case 'services':

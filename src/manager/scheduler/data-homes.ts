@@ -123,9 +123,7 @@ function sharesByDefault(task: Task, { type, source, index }: DataMount): boolea
   return type === 'volume' && (task.slot === 1 || task.jobIteration !== undefined || isNamedAfterSlot)
 }
 
-/**
- * Whether the task can share a copy. False if another replica of its service uses it, or constraints exclude its node.
- */
+/** Whether the task can share a copy. False if a sibling replica uses it, or constraints exclude its node. */
 function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const node = view.nodes.get(copy.nodeId)
   const constraints = tryParseConstraints(task.spec.Placement?.Constraints) ?? []

@@ -32,7 +32,6 @@ export class Failures {
     return many
   }
 
-  /** Forgets a service. */
   forget(serviceId: string): void {
     for (const key of this.#times.keys()) if (key.startsWith(`${serviceId}/`)) this.#times.delete(key)
   }

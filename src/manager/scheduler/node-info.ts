@@ -57,7 +57,6 @@ export function sameLoad(a: Load, b: Load): boolean {
   )
 }
 
-/** Total and reserved amount of a resource. */
 export interface Reserved {
   readonly total: number
   readonly reserved: number

@@ -5,10 +5,7 @@ import { addTo, loadOf, loadOn, NodeInfo, sameLoad, type Load, type Neighbours }
 
 const nobody: ReadonlyMap<NodeInfo, number> = new Map()
 
-/**
- * All nodes with their load, updated incrementally. A task counts as soon as the scheduler places it, so the later
- * commit changes nothing.
- */
+/** All nodes with their load, updated incrementally. A task counts as soon as it is placed, before the commit. */
 export class NodeSet implements Neighbours {
   /** Incremented on every change of a node or its load. */
   version = 0
@@ -104,9 +101,7 @@ export class NodeSet implements Neighbours {
     this.#setLoad(taskId, undefined)
   }
 
-  /**
-   * Counts the nodes on the data path. When the count reaches or leaves zero, the network filter changes for all nodes.
-   */
+  /** Counts the nodes on the data path. The first and the last one change the network filter for all nodes. */
   #countDataPath(before: Node | undefined, after: Node | undefined): void {
     const wasInUse = this.isDataPathInUse
     if (before !== undefined && isOnDataPath(before)) this.#onDataPath--

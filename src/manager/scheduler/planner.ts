@@ -17,7 +17,6 @@ import { hostPortsOf, requirementsOf, type Requirements } from './requirements.j
 import { groupKey, TaskQueue, type Group } from './task-queue.js'
 import { clusterMountsOf } from './volume-set.js'
 
-/** The scheduler's decision about one task. */
 export type Decision =
   | {
       readonly kind: 'assign'

@@ -1,23 +1,22 @@
 import type { NodeInfo } from './node-info.js'
 import type { Requirements } from './requirements.js'
 
-/** Input for the ranking of nodes for one group of tasks. */
 export interface RankingView {
   readonly requirements: Requirements
-  /** Tasks of the service that are meant to run on a node, now. */
+  /** Returns the current number of the service's active tasks on a node. */
   activeOf(state: NodeInfo): number
-  /** Nodes with many failures of late, and how many. */
+  /** The failure counts of nodes with many recent failures. */
   readonly failures: ReadonlyMap<NodeInfo, number>
-  /** The same for the same tasks, others for others. */
+  /** Seed of the `random` strategy: the ID of the group's first task. */
   readonly seed: string
 }
 
 
-/** Hands out the nodes of a leaf, best first. */
+/** Returns the nodes of a leaf one at a time, best first. */
 export interface Ranking {
-  /** The best node that takes one more task. `used` must be called for it before the next call. */
+  /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
   next(): NodeInfo | undefined
-  /** The node that `next` gave has its task now. */
+  /** Reports that a task was placed on the node that `next` returned. */
   used(state: NodeInfo): void
 }
 

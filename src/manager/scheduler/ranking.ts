@@ -7,7 +7,7 @@ import { RandomRanking } from './random-ranking.js'
 import type { RankingView, Ranking } from './ranking-interface.js'
 import { ordersByShare, type Requirements } from './requirements.js'
 
-/** @param others the leaf's nodes that have a task of the service, or failures. */
+/** Ranks a leaf's nodes by the service's strategy. `others` returns those with failures or a task of the service. */
 export function rankingOf(leaf: Leaf, view: RankingView, others: () => readonly NodeInfo[]): Ranking {
   const { strategy } = view.requirements
   if (hasPreferences(view.requirements)) {
@@ -92,9 +92,7 @@ class LeafRanking implements Ranking {
 
 const noNodes: readonly NodeInfo[] = []
 
-/**
- * Yields the nodes with room that have no failures and no task of the service. `binpack` also accepts nodes with tasks.
- */
+/** Yields the nodes with room, no failures and (unless the strategy is `binpack`) no task of the service. */
 function* freshNodes(leaf: Leaf, view: RankingView): Generator<NodeInfo> {
   const packs = view.requirements.strategy === 'binpack'
   for (const bucket of packs ? leaf.buckets.toReversed() : leaf.buckets) {
@@ -109,9 +107,7 @@ function hasPreferences({ preferredAffinity, preferredAntiAffinity }: Requiremen
   return preferredAffinity.length + preferredAntiAffinity.length > 0
 }
 
-/**
- * Returns the number of preferred affinities that a node meets, minus the preferred anti-affinities that it violates.
- */
+/** Counts the preferred affinities that a node meets, minus the preferred anti-affinities that it violates. */
 export function preferencesMet(state: NodeInfo, requirements: Requirements): number {
   const { preferredAffinity, preferredAntiAffinity } = requirements
   const met = preferredAffinity.filter((target) => meetsAffinity(state, target, requirements)).length

@@ -70,7 +70,6 @@ export function ordersByShare(strategy: Strategy | undefined): boolean {
   return strategy === 'spread' || strategy === 'binpack'
 }
 
-/** A task's requirements for its node. */
 export function requirementsOf(task: Task, facts: ClusterFacts): Requirements {
   const { Resources, Placement } = task.spec
   const reservations = Resources?.Reservations

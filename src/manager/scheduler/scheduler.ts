@@ -87,10 +87,7 @@ export class Scheduler implements Loop {
     this.#cancelTimer?.()
   }
 
-  /**
-   * Loads the latest version of each initial node and task into the planner. Concurrent commits may load an object
-   * twice, which is harmless.
-   */
+  /** Loads the initial nodes and tasks into the planner. A commit may load one of them too, which is harmless. */
   async #readAll(signal: AbortSignal): Promise<void> {
     if (this.#unread === undefined) return
     const { nodes, tasks } = this.#unread

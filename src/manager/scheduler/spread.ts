@@ -1,4 +1,3 @@
-/** A leaf of the tree that tasks are spread over. */
 export interface SpreadLeaf {
   /** Places up to `count` tasks, and returns the number placed. */
   place(count: number): number

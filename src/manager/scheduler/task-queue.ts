@@ -18,10 +18,7 @@ export interface Group {
 export class TaskQueue {
   readonly #groups = new Map<string, Group>()
   readonly #groupOf = new Map<string, Group>()
-  /**
-   * Groups that need a placement attempt or an error update. This avoids scanning the many groups that are just
-   * waiting.
-   */
+  /** Groups that need a placement attempt or an error update. Most groups are usually just waiting. */
   readonly #awake = new Set<Group>()
 
   get size(): number {

@@ -6,7 +6,6 @@ import type { Requirements } from './requirements.js'
 
 /** A reason why a node cannot run a task, for display to users. */
 export interface Reason {
-  /** Name of the filter. */
   readonly filter: string
   /** The detailed reason, such as `needs 4 GiB of memory, has 1.2 GiB free of 8 GiB`. */
   readonly text: string
@@ -27,10 +26,7 @@ export interface NodeVerdict {
   readonly activeTasksOfService: number
 }
 
-/**
- * Runs all filters for a task on one node.
- * @param nameOf returns the name of a conflicting task.
- */
+/** Runs all filters for a task on one node. @param nameOf returns the name of a conflicting task. */
 export function verdictOf(
   state: NodeInfo,
   requirements: Requirements,

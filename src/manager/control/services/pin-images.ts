@@ -27,7 +27,7 @@ interface ImageFinder {
 
 interface Pinned {
   readonly specs: readonly ServiceSpec[]
-  /** Absent if empty, because an older leader does not know the field. */
+  /** The pinned images. `images` is omitted if empty, because an older leader does not know that field. */
   readonly found: { readonly images?: readonly FoundImage[] }
 }
 

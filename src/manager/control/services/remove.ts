@@ -5,7 +5,6 @@ import { findService } from '../lookup.js'
 import { stackOf } from '../../../model/stack.js'
 import { forgetRemovedStack } from '../stack-history.js'
 
-/** Implements `Control.removeService`. */
 export async function removeService(
   { store }: ControlContext,
   { id: ref }: { readonly id: string },

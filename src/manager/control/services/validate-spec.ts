@@ -5,10 +5,7 @@ import type { ServiceSpec, UpdateConfig } from '../../../model/spec/index.js'
 import { validateTaskSpec } from './validate-task.js'
 
 const lastPort = 65535
-/**
- * Allows about 8,000 ports. The allocator writes a service's ports twice in one log entry, which must fit
- * `maxEntryBytes`.
- */
+/** About 8,000 ports. The allocator writes them twice in one log entry, which must fit `maxEntryBytes`. */
 const maxEndpointBytes = 640 * 1024
 
 /**
@@ -63,7 +60,7 @@ function validateEndpointSpec({ EndpointSpec: endpoint }: ServiceSpec): void {
     throw invalid(`EndpointSpec: ${endpoint?.Ports?.length ?? 0} ports are too many for one service`)
   }
   for (const port of endpoint?.Ports ?? []) {
-    // The routing mesh balances over a virtual IP, which these services lack.
+    // The routing mesh balances over a virtual IP, which `dnsrr` services do not have.
     if (endpoint?.Mode === 'dnsrr' && port.PublishMode === 'ingress') {
       throw invalid("EndpointSpec: port published with ingress mode can't be used with dnsrr mode")
     }

@@ -15,7 +15,6 @@ export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
   return { ...spec, TaskTemplate: { ...task, RestartPolicy: { Condition: 'on-failure' } } }
 }
 
-/** Whether a task of the service has exited with 0. */
 export function hasCompletedTask(view: View, { id }: Service): boolean {
   return view.tasks.by('service', id).some(({ status }) => status.state === TaskState.Complete)
 }

@@ -29,10 +29,7 @@ class DryRun extends Error {
   }
 }
 
-/**
- * Implements `Control.deployStack`. A dry run executes the same transaction and rolls it back, so a plan has passed
- * every check.
- */
+/** Implements `Control.deployStack`. A dry run executes the same transaction and then rolls it back. */
 export async function deployStack(context: ControlContext, args: Args): Promise<StackPlan> {
   try {
     return await context.store.update((tx) => {

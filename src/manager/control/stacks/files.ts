@@ -133,9 +133,7 @@ function hasSameData(a: SecretSpec, b: SecretSpec): boolean {
   return a.Data === b.Data && isDeepStrictEqual(a.Templating, b.Templating)
 }
 
-/**
- * Appends a hash of the data to the name. The hash is keyed, so that a secret's name cannot be used to guess its value.
- */
+/** Appends a hash of the data to the name. The hash is keyed, so that the name does not reveal a weak secret. */
 function hashedName(tx: Tx, stack: string, { Name: base = '', Data, Templating }: SecretSpec): string {
   const key = clusterOf(tx)?.joinTokens.manager ?? ''
   const hash = createHmac('sha256', key)

@@ -29,10 +29,7 @@ interface PlannedService {
   readonly spec: ServiceSpec
 }
 
-/**
- * Creates and updates the services of a stack.
- * @param specs must refer to networks, configs and secrets by ID.
- */
+/** Creates and updates the services of a stack. @param specs must refer to networks, configs and secrets by ID. */
 export function applyServices(
   context: ControlContext,
   tx: Tx,
@@ -175,9 +172,7 @@ function applyService(
   return { kind: 'service', name, action: 'update', before, after: spec }
 }
 
-/**
- * Carries over values that a Compose file cannot set: `ForceUpdate`, and the digest and platforms resolved for a tag.
- */
+/** Keeps values that a Compose file cannot set: `ForceUpdate`, and the digest and platforms resolved for a tag. */
 function asBefore(spec: ServiceSpec, { spec: before }: Service): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec
   const former = before.TaskTemplate?.ContainerSpec?.Image ?? ''

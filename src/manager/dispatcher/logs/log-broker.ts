@@ -125,10 +125,7 @@ export class LogBroker {
     return subscription?.isCurrent(nodeId, name) === true ? subscription : undefined
   }
 
-  /**
-   * Whether the node may send logs for this task: it must be the node's own. A removed task may still have logs in
-   * flight.
-   */
+  /** Whether the node may send logs for this task, which must be its own. The task may have just been removed. */
   #isOf(nodeId: string, place: TaskPlace, subscription: LogSubscription): boolean {
     if (place.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(place.taskId)

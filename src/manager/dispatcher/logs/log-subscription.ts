@@ -14,7 +14,6 @@ import { LogCursors } from './log-cursors.js'
 
 /** The leader's view of the nodes that send logs. */
 export interface LogNodes {
-  /** The open session of a node. */
   session(nodeId: string): { send(message: ManagerMessage): void } | undefined
   /** Whether the node is known to be disconnected or down. */
   isUnavailable(nodeId: string): boolean
@@ -264,10 +263,7 @@ export class LogSubscription {
     })
   }
 
-  /**
-   * Handles a node without a session. With `follow`, notifies the reader and keeps waiting; otherwise gives up on the
-   * node.
-   */
+  /** Waits for a node without a session. On timeout, notifies a `follow` reader, or else skips the node. */
   #await(stream: NodeStream, how: string): void {
     const { nodeId } = stream
     stream.cancelTimer = this.#env.after(this.#host.isUnavailable(nodeId) ? 0 : waitTimeoutMs, () => {

@@ -21,10 +21,7 @@ export interface DrainingTask {
   readonly delayMs: number
 }
 
-/**
- * Delays stopping containers while other nodes still open connections to them. The wait has a timeout, so an
- * unresponsive node cannot block it.
- */
+/** Delays stopping containers, up to a timeout, while other nodes still open connections to them. */
 export class Drains {
   readonly #env: Env
   readonly #onDrained: (taskId: string) => void
@@ -80,9 +77,7 @@ export class Drains {
     this.#delays.clear()
   }
 
-  /**
-   * Releases a wave's tasks after their drain delay. Called when nodes no longer send them connections, or on timeout.
-   */
+  /** Releases tasks after their drain delay. Called once no node sends them connections, or on timeout. */
   #unbalanced(wave: Wave): void {
     wave.cancelTimer()
     this.#waves.delete(wave)

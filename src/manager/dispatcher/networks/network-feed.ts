@@ -7,10 +7,7 @@ import { Drains } from './drains.js'
 import { isStopping, NetworkIndex } from './network-index.js'
 import { NetworkSet } from './network-set.js'
 
-/**
- * Changes are batched longer the more nodes they affect. Published ports affect all nodes, and each message costs the
- * leader about 30 µs.
- */
+/** Batching delay per affected node. A message costs the leader about 30 µs, and published ports affect all nodes. */
 const gatherMsPerNode = 0.1
 const maxGatherMs = 250
 
@@ -24,9 +21,7 @@ export interface NetworkListener {
   onDrained(taskId: string): void
 }
 
-/**
- * Distributes the network tables to nodes, and delays stopping a container until the nodes have removed it from them.
- */
+/** Sends the network tables to nodes, and delays stopping a container until they no longer route to it. */
 export class NetworkFeed {
   readonly #env: Env
   readonly #view: View
@@ -94,10 +89,7 @@ export class NetworkFeed {
     this.#drains.stop()
   }
 
-  /**
-   * Builds the tables in slices. Reads the latest version of each object; `onCommit` handles concurrent commits as
-   * usual.
-   */
+  /** Builds the tables in slices, from the latest version of each object. `onCommit` handles later changes. */
   async #build(): Promise<void> {
     const { signal } = this.#stopping
     const { services, nodes, tasks } = this.#view
@@ -133,10 +125,7 @@ export class NetworkFeed {
     this.#beginDrain(tasks, waitsFor)
   }
 
-  /**
-   * Drains tasks that were replaced while their node was down. The node still routes to them until it has the new
-   * tables.
-   */
+  /** Drains tasks that were replaced while their node was down, because its old tables still route to them. */
   #drainReturned(nodeId: string): void {
     const tasks = [...this.#view.tasks.by('node', nodeId)]
     const left = tasks.filter((task) => task.networks.length > 0 && isStopping(task))

@@ -24,10 +24,7 @@ export interface Effect {
 
 const noEffect = (): Effect => ({ nodeIds: new Set(), draining: [], disputes: [] })
 
-/**
- * The network tables of the whole cluster, updated incrementally from commits. `setTask` and the other setters are
- * idempotent.
- */
+/** The network tables of the whole cluster, updated incrementally from commits. The setters are idempotent. */
 export class NetworkIndex {
   /** True once the tables contain the store's initial state. Until then, they must not be sent to nodes. */
   isBuilt = false
@@ -72,9 +69,7 @@ export class NetworkIndex {
     return this.#nodes
   }
 
-  /**
-   * Whether other nodes must not send to this node, because it has a loopback address or another node's address or key.
-   */
+  /** Whether peers must ignore this node, because it has a loopback address or another node's address or key. */
   isCutOff(nodeId: string): boolean {
     return this.#disputes.has(nodeId) || this.#onLoopback.has(nodeId)
   }
@@ -93,14 +88,11 @@ export class NetworkIndex {
     return own.size > 0 || this.#isPublishing ? new Set([...own, this.#ingressId]) : own
   }
 
-  /**
-   * Whether a node must know all other nodes. It must if it runs published containers, which any node may connect to.
-   */
+  /** Whether a node must know all other nodes, because any of them may connect to its published containers. */
   needsAllNodes(nodeId: string): boolean {
     return this.#ingress?.members.has(nodeId) === true
   }
 
-  /** Whether a node has endpoints in one of these networks. */
   isMember(nodeId: string, networkIds: ReadonlySet<string>): boolean {
     for (const networkId of this.#networksOfNode.get(nodeId) ?? []) if (networkIds.has(networkId)) return true
     return false
@@ -118,10 +110,7 @@ export class NetworkIndex {
     return nodeIds
   }
 
-  /**
-   * Applies a commit.
-   * @returns the effect of all changes since the last call, including this commit.
-   */
+  /** Applies a commit. @returns the effect of all changes since the last call, including this commit. */
   onCommit({ index, changes }: Commit): Effect {
     this.#revision = index
     for (const change of changes) {

@@ -26,9 +26,7 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from '../../.
 
 /** Pure functions that convert the store's objects into rows of the network tables. */
 
-/**
- * Accepts only a hex container ID. Otherwise a node could register any DNS name in the network, such as `example.com`.
- */
+/** Accepts only a hex container ID. Otherwise a node could register any DNS name, such as `example.com`. */
 const shortId = /^[0-9a-f]{12}/
 
 /** Returns undefined if the network is not an overlay, or is not allocated yet. */
@@ -86,7 +84,7 @@ export function endpointRow(
     nodeId,
     ...(serviceId !== undefined && { serviceId }),
     addresses: addresses.map(withoutPrefix),
-    // A container that attached itself to a network brings its names along.
+    // A standalone container supplies its own DNS names as aliases.
     names: task.spec.NetworkAttachmentSpec === undefined ? endpointNames(task, node) : aliases,
     serving,
     ...(isDesired && !serving && { phase: isRunning ? 'started' : 'starting' }),

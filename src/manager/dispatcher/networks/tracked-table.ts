@@ -60,9 +60,7 @@ export class TrackedTable {
     this.#memberLog.note(revision, nodeId)
   }
 
-  /**
-   * Returns the nodes that joined, left or changed after `revision`. Undefined if the log does not reach back that far.
-   */
+  /** Returns the nodes that joined, left or changed after `revision`, or undefined if that is too long ago. */
   membersSince(revision: number): ReadonlySet<string> | undefined {
     return this.#memberLog.since(revision)
   }

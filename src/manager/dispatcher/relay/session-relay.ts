@@ -13,7 +13,6 @@ import {
 } from '../../../wire/index.js'
 import { helloTimeoutMs } from '../session.js'
 
-/** What a manager needs to relay sessions. */
 export interface SessionRelayHost {
   /** Whether this manager is the leader, which serves sessions itself. */
   readonly leads: () => boolean
@@ -26,9 +25,9 @@ export interface SessionRelayHost {
   readonly serve: (connection: Connection, peer: RelayedPeer) => void
 }
 
-/** Tries to reach a leader are so far apart at most. */
+/** Delays between attempts to reach the leader. */
 const dialBackoff = { firstMs: 20, maxMs: 250 }
-/** A node whose session alone was turned away comes back to the leader within this. */
+/** Maximum random delay before the relay reopens a session that the leader closed with `NotLeader`. */
 const reopenMs = 1000
 /** After this long without a leader, the relay closes its sessions so that agents try another manager. */
 const waitTimeoutMs = 5000
@@ -119,7 +118,6 @@ export class SessionRelay {
     return [...this.#lost].map(([nodeId, atMs]) => ({ nodeId, agoMs: nowMs - atMs }))
   }
 
-  /** Ends all sessions. */
   async stop(): Promise<void> {
     this.#stopping.abort()
     for (const agent of this.#agents) this.#dismiss(agent, CloseCode.GoingAway, 'this manager stops')
@@ -268,9 +266,7 @@ export class SessionRelay {
     agent.cancelTimer = this.#env.after(slowPollMs, () => this.#watchDrain(agent))
   }
 
-  /**
-   * Handles a session that the leader closed. Reopens it after `NotLeader`, and passes any other code on to the agent.
-   */
+  /** Reopens a session that the leader closed with `NotLeader`. Passes any other close code on to the agent. */
   #leaderClosed(agent: RelayedAgent, code: number, reason: string): void {
     this.#detach(agent)
     if (code !== CloseCode.NotLeader) {
@@ -282,8 +278,7 @@ export class SessionRelay {
 
   #agentClosed(agent: RelayedAgent, code: number, reason: string): void {
     if (!this.#agents.delete(agent)) return
-    // Only a broken connection counts as lost. A node that closes its session is switching managers or stopping
-    // gracefully.
+    // Only a broken connection counts as lost. A node that closes its session is switching managers or stopping.
     if (code === CloseCode.Broken) this.#lost.set(agent.peer.nodeId, this.#env.monotonicMs())
     if (agent.channel !== undefined) this.#send({ kind: 'close', channel: agent.channel, code, reason })
     this.#detach(agent)

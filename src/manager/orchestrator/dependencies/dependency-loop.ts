@@ -13,7 +13,6 @@ import { unmetDependencies } from './unmet.js'
 class DependencyLoop implements Loop {
   readonly name = 'dependencies'
   readonly #store: Store
-  /** IDs of the services that wait. */
   readonly #waiting = new Set<string>()
   #isDirty = true
 

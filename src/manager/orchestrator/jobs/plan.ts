@@ -39,7 +39,6 @@ export interface JobReplacement {
   readonly options: NewTaskOptions
 }
 
-/** The state of one slot of the current iteration. */
 interface SlotOutcome {
   readonly state: 'complete' | 'running' | 'given up' | 'empty'
   readonly shutdown: readonly Task[]
@@ -173,10 +172,7 @@ function recheck({ notBeforeMs }: Task, nowMs: number): { readonly recheckAtMs?:
   return notBeforeMs === undefined ? {} : { recheckAtMs: Math.max(notBeforeMs, nowMs + 1) }
 }
 
-/**
- * Returns the ended tasks that exceed their slot's history limit, oldest first. Keeps those that record a slot's
- * outcome.
- */
+/** Returns the ended tasks beyond their slot's history limit, except those that record the slot's outcome. */
 function surplusHistory({ service, tasks, historyLimit }: JobView, iteration: number): readonly string[] {
   if (historyLimit < 0) return []
   const groups = modeOf(service.spec) === 'global-job' ? groupByNode(tasks) : groupBySlot(tasks)

@@ -18,7 +18,7 @@ class LocalDataLoop implements Loop {
   readonly #store: Store
   /** The last known version of each task, because the reaper may delete it before the next tick. */
   readonly #dirty = new Map<string, Task>()
-  /** IDs of records that may have lost their last task. */
+  /** IDs of the volume records that may no longer be used by any task. */
   readonly #released = new Set<string>()
 
   constructor(store: Store) {
@@ -106,10 +106,7 @@ class LocalDataLoop implements Loop {
     }
   }
 
-  /**
-   * Deletes the least recently used records beyond the limit. First bumps the version of records that just became
-   * unused.
-   */
+  /** Deletes the least recently used records beyond the limit. A record's version shows when it became unused. */
   async #prune(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
     const ifUnused = (write: (tx: Tx, id: string) => void) => (tx: Tx, id: string) => {

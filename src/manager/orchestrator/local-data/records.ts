@@ -50,7 +50,6 @@ function volumesToRecord(view: View, task: Task): readonly VolumeName[] {
   return mounts.filter((mount) => !isNonLocal(view, volumeKey(mount)))
 }
 
-/** Whether a later task of the slot has started. */
 function isSuperseded(view: View, task: Task): boolean {
   const started = view.tasks
     .by('slot', placeKey(task.serviceId ?? '', { slot: task.slot }))

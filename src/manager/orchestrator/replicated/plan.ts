@@ -18,7 +18,6 @@ export interface ReplicatedPlan {
   readonly createSlots: readonly number[]
   /** Tasks to stop and then delete. */
   readonly removeTaskIds: readonly string[]
-  /** The slots that stay. */
   readonly slots: readonly Slot[]
 }
 
@@ -26,9 +25,7 @@ export interface ReplicatedPlan {
 export interface ReplicatedView {
   readonly nodeOf: (id: string) => Node | undefined
   readonly strategy: Strategy | undefined
-  /**
-   * True if the slots have local data. Scaling down then keeps the lowest slots, whose data a new deployment would use.
-   */
+  /** True if the slots have local data. Scaling down then keeps the lowest ones, as a new deployment would. */
   readonly hasLocalData?: boolean
 }
 
@@ -127,9 +124,7 @@ interface PlacedSlot {
   readonly node: Node | undefined
 }
 
-/**
- * Orders slots round-robin over the branches of the first level, and recursively within each branch by the next level.
- */
+/** Orders slots round-robin over the branches of the first level, and within each branch by the next level. */
 function inTurns(
   slots: readonly PlacedSlot[],
   levels: readonly ((slot: PlacedSlot) => string)[],

@@ -11,7 +11,6 @@ import { movedRestart, nextRestart, shouldRestart } from '../restart-policy.js'
 
 export interface SlotView {
   readonly service: Service
-  /** All tasks of the slot. */
   readonly tasks: readonly Task[]
   readonly nodeOf: (id: string) => Node | undefined
   readonly fitsInsteadOf: FitsInsteadOf
@@ -146,10 +145,7 @@ export function isDue(task: Task, nowMs: number): boolean {
   return remainingMs(task.notBeforeMs, nowMs) === 0
 }
 
-/**
- * Returns how much longer a task in desired state READY must wait, for its restart delay or for stopping tasks in its
- * slot. 0 means that it can start.
- */
+/** Returns how long a READY task must still wait for its restart delay, or for its predecessors to stop. */
 export function promotionDelayMs(
   task: Task,
   { tasks, nowMs, nodeOf }: Pick<SlotView, 'tasks' | 'nowMs' | 'nodeOf'>,

@@ -8,9 +8,7 @@ import { isTaskDirty } from '../dirty.js'
 
 /** The state of one replica. */
 export interface SlotState {
-  /**
-   * `failing`: the last task failed, and no task has run stably since. `done`: the task completed and is not restarted.
-   */
+  /** `failing`: its last task failed, and none has run stably since. `done`: it completed and is not restarted. */
   readonly state: 'running' | 'done' | 'waiting' | 'failing'
   /** Why the slot is failing or waiting. Empty otherwise. */
   readonly reason: string

@@ -22,10 +22,7 @@ export const stabilityNames = ['stable', 'monitoring', 'starting', 'restarting',
  */
 export type Stability = (typeof stabilityNames)[number]
 
-/**
- * Returns the stability of a service's worst replica.
- * @param nowMs cluster time.
- */
+/** Returns the stability of a service's worst replica. @param nowMs cluster time. */
 export function stabilityOf(view: View, service: Service, state: ServiceState, nowMs: number): Stability {
   const facts = { service, nodeOf: (id: string) => view.nodes.get(id), nowMs }
   const slots = slotsOf(view, service).flatMap((tasks) => slotStability(tasks, facts) ?? [])

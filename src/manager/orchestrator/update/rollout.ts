@@ -66,9 +66,7 @@ const maxUpdates = 80
 /** How often a rollout checks whether the nodes have the new image. */
 const imageRecheckMs = 250
 
-/**
- * If a service's drain makes no progress for this long, its remaining tasks are stopped. Docker stops them immediately.
- */
+/** If a service's drain makes no progress for this long, its remaining tasks stop. Docker stops them at once. */
 export const drainTimeoutMs = 300_000
 
 /**
@@ -123,10 +121,7 @@ export class Rollout {
     return service.spec === this.#spec && isSameWay && isPaused(service) === this.#paused
   }
 
-  /**
-   * Records that a slot has changed.
-   * @returns whether the change affects this rollout.
-   */
+  /** Records that a slot has changed. @returns whether the change affects this rollout. */
   touch(key: string): boolean {
     if (!this.#active.has(key)) return this.#leaving.has(key) || this.#idleInQueue.has(key)
     this.#touched.add(key)
@@ -232,8 +227,7 @@ export class Rollout {
         ...(recheckAtMs === Infinity ? {} : { recheckAtMs }),
       }
     }
-    // No slot is in progress. The restart policy handles failed slots, but tasks on draining nodes still need their
-    // timeout.
+    // No slot is in progress, but a task on a draining node may still be waiting for the drain timeout.
     const overdueAtMs = this.#overdueAtMs()
     const leaving = overdueAtMs === Infinity ? { done: true } : { done: false, recheckAtMs: overdueAtMs }
     const nothing = { updates, waitingTaskIds, more: false }
@@ -311,9 +305,7 @@ export class Rollout {
     return ids
   }
 
-  /**
-   * Removes finished slots from the active set. Returns when the next one will finish, or Infinity if that is unknown.
-   */
+  /** Removes finished slots from the active set. Returns when the next one will finish, or Infinity. */
   #settle(view: RolloutView): number {
     for (const [key, doneAtMs] of this.#doneAtMs) if (doneAtMs <= view.nowMs) this.#touched.add(key)
     for (const key of this.#touched) {

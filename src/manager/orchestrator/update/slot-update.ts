@@ -42,10 +42,7 @@ function isDirty(task: Task, { service, nodeOf }: SlotContext): boolean {
   return isTaskDirty(service, task, task.nodeId === undefined ? undefined : nodeOf(task.nodeId))
 }
 
-/**
- * Whether the rollout must replace the task to move or reconnect it. Global tasks never move: a drain stops them at
- * once.
- */
+/** Whether the task must be moved or reconnected. Global tasks never move, because a drain stops them. */
 function leaves(place: Place, task: Task, { nodeOf }: SlotContext): boolean {
   return 'slot' in place ? isLeaving(task, nodeOf) : isReconnecting(task, nodeOf)
 }

@@ -143,14 +143,10 @@ function objections(nodeId: string, { view, nodes, requirements }: ChoiceContext
   return verdictOf(state, requirements, (id) => taskNameIn(view, id)).reasons.map(({ text }) => text)
 }
 
-/**
- * Whether the new task must wait until `old` stops, so that they never write to the data together. Start-first allows
- * it.
- */
+/** Whether the new task must wait for `old` to stop, to avoid two writers. Start-first allows the overlap. */
 function mustStopFirst(view: View, old: Task, task: Task): boolean {
   if (old.serviceId !== task.serviceId) return true
-  // The orchestrator already delays such a task, with a timeout. Assigning it now lets the node pull the image
-  // meanwhile.
+  // The orchestrator already delays such a task, with a timeout. Assigning it now lets the node pull the image.
   const isHeldBack = task.desiredState === TaskState.Ready && stickinessOf(view, task) === 'prefer'
   return old.desiredState > TaskState.Complete && !isHeldBack
 }

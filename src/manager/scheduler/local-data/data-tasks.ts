@@ -60,10 +60,7 @@ export class DataTasks {
     return this.#due.size > 0 || (this.#waiting.size > 0 && this.#triedAt !== improvements)
   }
 
-  /**
-   * Returns the next task to try.
-   * @param improvements the current `NodeSet.improvements`.
-   */
+  /** Returns the next task to try. @param improvements the current `NodeSet.improvements`. */
   next(improvements: number): Task | undefined {
     if (this.#due.size === 0 && this.#triedAt !== improvements) {
       this.#triedAt = improvements

@@ -110,9 +110,7 @@ function isRunning({ status, desiredState }: Task): boolean {
 }
 
 interface Gain {
-  /**
-   * The level that the move balances. Lower is more important: each spread label, then tasks per node, then node load.
-   */
+  /** The level that the move balances, most important first: each spread label, tasks per node, node load. */
   readonly level: number
   readonly amount: number
   readonly reason: string
@@ -168,8 +166,7 @@ class ServiceView {
           amount: a - b,
           reason: `${inFrom} runs ${count(a)} of the service, ${inTo} runs ${b}`,
         }
-      // A difference of 1 only flips, so later levels decide. With a smaller difference, the move would worsen this
-      // level.
+      // With a difference of 1, the move is neutral here and later levels decide. Below 1, it does harm.
       if (a - b < 1) return undefined
     }
     const [a, b] = [from.activeOf(this.#service.id), to.activeOf(this.#service.id)]

@@ -230,9 +230,7 @@ class Rebalancer implements Loop {
     return due.sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1)).map(([id]) => id)
   }
 
-  /**
-   * Returns when to check a blocked service again, in monotonic ms. Infinity means never; undefined means not blocked.
-   */
+  /** Returns when to recheck a blocked service (monotonic ms, or Infinity). Undefined if it is not blocked. */
   #obstructedUntilMs(service: Service, facts: ClusterFacts): number | undefined {
     const nowMs = this.#env.monotonicMs()
     const restsUntilMs = this.#resting.get(service.id) ?? 0

@@ -25,17 +25,12 @@ export const callTimeoutMs = 120_000
 /** A copy is aborted after this long without data. Engines send nothing while they prepare an export or unpack. */
 const stallTimeoutMs = 10 * 60_000
 
-/**
- * Returns a node as the target of transfer calls.
- * @param purpose text for the node's log; empty for routine calls.
- */
+/** Returns a node as the target of transfer calls. @param purpose text for the node's log; empty for routine calls. */
 export function calleeOf({ openTunnel }: ImageContext, node: Node, purpose = ''): Callee {
   return { name: hostnameOf(node), openTunnel: () => openTunnel(node.id, purpose) }
 }
 
-/**
- * One attempt to copy an image to a node. It tries each node that has the image once, and updates the image's record.
- */
+/** One attempt to copy an image to a node. It tries each source once, and updates the image's record. */
 export class ImageCopy {
   readonly #context: ImageContext
   readonly #digest: string
@@ -62,10 +57,7 @@ export class ImageCopy {
     this.#abort.abort()
   }
 
-  /**
-   * Copies the image, unless the target already has it.
-   * @throws {Error} with the reasons why the sources failed.
-   */
+  /** Copies the image, unless the target already has it. @throws {Error} with the reasons why the sources failed. */
   async run(): Promise<void> {
     if (await this.#check(this.#target)) return
     const { store, env, own } = this.#context

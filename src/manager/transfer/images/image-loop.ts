@@ -14,7 +14,7 @@ import { Sweeper } from './sweeper.js'
 /** Limits on concurrent copies, which all pass through the leader. Spare copies leave room for urgent ones. */
 const maxCopies = { task: 4, update: 4, spare: 2 } as const
 const copyBackoff = { firstMs: 2000, maxMs: 60_000 }
-/** Holders need a few seconds to reconnect after an election. Then waiting tasks are rejected. */
+/** Waiting tasks are rejected after this many failed copies. Nodes need a few seconds to reconnect after an election. */
 const failuresUntilRejection = 3
 /** If a task is still preparing this long after a successful copy, the leader checks its node for the image again. */
 const confirmedForMs = 5000
@@ -28,9 +28,7 @@ interface Outcome {
   readonly nextAtMs: number
 }
 
-/**
- * Copies local images to the nodes that need them. A copy can take a long time, so ticks only start and abort copies.
- */
+/** Copies local images to the nodes that need them. Copies are slow, so ticks only start and abort them. */
 class ImageLoop implements Loop {
   readonly name = 'local images'
   hasWork = false
@@ -121,7 +119,7 @@ class ImageLoop implements Loop {
       this.#outcomes.set(key, { failures, nextAtMs: env.monotonicMs() + delayMs })
       const reason = errorText(error)
       env.log.warn({ image: digest, node: node.id, err: reason }, 'cannot copy an image; retrying later')
-      // If leadership is lost, the next leader tries the copy again.
+      // A failed write is ignored, because it means lost leadership and the next leader retries the copy.
       await Promise.allSettled([
         store.update((tx) => {
           noteFailure(tx, digest, node.id, reason)
@@ -173,9 +171,7 @@ function noteFailure(tx: Tx, digest: string, nodeId: string, reason: string): vo
   tx.update('localImages', digest, { failures: { ...failures, [nodeId]: reason } })
 }
 
-/**
- * Rejects the tasks that wait for an image, as a failed pull would. Their restart policy and failure action then apply.
- */
+/** Rejects the tasks that wait for an image, as a failed pull would, so that their restart policy applies. */
 function rejectTasks(tx: Tx, digest: string, nodeId: string, reason: string): void {
   for (const task of tx.tasks.by('node', nodeId)) {
     if (awaitedDigest(task) !== digest) continue

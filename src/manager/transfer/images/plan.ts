@@ -83,9 +83,7 @@ export function desiredCopies(
   return [...urgent, ...spare]
 }
 
-/**
- * Chooses the node for a spare copy. Prefers few failures, a matching platform, no drain, and then a (trusted) manager.
- */
+/** Chooses the node for a spare copy. Prefers few failures, a matching platform, no drain, then a manager. */
 function chooseKeeper(
   image: LocalImage,
   nodes: readonly Node[],

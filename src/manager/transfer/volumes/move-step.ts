@@ -78,9 +78,7 @@ export class MoveStep {
     await this.#write((tx) => holdVolumes(tx, tx.update('volumeMoves', moveId, { totalBytes })))
   }
 
-  /**
-   * Checks that the volume's tasks fit on the target. Otherwise they would wait, or start elsewhere without their data.
-   */
+  /** Checks that the volume's tasks fit on the target. Otherwise they would wait, or start without their data. */
   async #checkUsersFit(name: string): Promise<void> {
     const { env, store, obstaclesOn } = this.#context
     const { from, to } = this.#move
