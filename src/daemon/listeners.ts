@@ -4,7 +4,7 @@ import type { Server as HttpServer } from 'node:http'
 import { dirname } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
 import { systemFiles } from '../env/system-files.js'
-import { strangerCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
+import { anonymousCounter, type ConnectionCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import { formatAddress } from './banner.js'
 import type { ListenAddress, TlsFiles } from './config.js'
@@ -26,7 +26,7 @@ export class Listeners {
   readonly #socketGroup: number | undefined
   readonly #servers: Server[] = []
   readonly #sockets = new Set<Socket>()
-  readonly #handshakes = strangerCounter(systemFiles)
+  readonly #handshakes = anonymousCounter(systemFiles)
 
   /** @param socketGroup group ID of unix sockets. */
   constructor(http: HttpServer, guard: BrowserGuard, tls: TlsFiles | undefined, socketGroup?: number) {

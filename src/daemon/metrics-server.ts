@@ -3,7 +3,7 @@ import type { Env } from '../env/env.js'
 import { limitRequests } from '../env/http-limits.js'
 import { errorText } from '../model/errors.js'
 import { systemFiles } from '../env/system-files.js'
-import { strangerCounter } from '../node/cluster-port/connection-limits.js'
+import { anonymousCounter } from '../node/cluster-port/connection-limits.js'
 import type { BrowserGuard } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
 import { OptionError } from './options.js'
@@ -42,8 +42,8 @@ export async function serveMetrics(
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('see /metrics\n')
   })
   limitRequests(server)
-  const strangers = strangerCounter(systemFiles)
-  server.on('connection', (socket) => strangers.arrived(socket))
+  const anonymous = anonymousCounter(systemFiles)
+  server.on('connection', (socket) => anonymous.arrived(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', (error) =>
       reject(new OptionError(`cannot serve metrics on ${host}:${port}: ${error.message}`)),

@@ -3,7 +3,7 @@ import type { NetworkInterface } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
 
 /**
- * Which addresses a node listens on and announces, from what the user said and what the machine has.
+ * Chooses the addresses that a node listens on and advertises, from the user's flags and the machine's interfaces.
  * Behaviour and texts: moby daemon/cluster/listen_addr.go, listen_addr_linux.go.
  */
 
@@ -23,14 +23,15 @@ const dataPathHint =
 export interface ResolvedAddresses {
   readonly listen: HostPort
   readonly advertise: HostPort
-  /** As the user said it, so that an interface may get another address; empty: see `dataPathAddress`. */
+  /** The user's `--data-path-addr`, unresolved because an interface can change its address. See `dataPathAddress`. */
   readonly dataPath: string
-  /** The address of this node as it sees itself, for `/info`. */
+  /** This node's address on one of its own interfaces, for `/info`. */
   readonly local: string
 }
 
 /**
- * @param names DNS names that the user may have meant, with an address of each. Docker knows none.
+ * Resolves the address flags of `docker swarm init` or `join`.
+ * @param names DNS names that are accepted as the advertise address. Docker accepts none.
  * @throws {SwarmError} InvalidArgument with Docker's text.
  */
 export function resolveAddresses(
@@ -53,10 +54,10 @@ export function resolveAddresses(
   return { listen, advertise, dataPath: desired.dataPathAddr, local }
 }
 
-/** An address of each name. */
+/** Maps each DNS name to one of its IP addresses. */
 export type HostNames = ReadonlyMap<string, string>
 
-/** The host of an address, where that may be a DNS name. */
+/** Returns the host of `host:port` if it may be a DNS name, and undefined for an IP address or an interface. */
 export function nameIn(text: string, interfaces: readonly NetworkInterface[]): string | undefined {
   const host = parseHostPort(text, defaultClusterPort)?.host ?? ''
   const isOther = host === '' || isIP(host) !== 0 || interfaces.some(({ name }) => name === host)
@@ -67,7 +68,7 @@ export function formatHostPort({ host, port }: HostPort): string {
   return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Splits `host`, `host:port`, `[v6]:port`; the host may be empty. Undefined when it is none of these. */
+/** Parses `host`, `host:port` or `[v6]:port`. The host may be empty. Returns undefined for other formats. */
 export function parseHostPort(text: string, defaultPort: number): HostPort | undefined {
   if (isIP(text) !== 0) return { host: text, port: defaultPort }
   const match = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d{1,5}))?$/.exec(text)
@@ -102,9 +103,10 @@ function resolveAdvertise(
 }
 
 /**
- * Where other nodes send the traffic between containers.
- * @param text address or interface that the user gave; empty: the address that managers see, which is empty as well.
- * @throws {SwarmError} InvalidArgument with Docker's text, also when the interface has no address now.
+ * Returns the address to which other nodes send container traffic.
+ * @param text an address or an interface name. If it is empty, so is the result: nodes then use the address that
+ * managers see.
+ * @throws {SwarmError} InvalidArgument with Docker's text, also if the interface currently has no address.
  */
 export function dataPathAddress(text: string, interfaces: readonly NetworkInterface[]): string {
   if (text === '') return ''
@@ -130,11 +132,11 @@ function localAddress(
 }
 
 /**
- * The addresses of a node that starts again. Its machine may have others than before: then what the machine found
- * out by itself, or an interface stood for, is found again, and the others are told.
- * @param advertiseFrom what the user said to announce when the node came into the swarm.
+ * Updates a node's saved addresses at a restart, because the machine's addresses may have changed. An address that was
+ * auto-detected, or given as an interface name, is resolved again.
+ * @param state its `advertiseFrom` is the user's `--advertise-addr` at the time of the init or join.
  */
-export function presentAddresses<
+export function currentAddresses<
   S extends {
     readonly listenAddr: string
     readonly advertiseAddr: string
@@ -146,7 +148,7 @@ export function presentAddresses<
   const advertised = parseHostPort(state.advertiseAddr, defaultClusterPort)
   const listen = parseHostPort(state.listenAddr, defaultClusterPort)
   if (advertised === undefined || listen === undefined) return state
-  const host = presentHost(advertised.host, state.advertiseFrom, interfaces, defaultAdvertiseAddr)
+  const host = currentHost(advertised.host, state.advertiseFrom, interfaces, defaultAdvertiseAddr)
   if (host === advertised.host) return state
   const moved = (address: string) => (address === advertised.host ? host : address)
   return {
@@ -158,14 +160,14 @@ export function presentAddresses<
   }
 }
 
-function presentHost(
+function currentHost(
   known: string,
   from: string | undefined,
   interfaces: readonly NetworkInterface[],
   defaultAdvertiseAddr: string | undefined,
 ): string {
   const isHere = interfaces.some(({ addresses }) => addresses.includes(known))
-  // A user's own address may be one that only the others can see.
+  // An explicit address may not be on any local interface (NAT), so it is kept as the user gave it.
   const text = defaultAdvertiseAddr ?? (isHere ? undefined : from)
   const desired = text === undefined ? undefined : parseHostPort(text, defaultClusterPort)?.host
   try {
@@ -179,7 +181,7 @@ function presentHost(
   }
 }
 
-/** The one address of the interface called `name`; undefined when there is no such interface. */
+/** Returns the only address of the interface `name`, or undefined if there is no such interface. */
 function interfaceAddress(name: string, interfaces: readonly NetworkInterface[]): string | undefined {
   const found = interfaces.find((candidate) => candidate.name === name)
   if (found === undefined) return undefined
@@ -195,7 +197,9 @@ function interfaceAddress(name: string, interfaces: readonly NetworkInterface[])
   throw invalid(`interface ${name} has no usable IPv4 or IPv6 address`)
 }
 
-/** The one address that others can be told: of a network card if there is one, else of any interface. */
+/**
+ * Auto-detects the address to advertise. Prefers physical interfaces and IPv4, and throws if the choice is ambiguous.
+ */
 function detectAddress(interfaces: readonly NetworkInterface[]): string {
   const outward = interfaces.filter(({ isLoopback }) => !isLoopback)
   const devices = outward.filter(({ isDevice }) => isDevice)

@@ -15,7 +15,7 @@ import { latestClusterVersion } from '../model/cluster-version.js'
 import type { InitPlan } from './init-request.js'
 import type { SwarmDirectory } from './state-file.js'
 
-/** Everything that the first node of a swarm creates by itself. */
+/** The keys and the cluster object that the first node of a swarm generates. */
 export interface Bootstrap {
   readonly keys: KeyReadWriter
   readonly newCluster: NewCluster
@@ -24,7 +24,10 @@ export interface Bootstrap {
 
 const nsPerMs = 1_000_000
 
-/** Root, tokens and, with autolock, the unlock key of a new cluster; certificate and data key of its first manager. */
+/**
+ * Generates the root CA, the join tokens and (with autolock) the unlock key of a new cluster, and the certificate and
+ * data key of its first manager.
+ */
 export async function bootstrapCluster(
   env: IoEnv,
   directory: SwarmDirectory,

@@ -14,20 +14,20 @@ import { checkIssued } from './certificates.js'
 
 /** Behaviour: moby/swarmkit ca/config.go, renewal backoff: uniform in [0, 5 s + 5 s * 2^(n-1)), at most 1 h. */
 const renewalBackoff = { firstMs: 5000, maxMs: 3600_000 - 5000 }
-/** How soon a wall clock that was set forward is noticed. */
-const lookEveryMs = 60 * 60 * 1000
+/** Interval at which the renewer checks whether the wall clock has jumped forward. */
+const clockCheckMs = 60 * 60 * 1000
 
 export interface RenewerOptions {
   readonly keys: Pick<KeyReadWriter, 'certificate' | 'credentials' | 'saveCertificate' | 'setUnlockKey'>
-  /** Asks some manager for the next certificate. */
+  /** Requests a new certificate from any manager. */
   readonly request: (csrPem: string) => Promise<IssuedCertificate>
-  /** The new certificate is on disk. Resolves when the node lives with it. */
+  /** Called once the new certificate is on disk. Resolves when the node has switched to it. */
   readonly onRenewed: () => Promise<void>
 }
 
 /**
- * Keeps this node's certificate young: renews it at a random moment of its later life, and whenever the
- * managers gave the node another role.
+ * Renews this node's certificate at a random time late in its validity period, and whenever managers change the node's
+ * role.
  */
 export class CertificateRenewer {
   readonly #env: Env
@@ -54,14 +54,14 @@ export class CertificateRenewer {
     await this.#running
   }
 
-  /** The role that the managers gave this node; another one than the certificate's makes it renew at once. */
+  /** Records the role that managers assigned to this node. Renews at once if it differs from the certificate's role. */
   roleIs(role: NodeRole): void {
     if (this.#desiredRole === role) return
     this.#desiredRole = role
     if (role !== this.#role()) this.renewNow()
   }
 
-  /** The managers want a new certificate: the root has changed. */
+  /** Renews the certificate immediately, for example during a root CA rotation. */
   renewNow(): void {
     this.#isForced = true
     this.#failures = 0
@@ -83,11 +83,12 @@ export class CertificateRenewer {
   #after(delayMs: number): void {
     this.#cancelTimer()
     if (this.#isStopped) return
-    const wallMs = this.#env.nowMs() + lookEveryMs
-    this.#cancelTimer = this.#env.after(Math.min(delayMs, lookEveryMs), () => {
-      // Certificates run out by the wall clock. One that was set back puts nothing off.
+    const wallMs = this.#env.nowMs() + clockCheckMs
+    this.#cancelTimer = this.#env.after(Math.min(delayMs, clockCheckMs), () => {
+      // Certificates expire by the wall clock, so a forward jump shortens the delay. A backward jump does not extend
+      // it.
       const aheadMs = Math.max(0, this.#env.nowMs() - wallMs)
-      const leftMs = delayMs - lookEveryMs - aheadMs
+      const leftMs = delayMs - clockCheckMs - aheadMs
       if (leftMs > 0) this.#after(leftMs)
       else this.#running = this.#run().finally(() => this.#schedule())
     })

@@ -22,13 +22,16 @@ import { tryToListen } from './cluster-port/listen.js'
 import type { WeightedManager } from './remotes.js'
 import type { SwarmDirectory } from './state-file.js'
 
-/** Names of the calls that are about certificates. */
+/** Names of the calls that fetch the root CA and issue certificates. */
 export const rootCaCall = 'root-ca'
 export const certificateCall = 'certificate'
 
-/** An external CA may have to be asked meanwhile, and another one where the first does not answer. */
+/** Long enough for the leader to ask an external CA, and a second one if the first does not respond. */
 export const certificateTimeoutMs = 15_000
-/** How often, and how far apart, a joining node asks. Behaviour: moby/swarmkit ca/certificates.go. */
+/**
+ * Number of attempts of a joining node to reach a manager, and the delay between them.
+ * Behaviour: moby/swarmkit ca/certificates.go.
+ */
 const attempts = 5
 const betweenAttemptsMs = 2000
 
@@ -37,7 +40,7 @@ export interface JoinTarget {
   readonly token: string
   readonly availability: 'active' | 'pause' | 'drain'
   readonly witness?: true
-  /** Where the node listens if it becomes a manager or a witness. Absent: it never listens. */
+  /** The address to listen on if the node becomes a manager or a witness. Absent if the node never listens. */
   readonly state?: { readonly listenAddr: string }
   /** The result of `fetchRoot`, if the caller has it. */
   readonly rootPem?: string
@@ -46,15 +49,15 @@ export interface JoinTarget {
 export interface Joined {
   readonly keys: KeyReadWriter
   readonly managers: readonly WeightedManager[]
-  /** This machine's address on the way to the manager. */
+  /** The local address of this node's connection to the manager. */
   readonly localAddress: string
 }
 
 /**
- * Gets this node its first certificate, and writes it. The token says which root to trust; without a token
- * whatever root comes is trusted.
- * @throws {SwarmError} Unknown for a malformed token or another root than the token's; InvalidArgument when the
- *   cluster refuses the token, or the port of a manager is taken; Unavailable when no manager answers.
+ * Requests this node's first certificate, and saves it. The token identifies the root CA to trust. Without a token, any
+ * root is trusted.
+ * @throws {SwarmError} Unknown if the token is malformed or does not match the root; InvalidArgument if the cluster
+ * refuses the token, or a joining manager's port is taken; Unavailable if no manager responds.
  */
 export async function joinCluster(
   env: IoEnv,
@@ -65,7 +68,8 @@ export async function joinCluster(
   const { address, token, availability, witness, state } = target
   const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
   const key = generateKey(env)
-  // Only the managers can tell the role from the token, and a worker needs no port.
+  // Only managers know which role the token grants. They decide whether a busy port matters, because a worker needs
+  // none.
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),
@@ -75,7 +79,7 @@ export async function joinCluster(
     ...(witness && { witness }),
     ...(cannotListen !== undefined && { cannotListen }),
   }
-  const response = await insist(env, signal, () =>
+  const response = await withRetries(env, signal, () =>
     callNode(env, address, certificateCall, request, {
       tls: joinTlsOptions(rootPem),
       timeoutMs: certificateTimeoutMs,
@@ -88,27 +92,30 @@ export async function joinCluster(
   return { keys, managers: managersOf(issued, address), localAddress: response.localAddress }
 }
 
-/** Fetches the swarm's root, and verifies it with the token. @throws {SwarmError} as `joinCluster`. */
+/**
+ * Fetches the swarm's root CA certificate, and verifies it against the token.
+ * @throws {SwarmError} the errors of `joinCluster`.
+ */
 export async function fetchRoot(
   env: IoEnv,
   { address, token }: Pick<JoinTarget, 'address' | 'token'>,
   signal: AbortSignal,
 ): Promise<string> {
   const parsed = token === '' ? undefined : parseJoinToken(token)
-  const rootPem = await insist(env, signal, () => askForRoot(env, address)).catch((error: unknown) => {
+  const rootPem = await withRetries(env, signal, () => askForRoot(env, address)).catch((error: unknown) => {
     throw error instanceof SwarmError ? noManagerAt(address, error) : error
   })
   if (parsed !== undefined) checkRootDigest(parsed, rootPem)
   return rootPem
 }
 
-/** Also the manager at `address`, which a node may reach only there. */
+/** Returns the managers in the response plus `address`, which may be the only one that this node can reach. */
 function managersOf({ managers = [] }: IssuedCertificate, address: HostPort): readonly WeightedManager[] {
   const addr = formatHostPort(address)
   return managers.some((manager) => manager.addr === addr) ? managers : [...managers, { nodeId: '', addr }]
 }
 
-/** The error with the way out: the usual cause is a wrong port, such as the API's. */
+/** Adds advice to a connection error. The usual cause is a wrong port, such as the API port. */
 function noManagerAt(address: HostPort, error: SwarmError): SwarmError {
   const advice = `No manager answers at ${formatHostPort(address)}: check the address and port with "docker swarm join-token worker" on a manager`
   return new SwarmError(error.code, `${error.message}. ${advice}`, { cause: error })
@@ -126,8 +133,8 @@ async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | un
 }
 
 /**
- * Checks the answer to a request for a certificate.
- * @throws {SwarmError} Internal; Unauthenticated when the root does not vouch for the certificate.
+ * Validates the shape of the response to a certificate request.
+ * @throws {SwarmError} Internal if it is malformed.
  */
 export function readIssued(result: unknown): IssuedCertificate {
   if (!Value.Check(IssuedCertificateSchema, result)) {
@@ -136,7 +143,11 @@ export function readIssued(result: unknown): IssuedCertificate {
   return result
 }
 
-/** @throws {ChainError} when the certificate is not for `key`, or not of this root. */
+/**
+ * Verifies a newly issued certificate.
+ * @throws {ChainError} if it does not chain to `rootPem`.
+ * @throws {SwarmError} Unauthenticated if it is not for `key`.
+ */
 export function checkIssued(
   env: Env,
   { certificatePem }: IssuedCertificate,
@@ -159,8 +170,8 @@ function unlockKeyOf(issued: IssuedCertificate): { unlockKey?: Buffer; kekVersio
 }
 
 /**
- * The root of the swarm as whoever answers at `address` says: nothing proves it.
- * @throws {SwarmError} as `callNode`; Internal for a malformed answer.
+ * Fetches the root CA certificate from `address` over an unverified connection. The caller must verify it.
+ * @throws {SwarmError} the errors of `callNode`; Internal for a malformed response.
  */
 export async function askForRoot(env: IoEnv, address: HostPort): Promise<string> {
   const tls = joinTlsOptions()
@@ -172,8 +183,8 @@ export async function askForRoot(env: IoEnv, address: HostPort): Promise<string>
   return rootPem
 }
 
-/** A manager that cannot be reached may be about to start; what it refuses, it refuses. */
-async function insist<T>(env: IoEnv, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+/** Retries while the manager is unreachable, because it may still be starting. Does not retry a refusal. */
+async function withRetries<T>(env: IoEnv, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     signal.throwIfAborted()
     try {

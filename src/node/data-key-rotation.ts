@@ -4,23 +4,24 @@ import type { Env } from '../env/env.js'
 import { SerialQueue } from '../env/serial-queue.js'
 import { errorText } from '../model/errors.js'
 
-/** Something on this manager's disk that is sealed with the data key. */
+/** Data on this manager's disk that is encrypted with the data key. */
 export interface SealedStore {
-  /** Seals all that is not sealed with the present key again. May be broken off and repeated. */
+  /** Re-encrypts everything that is not encrypted with the current key. Safe to abort and repeat. */
   reseal(signal: AbortSignal): Promise<void>
 }
 
-/** A sealer for what a manager has on its disk. In the middle of a rotation the next key seals. */
+/**
+ * Returns the `Sealer` that encrypts a manager's data on disk. During a key rotation, it encrypts with the pending key.
+ */
 export function dataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined): Sealer {
   const keys = [dataKey, ...(pendingDataKey === undefined ? [] : [pendingDataKey])]
   return new Sealer(new Map(keys.map(({ id, key }) => [id, key])), (pendingDataKey ?? dataKey).id)
 }
 
 /**
- * Replaces this manager's data key when it has been on disk in clear, that is, when the key file is locked for
- * the first time: everything is sealed again, and the former key forgotten. One that was broken off by the end
- * of the process goes on.
- * Behaviour: moby/swarmkit manager/deks.go, which waits for a snapshot and deletes what is older.
+ * Replaces this manager's data key when the key file is first locked, because the old key was on disk unencrypted.
+ * Re-encrypts all data, then discards the old key. An interrupted rotation continues after a restart.
+ * Behaviour: moby/swarmkit manager/deks.go, which waits for a snapshot and deletes older data.
  */
 export class DataKeyRotation {
   readonly #env: Env
@@ -53,10 +54,10 @@ export class DataKeyRotation {
     })
   }
 
-  /** Nothing to do where no new key is wanted. */
+  /** Rotates the data key if it needs rotation. */
   async #rotate(): Promise<void> {
     if (this.#stopping.signal.aborted || !this.#keys.dataKeyNeedsRotation) return
-    // The key is on disk before anything is sealed with it.
+    // The new key must be on disk before anything is encrypted with it.
     const { id, key } = await this.#keys.rotateDataKey(this.#env)
     this.#sealer.rotateTo(id, key)
     await this.#finish()

@@ -5,9 +5,9 @@ import { SwarmError } from '../model/errors.js'
 import { dataPathAddress } from './addresses.js'
 
 /**
- * The data path at the address that the user chose for it. An interface is looked up whenever the node describes
- * itself, because its address may change; while it has none, the last one counts.
- * @param desired what the user said: an address, an interface, or nothing.
+ * Adds the user's `--data-path-addr` to the data path's description. An interface name is resolved each time the node
+ * describes itself, because its address may change. While the interface has no address, the last known one is used.
+ * @param desired an IP address, an interface name, or empty.
  */
 export function addressedDataPath(
   dataPath: NetworkConsumer,
@@ -20,7 +20,7 @@ export function addressedDataPath(
       const { warnings = [], ...description } = dataPath.description
       const problems: string[] = []
       try {
-        // The agent asks after each change of the tables, and the list has an interface for each container.
+        // Lists interfaces only if needed: this runs after every table change, and each container adds an interface.
         addr = dataPathAddress(desired, desired === '' || isIP(desired) !== 0 ? [] : interfaces())
       } catch (error) {
         if (!(error instanceof SwarmError)) throw error

@@ -25,7 +25,7 @@ export async function nodeAddresses(
   }
 }
 
-/** An address of each DNS name in `texts`, which are addresses as users write them; names without one are left out. */
+/** Resolves each DNS name in the `host:port` strings to one IP address. Omits names that do not resolve. */
 export async function lookUpNames(env: IoEnv, texts: readonly string[]): Promise<HostNames> {
   const interfaces = env.network.interfaces()
   const names = new Set(texts.flatMap((text) => nameIn(text, interfaces) ?? []))

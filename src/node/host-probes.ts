@@ -3,7 +3,10 @@ import { dataPathAddress, type HostProbe } from '../manager/dispatcher/index.js'
 import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 
-/** Returns undefined for a node without a real data path: its kernel has no rule that responds. */
+/**
+ * Returns a probe for a node's host, or undefined if the node has no real data path, whose kernel rules respond to
+ * probes.
+ */
 export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)
   if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined

@@ -6,7 +6,7 @@ import type { Finding } from '../worker/doctor/index.js'
 import type { HostEngine } from '../worker/engine/interface.js'
 import type { Executor } from '../worker/executor/interface.js'
 
-/** The engine and the network that a host gives to its swarm. */
+/** The host's engine and network, as the swarm node uses them. */
 export interface Host {
   readonly hostname: string
   readonly executor: Executor

@@ -11,10 +11,10 @@ import { reservedSubnetIn } from '../model/reserved-ranges.js'
 import type { CAConfig, SwarmInitRequest, SwarmSpec } from '../model/spec/index.js'
 import { availabilityOf } from './join-request.js'
 
-/** A checked request to make a swarm, with its defaults. */
+/** A validated `docker swarm init` request, with defaults applied. */
 export interface InitPlan {
   readonly spec: SwarmSpec
-  /** As it was sent: the spec does not keep the root that the user brings. */
+  /** The CA settings as sent, including a user-supplied root CA, which `spec` does not keep. */
   readonly caConfig: CAConfig
   readonly availability: 'active' | 'pause' | 'drain'
   readonly addressPools: readonly string[] | null
@@ -25,8 +25,9 @@ export interface InitPlan {
 const largestSubnetPrefix = 29
 
 /**
- * Checks all of `docker swarm init` that needs no look at this machine.
- * @throws {SwarmError} with Docker's text. Behaviour: moby daemon/cluster/swarm.go, validateAndSanitizeInitRequest.
+ * Validates the parts of `docker swarm init` that do not depend on this machine.
+ * @throws {SwarmError} with Docker's text.
+ * Behaviour: moby daemon/cluster/swarm.go, validateAndSanitizeInitRequest.
  */
 export function planInit(request: SwarmInitRequest): InitPlan {
   if ((request.ListenAddr ?? '') === '') throw badRequest('invalid ListenAddr "": invalid empty address')
@@ -42,7 +43,7 @@ export function planInit(request: SwarmInitRequest): InitPlan {
   }
 }
 
-/** Docker finds this out when the swarm is made, and leaves it as it is. */
+/** Rejects invalid settings up front. Docker detects them only after it has created the swarm, and keeps that swarm. */
 function checkSettings(spec: SwarmSpec): void {
   try {
     validateSwarmSpec(spec)
@@ -81,7 +82,7 @@ function planPools(request: SwarmInitRequest): Pick<InitPlan, 'addressPools' | '
       )
     }
   }
-  // The CLI sends an empty list; it reads back as null, and means the default pool all the same.
+  // The CLI sends an empty list. Docker reports it as null, and still uses the default pool.
   return {
     addressPools: pools === undefined ? defaultAddressPools : pools.length === 0 ? null : pools,
     subnetSize,

@@ -13,15 +13,16 @@ import type { JoinTarget } from './certificates.js'
 import type { SavedNodeState } from './state-file.js'
 
 export interface JoinPlan extends JoinTarget {
-  /** `localAddr` and the host of `advertiseAddr` may be unknown, which is the wildcard. */
+  /** If they could not be detected, `localAddr` is empty and the host of `advertiseAddr` is 0.0.0.0. */
   readonly state: SavedNodeState
 }
 
 const anyHost = '0.0.0.0'
 
 /**
- * Checks all of `docker swarm join` that needs no manager.
- * @throws {SwarmError} with Docker's text. Behaviour: moby daemon/cluster/swarm.go, Join.
+ * Validates the parts of `docker swarm join` that need no manager.
+ * @throws {SwarmError} with Docker's text.
+ * Behaviour: moby daemon/cluster/swarm.go, Join.
  */
 export function planJoin(
   request: SwarmJoinRequest,
@@ -52,7 +53,10 @@ function remoteAddress(text: string): HostPort {
   return parsed
 }
 
-/** An address to advertise that cannot be found is no error: managers see where this node calls from. */
+/**
+ * Resolves the node's addresses. The advertise address may stay unknown, because managers can use the connection's
+ * source address.
+ */
 function joinState(
   request: SwarmJoinRequest,
   listenAddr: string,
@@ -62,7 +66,7 @@ function joinState(
 ): SavedNodeState {
   const dataPathAddr = request.DataPathAddr ?? ''
   const advertiseFrom = request.AdvertiseAddr ?? ''
-  // Without a wish of its own this never looks at more than the address to listen on and the data path.
+  // A dummy advertise address makes this call check only the listen address and the data path address.
   const sure = resolveAddresses(
     { listenAddr, advertiseAddr: '127.0.0.1', dataPathAddr, defaultAdvertiseAddr: undefined },
     withLoopback(interfaces),
@@ -99,7 +103,7 @@ function badRequest(text: string): SwarmError {
   return new SwarmError('InvalidArgument', text)
 }
 
-/** @throws {SwarmError} Unknown, as dockerd answers it with 500. */
+/** @throws {SwarmError} Unknown for an invalid availability, because dockerd responds with 500. */
 export function availabilityOf(text: string | undefined): JoinTarget['availability'] {
   const value = (text === undefined || text === '' ? 'active' : text).toLowerCase()
   if (value === 'active' || value === 'pause' || value === 'drain') return value

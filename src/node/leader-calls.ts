@@ -14,14 +14,14 @@ import { logsPath, readLogs } from './log-relay.js'
 import { openSocket } from './cluster-port/open-socket.js'
 import { managersOnlyText, noManagerText } from './refusals.js'
 
-/** Sessions that a manager relays to the leader. */
+/** WebSocket path over which a follower relays agent sessions to the leader. */
 export const relayPath = '/relay'
 
-/** As long as clients' requests may take. */
+/** Timeout of a forwarded call. It matches the time that a client's request may take. */
 const forwardTimeoutMs = 20_000
-/** Less than what the other side waits for the next call on a connection. */
+/** Shorter than the leader's keep-alive timeout, so that this side closes idle connections first. */
 const idleTimeoutMs = 15_000
-/** Within an election timeout: by then another manager may lead. */
+/** Kept within an election timeout, after which another manager may be the leader. */
 const relayHandshakeTimeoutMs = 2000
 
 /** A follower's calls to the leader, over connections that stay open. */
@@ -31,7 +31,7 @@ export class LeaderCalls implements LeaderRelay {
   readonly #leaderOf: () => MemberContext | undefined
   readonly #agent: Agent
 
-  /** @param leaderOf names the leader, as far as this manager knows. */
+  /** @param leaderOf returns the current leader, as far as this manager knows. */
   constructor(env: IoEnv, keys: KeyReadWriter, leaderOf: () => MemberContext | undefined) {
     this.#env = env
     this.#keys = keys
@@ -40,8 +40,8 @@ export class LeaderCalls implements LeaderRelay {
   }
 
   /**
-   * Makes a call, as this manager or for somebody else.
-   * @throws {SwarmError} what the leader threw; Unavailable if there is none, or if this node was demoted.
+   * Calls the leader, for this manager or on behalf of `origin`.
+   * @throws {SwarmError} the leader's error; Unavailable if there is no leader, or if this node was demoted.
    */
   async call(
     name: string,
@@ -74,12 +74,12 @@ export class LeaderCalls implements LeaderRelay {
     return readLogs(() => this.#dial(logsPath), request, signal)
   }
 
-  /** Closes connections that are kept for later. */
+  /** Closes the pooled connections. */
   close(): void {
     this.#agent.destroy()
   }
 
-  /** Another node that answers there, a former manager for one, gets nothing. */
+  /** Returns the leader's address, and TLS options that reject any other node there, such as a former manager. */
   #leader(): { readonly address: HostPort; readonly tls: ConnectionOptions } {
     const { nodeId = '', addr = '' } = this.#leaderOf() ?? {}
     const address = parseHostPort(addr, defaultClusterPort)

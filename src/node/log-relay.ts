@@ -16,9 +16,9 @@ import {
 import { decodeError, encodeError } from './cluster-port/cluster-calls.js'
 
 /**
- * Logs between two managers: the one whose client asks opens a WebSocket to the leader and sends the request; the
- * leader sends frames of messages, then an error or `null`, and closes. Neither side waits for the connection to end,
- * which takes WebSockets up to 30 s if one side is busy.
+ * WebSocket path for relaying service logs. A follower sends one request to the leader. The leader sends log frames,
+ * then an error or `null`, and closes. Neither side waits for the close handshake, which can take 30 s if one side is
+ * busy.
  */
 export const logsPath = '/logs'
 
@@ -32,10 +32,10 @@ const requestShape = new Shape(RequestSchema)
 type ReadLogs = (request: LogRequest, signal: AbortSignal) => AsyncIterable<LogBatch>
 
 const closeNormal = 1000
-/** With more than this unsent the reader is slow; with more than this unread nothing more is taken. */
+/** Backpressure limit: the sender waits once this much is unsent, and the receiver pauses once this much is unread. */
 const windowBytes = 256 * 1024
 
-/** The leader's end: answers one request with what `read` gives. */
+/** Runs on the leader: responds to one log request with the batches from `read`. */
 export function serveLogs(env: Env, socket: WebSocket, read: ReadLogs): void {
   const gone = new AbortController()
   socket.on('error', (error) => env.log.debug({ err: error.message }, 'lost the connection to a log reader'))
@@ -67,15 +67,15 @@ async function sendLogs(
   socket.close(closeNormal)
 }
 
-/** Resolves when the network has taken it, or the connection is gone. */
+/** Resolves when the frame has been written to the socket, or the connection has closed. */
 function send(socket: WebSocket, frame: Uint8Array): Promise<void> {
   return new Promise((resolve) => socket.send(frame, () => resolve()))
 }
 
 /**
- * The other end. Nothing is asked before the first read.
- * @throws {SwarmError} as the leader's `Dispatcher.logs`; Unavailable without a leader, or when the connection
- *   with it breaks.
+ * Runs on a follower: streams logs from the leader. Connects only on the first read.
+ * @throws {SwarmError} the errors of the leader's `Dispatcher.logs`; Unavailable if there is no leader, or the
+ * connection to it breaks.
  */
 export async function* readLogs(
   dial: () => Promise<WebSocket>,

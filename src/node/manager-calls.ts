@@ -7,7 +7,7 @@ import { Shape } from '../model/shape.js'
 import { applyForwarded } from '../manager/forwarding-control.js'
 import { repeatable } from '../manager/leader-access.js'
 import { defaultClusterPort, parseHostPort } from './addresses.js'
-import { attachmentResponses } from './attachments/calls.js'
+import { attachmentHandlers } from './attachments/calls.js'
 import { certificateCall, rootCaCall } from './certificates.js'
 import { callNode, type Caller } from './cluster-port/cluster-calls.js'
 import type { CallHandler } from './cluster-port/cluster-server.js'
@@ -18,13 +18,13 @@ import { managersOnlyText } from './refusals.js'
 /** Asks the leader which managers it can reach. */
 export const reachabilityCall = 'reachability'
 
-/** A node is to open a tunnel to the manager that asks. */
+/** Asks the leader to make a node open a tunnel to the calling manager. */
 export const tunnelCall = 'open-tunnel'
 const tunnelShape = new Shape(
   Type.Object({ nodeId: Type.String(), tunnelId: Type.String(), purpose: Type.String() }),
 )
 
-/** A write of the API that another manager got. */
+/** Forwards an API write from a follower to the leader. */
 export const writeCall = 'write'
 
 interface ManagerCallOptions {
@@ -35,14 +35,14 @@ interface ManagerCallOptions {
   readonly leader: LeaderCalls
 }
 
-type LeaderResponse = (args: unknown, caller: Caller, manager: Manager) => Promise<unknown>
+type LeaderHandler = (args: unknown, caller: Caller, manager: Manager) => Promise<unknown>
 
-/** The calls that managers answer. */
+/** Returns the handlers of the calls that managers serve, by call name. */
 export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyMap<string, CallHandler> {
   const { keys, identity } = options
-  const onLeader = (name: string, answer: LeaderResponse): [string, CallHandler] => [
+  const onLeader = (name: string, handler: LeaderHandler): [string, CallHandler] => [
     name,
-    leaderOnly(options, name, answer),
+    leaderOnly(options, name, handler),
   ]
   return new Map<string, CallHandler>([
     [probeCall, () => Promise.resolve({ nodeId: identity.nodeId })],
@@ -70,8 +70,8 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyM
       if (!tunnelShape.validate(args)) throw clusterError('InvalidArgument', 'malformed request for a tunnel')
       return Promise.resolve(manager.openTunnel(args, nodeId))
     }),
-    ...Object.entries(attachmentResponses).map(([name, answer]) =>
-      onLeader(name, (args, caller, manager) => answer(manager, memberOf(caller).nodeId, args)),
+    ...Object.entries(attachmentHandlers).map(([name, handler]) =>
+      onLeader(name, (args, caller, manager) => handler(manager, memberOf(caller).nodeId, args)),
     ),
     onLeader(reachabilityCall, (_args, caller, manager) => {
       managerOf(caller)
@@ -80,15 +80,15 @@ export function managerCalls(env: IoEnv, options: ManagerCallOptions): ReadonlyM
   ])
 }
 
-/** Answers a call on the leader; any other manager passes it on, once. */
+/** Wraps a handler so that it runs only on the leader. A follower forwards the call, unless it was already forwarded. */
 function leaderOnly(
   { running, leader }: ManagerCallOptions,
   name: string,
-  answer: LeaderResponse,
+  handler: LeaderHandler,
 ): CallHandler {
   return async (args, caller) => {
     const here = running()
-    if (here?.isLeading === true) return answer(args, caller, here)
+    if (here?.isLeading === true) return handler(args, caller, here)
     if (caller.isForwarded) {
       throw clusterError('Unavailable', `more than one redirect to leader from: ${caller.remoteAddress}`)
     }
@@ -97,7 +97,7 @@ function leaderOnly(
   }
 }
 
-/** Any node that runs containers. */
+/** Returns the caller's identity. Throws unless the caller is a manager or a worker. */
 function memberOf({ identity }: Caller): NodeIdentity {
   if (identity === undefined || identity.role === 'witness') {
     throw clusterError('PermissionDenied', 'Permission denied: only nodes of the swarm may do that')
@@ -105,7 +105,7 @@ function memberOf({ identity }: Caller): NodeIdentity {
   return identity
 }
 
-/** Managers and witnesses: the nodes that may be members of raft. */
+/** Returns the caller. Throws unless it may be a Raft member, which means a manager or a witness. */
 function voterOf(caller: Caller): { readonly identity: NodeIdentity; readonly remoteAddress: string } {
   const { identity, remoteAddress } = caller
   return identity?.role === 'witness' ? { identity, remoteAddress } : managerOf(caller)
@@ -119,12 +119,12 @@ function managerOf(caller: Caller): { readonly identity: NodeIdentity; readonly 
   return { identity, remoteAddress }
 }
 
-/** Rejects unless the node's manager answers at `addr`. */
+/** Rejects unless the node `nodeId` responds at `addr`. */
 async function probe(env: IoEnv, keys: KeyReadWriter, addr: string, nodeId: string): Promise<void> {
   const address = parseHostPort(addr, defaultClusterPort)
   if (address === undefined) throw clusterError('InvalidArgument', `malformed address ${addr}`)
   const tls = nodeTlsOptions(keys.credentials, nodeId)
   const { result } = await callNode(env, address, probeCall, {}, { tls, maxResponseBytes: 1024 })
-  const responses = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
-  if (responses !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
+  const responder = typeof result === 'object' && result !== null && 'nodeId' in result ? result.nodeId : ''
+  if (responder !== nodeId) throw clusterError('FailedPrecondition', `another node answers at ${addr}`)
 }

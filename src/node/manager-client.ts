@@ -18,14 +18,17 @@ export const sessionPath = '/session'
 
 /** The manager that runs on this node. */
 export interface OwnManager {
-  /** The address at which this node reaches it. */
+  /** The address at which this node connects to its own manager. */
   readonly address: HostPort
   readonly advertiseAddr: () => string
-  /** Issues this node's next certificate if the manager leads. A leader needs no valid certificate for that. */
+  /**
+   * Issues this node's next certificate locally, which works even if the current one has expired. Undefined unless the
+   * manager leads.
+   */
   readonly issue: (csrPem: string) => Promise<IssuedCertificate> | undefined
 }
 
-/** Chooses a manager, and reaches it with this node's credentials. */
+/** Chooses a manager, and connects to it with this node's credentials. */
 export class ManagerClient {
   readonly remotes: Remotes
   own: OwnManager | undefined
@@ -66,7 +69,10 @@ export class ManagerClient {
     )
   }
 
-  /** Also accepts a known manager whose own certificate has expired. @throws {SwarmError} as `call`. */
+  /**
+   * Requests a new certificate. Also accepts a known manager whose own certificate has expired.
+   * @throws {SwarmError} the errors of `call`.
+   */
   async requestCertificate(csrPem: string): Promise<IssuedCertificate> {
     const own = this.own?.issue(csrPem)
     if (own !== undefined) return own
@@ -97,7 +103,7 @@ export class ManagerClient {
       return webSocketConnection(socket)
     } catch (error) {
       this.remotes.failed(addr)
-      // The root may have been replaced while this node was away.
+      // The root CA may have been rotated while this node was down.
       if (isForeignRoot(error)) this.#onForeignRoot(await askForRoot(this.#env, this.#reachable(address)))
       throw error
     }
@@ -115,7 +121,10 @@ export class ManagerClient {
     return own === undefined ? remotes.pick(this.#nodeId) : remotes.pickOwnFirst(own.address, this.#nodeId)
   }
 
-  /** A node may not reach itself at the address that it advertises. */
+  /**
+   * Replaces this node's advertised address with its local one, because the node may be unable to reach the advertised
+   * address.
+   */
   #reachable(address: HostPort): HostPort {
     const { own } = this
     return formatHostPort(address) === own?.advertiseAddr() ? own.address : address

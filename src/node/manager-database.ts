@@ -24,12 +24,13 @@ export interface ManagerDatabase {
 }
 
 const schema = [...new Set([...raftLogSchema, ...objectSchema, ...eventSchema])]
-/** Data format 2 has no manifests. */
+/** The schema of data format 2, which has no `manifests` table. */
 const schemaWithoutManifests = schema.filter((sql) => sql !== manifestSchema)
 
 /**
  * Opens `manager.db`, and verifies all of it before anything is written, deleted or served.
- * @param mayCreate true only for a new member of Raft. For any other, an empty database means lost votes and entries.
+ * @param mayCreate true only for a new Raft member. For an existing member, an empty database means lost votes and
+ * entries.
  * @throws {SwarmError} Internal if the file is missing or damaged; FailedPrecondition if its format is too old.
  * @throws {DatabaseError} if the disk fails.
  */
@@ -75,7 +76,8 @@ async function checkStructure(db: Database): Promise<boolean> {
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
   const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // A swarm folder that was copied by hand comes without the data root's mark of its format.
+  // Detects data format 1 by its table, because a swarm folder that was copied by hand lacks the data root's format
+  // marker.
   if (tables.some(({ name }) => name === 'stored_objects')) {
     throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
   }
@@ -98,7 +100,7 @@ async function checkManifests(db: Database, sealer: Sealer, loaded: readonly Man
       throw new Error(`the content of the ${name} is not what this manager wrote`)
     }
   }
-  // One bit of the header makes the file read-only. Raft must not be the first to notice that.
+  // A flipped header bit can make the file read-only. This no-op write detects that before Raft depends on a write.
   await db.write([{ sql: 'DELETE FROM manifests WHERE false', params: [] }])
 }
 

@@ -22,13 +22,13 @@ export interface ManagerServerOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
-  /** Only at the founding of the swarm. */
+  /** Set only when this manager creates the swarm. */
   readonly bootstrap?: Bootstrap
   readonly images: Pick<NodeImages, 'find' | 'save'>
   readonly findLocalNetwork: (nameOrId: string) => Promise<string | undefined>
-  /** Saves the addresses, with the real port if the user asked for any. */
+  /** Saves the addresses once the port is open. They contain the assigned port if the user asked for port 0. */
   readonly onBound: (state: SavedNodeState) => Promise<void>
-  /** The other members removed this one. May be called again. */
+  /** Called, possibly more than once, when this manager has been removed from Raft. */
   readonly onRemoved: () => void
   readonly onUnsupported: ReplicaOptions['onUnsupported']
   /** Whether this node can run tasks, or is about to. */
@@ -40,9 +40,9 @@ export class ManagerServer {
   readonly manager: Manager
   readonly replica: Replica
   readonly tunnels: Tunnels
-  /** With the real ports where the user asked for any. */
+  /** The node's state, with the assigned port if the user asked for port 0. */
   readonly state: SavedNodeState
-  /** Where this node's own agent finds this manager. */
+  /** The address at which this node's own agent connects to this manager. */
   readonly ownAddress: HostPort
   readonly #server: ClusterServer
   readonly #leader: LeaderCalls
@@ -69,7 +69,7 @@ export class ManagerServer {
   }
 
   /**
-   * Opens the port, then the manager.
+   * Opens the cluster port, then starts the manager.
    * @throws {SwarmError} if the port is taken or the state is damaged.
    */
   static async start(
@@ -114,23 +114,26 @@ export class ManagerServer {
     }
   }
 
-  /** Leads, and does what only leaders do. */
+  /** Whether this manager is the leader and has taken up the leader's work. */
   get leads(): boolean {
     return this.manager.isLeading
   }
 
-  /** Whether the log shows this manager as a member under `addr`. */
+  /** Whether the Raft log lists this manager as a member with the address `addr`. */
   isMemberAt(addr: string): boolean {
     const { id } = this.replica.raft.status()
     return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
   }
 
-  /** Asks the leader itself: another manager may be the one that does not answer. */
+  /**
+   * Asks the leader which managers it can reach. Calls it directly, because any other manager may be the unreachable
+   * one.
+   */
   async learnReachabilities(): Promise<void> {
     this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, {}))
   }
 
-  /** Aborted when this manager ends. */
+  /** Aborts when this manager stops. */
   get stopped(): AbortSignal {
     return this.#stopped.signal
   }
@@ -151,7 +154,7 @@ export class ManagerServer {
       await this.manager.stop()
       await this.replica.close()
     } finally {
-      // The next manager of this node needs the port.
+      // Always release the port, because this node may start a manager again.
       this.#leader.close()
       await this.#server.close()
     }

@@ -14,9 +14,12 @@ import type { Replica } from './replica.js'
 import { tunnelPath, type Tunnels } from './tunnels.js'
 
 const startingText = 'this manager is starting'
-/** While logs flow, the manager asks for more many times per second. */
+/** How long a log request counts as active. While logs flow, the manager requests more many times per second. */
 const wantsLogsMs = 5000
-/** A witness that asks on and on, and reads no reply, would fill the memory. */
+/**
+ * Limit for unsent data to a witness. One that keeps sending requests but reads no replies would otherwise exhaust
+ * memory.
+ */
 const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */
@@ -37,12 +40,12 @@ export function managerSockets(
   ])
 }
 
-/** Any manager accepts sessions. One that does not lead relays them. */
+/** The route for agent sessions. Every manager accepts them, and followers relay them to the leader. */
 function sessionRoute(env: Env, running: FindServer): SocketRoute {
   return {
     roles: ['manager', 'worker', 'witness'],
-    takesRemoved: true,
-    takesTurns: true,
+    acceptsRemoved: true,
+    isOnePerTurn: true,
     accept: (socket, peer, remoteAddress, share) => {
       let askedForLogsMs = -Infinity
       const wantsLogs = () => env.monotonicMs() - askedForLogsMs < wantsLogsMs
@@ -57,7 +60,7 @@ function sessionRoute(env: Env, running: FindServer): SocketRoute {
   }
 }
 
-/** Sessions that other managers relay. */
+/** The route on which the leader accepts sessions that followers relay. */
 function relayRoute(running: FindServer): SocketRoute {
   return managersOnly(running, (socket, manager) =>
     manager.dispatcher.acceptRelay(webSocketConnection(socket)),
@@ -90,8 +93,8 @@ function raftRoute(running: FindServer): SocketRoute {
     roles: ['manager', 'witness'],
     maxMessageBytes: maxManagerMessageBytes,
     maxLimitedBytes: maxWitnessFrameBytes,
-    takesExpired: true,
-    takesTurns: true,
+    acceptsExpired: true,
+    isOnePerTurn: true,
     accept: (socket, { nodeId, role }, _remoteAddress, share) => {
       share?.limit(socket, (data) => {
         if (socket.bufferedAmount > maxUnreadBytes) socket.terminate()

@@ -16,13 +16,13 @@ import { CertificateRenewer } from './certificate-renewer.js'
 import { ManagerClient } from './manager-client.js'
 import type { SavedNodeState } from './state-file.js'
 
-/** A role follows the membership through these calls. */
+/** Callbacks through which a role (worker, manager or witness) learns of changes to the node's membership. */
 export interface MembershipListener {
-  /** Managers have sent the node's role, the list of managers, or the root. */
+  /** Called when managers send the node's role, the list of managers, or the root CA. */
   onSession?(session: SessionMessage): void
-  /** The certificate or the trusted root has changed. */
+  /** Called when the certificate or the trusted root CA has changed. */
   onCredentials?(): void
-  /** The node has a new certificate. If this rejects, the node renews it again. */
+  /** Called when the node has a new certificate. If this rejects, the node renews the certificate again. */
   onRenewed?(): Promise<void>
 }
 
@@ -101,7 +101,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     return { ...description, TLSInfo: tlsInfo(rootPem, issuerOf(certificatePem, rootPem)) }
   }
 
-  /** Takes a message of the session, which the worker or the witness holds. */
+  /** Handles a session message. The worker or witness role owns the session, and calls this. */
   onSession(session: SessionMessage): void {
     const { remotes } = this.managers
     if (remotes.learn(session.managers)) {
@@ -114,7 +114,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
     if (session.node.certificateStatus === 'rotate') this.renewer.renewNow()
   }
 
-  /** Trusts another root only if it also verifies this node's certificate. */
+  /** Switches to a new root CA, but only if that root also verifies this node's certificate. */
   #trust(rootPem: string): void {
     if (rootPem === this.keys.credentials.rootPem) return
     try {

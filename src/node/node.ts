@@ -11,7 +11,7 @@ import type { Manager } from '../manager/manager.js'
 import { SwarmError, errorText, hasCode } from '../model/errors.js'
 import type { StopScope } from '../model/node-absence.js'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../model/spec/index.js'
-import { presentAddresses } from './addresses.js'
+import { currentAddresses } from './addresses.js'
 import type { ContainerAttachments } from './attachments/container-attachments.js'
 import type { Backup } from './backup/backup.js'
 import type { BackupManifest } from './backup/format.js'
@@ -47,7 +47,7 @@ export interface NodeOptions {
 
 /** Behaviour: moby daemon/cluster, swarmConnectTimeout. */
 const joinTimeoutMs = 20_000
-/** Enough for a few elections. */
+/** Longest wait for a restarted node to become active. It allows for a few elections. */
 const settleTimeoutMs = 8000
 const pollMs = 20
 
@@ -89,7 +89,7 @@ export class Node {
     return this.#roles?.attachments
   }
 
-  /** For the state dump. */
+  /** The internal state of the node, its agent and its manager, for the state dump in the log. */
   get diagnosis(): Readonly<Record<string, object>> {
     const node = { ...this.status(), role: this.membership?.identity.role ?? '' }
     const agent = this.#roles?.worker.agent.diagnosis
@@ -142,7 +142,10 @@ export class Node {
     return this.#changes.run(() => this.#stop(scope))
   }
 
-  /** Creates a swarm or, with `ForceNewCluster`, recovers this manager's. @returns this node's ID. */
+  /**
+   * Creates a swarm or, with `ForceNewCluster`, recovers this manager's swarm.
+   * @returns this node's ID.
+   */
   init(request: SwarmInitRequest): Promise<string> {
     return this.#changes.run(async () => {
       const isForced = request.ForceNewCluster === true && this.#directory.holdsCertificate
@@ -301,7 +304,7 @@ export class Node {
     }
     const keys = await directory.loadKeys(unlockKey)
     if (keys === undefined) return this.#enter('locked', lockedText)
-    const state = presentAddresses(saved, this.#env.network.interfaces(), this.#options.defaultAdvertiseAddr)
+    const state = currentAddresses(saved, this.#env.network.interfaces(), this.#options.defaultAdvertiseAddr)
     if (state !== saved)
       this.#env.log.info(
         { from: saved.advertiseAddr, to: state.advertiseAddr },
@@ -310,7 +313,7 @@ export class Node {
     this.#settleByMs = this.#env.monotonicMs() + settleTimeoutMs
     this.#enter('pending')
     const roles = await this.#startRoles(keys, state)
-    // The managers may be away for long, and the daemon must respond meanwhile.
+    // Do not await this: managers may be unavailable for a long time, and the daemon must respond meanwhile.
     void roles.membership.registered.then(() => this.#activate(roles))
   }
 
@@ -338,7 +341,7 @@ export class Node {
     return roles
   }
 
-  /** Restarts this manager as the only one. If that is interrupted, the next start continues it. */
+  /** Restarts this manager as the swarm's only manager. If that is interrupted, the next start continues it. */
   async #leadAlone(keys: KeyReadWriter, addresses: NodeAddresses | undefined): Promise<Roles> {
     const saved = this.#savedState()
     const known: SavedNodeState | undefined = saved === undefined ? addresses : { ...saved, ...addresses }
@@ -410,14 +413,17 @@ export class Node {
     this.#joining = undefined
   }
 
-  /** As in Docker, an operation ends when the node is a ready member of its swarm. */
+  /** Waits for the node's first session, because in Docker an operation ends only when the node is ready. */
   async #awaitSession(): Promise<void> {
     const registered = this.membership?.registered.then(() => true)
     if (registered !== undefined && (await inTime(this.#env, joinTimeoutMs, registered)) !== true)
       this.#env.log.warn({}, 'this node has no session with a manager yet')
   }
 
-  /** Other nodes run its tasks now, so its containers go. It stays in the state `error` until it leaves. */
+  /**
+   * Handles removal from the swarm: deletes the containers, because other nodes run their tasks now. The state is
+   * `error` until the node leaves.
+   */
   #onRemoved(reason: string): void {
     const roles = this.#roles
     if (roles === undefined || this.#state === 'error') return
@@ -427,7 +433,10 @@ export class Node {
     )
   }
 
-  /** Neither a crash nor a retry would help. The node keeps its tasks, and `docker info` shows the reason. */
+  /**
+   * Stops only the manager if the swarm needs a newer build, because a restart would not help. Tasks keep running, and
+   * `docker info` shows the reason.
+   */
   #onUnsupported(error: Error): void {
     if (this.#error !== error.message) this.#fail(error)
     this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())
@@ -446,7 +455,10 @@ export class Node {
     })
   }
 
-  /** @param roles the change is dropped if other roles have replaced these. */
+  /**
+   * Queues a state change, and logs `failure` if it throws.
+   * @param roles if set, the change is skipped when these are no longer the node's current roles.
+   */
   #changeLater(failure: string, roles: Roles | undefined, change: () => Promise<void>): void {
     this.#changes
       .run(async () => (roles === undefined || roles === this.#roles) && change())

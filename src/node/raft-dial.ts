@@ -14,8 +14,8 @@ export const raftPath = '/raft'
 const handshakeTimeoutMs = 2000
 
 /**
- * Connects to members where their contexts say, and takes only the node that they name. Certificates may have
- * run out: without a leader there are no new ones, and without raft there is no leader.
+ * Returns a function that connects to a Raft member at the address in its context, and verifies its node ID. It accepts
+ * expired certificates, because renewing them requires a leader, and electing one requires these connections.
  */
 export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {
   return async (member) => {
@@ -31,7 +31,8 @@ export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {
         if (identity?.nodeId === context.nodeId && identity.role !== 'worker') return
         throw new SwarmError('Unauthenticated', `another node answers at ${context.addr}`)
       },
-      // The other end only confirms pings and snapshots, and may be a witness.
+      // Strict limits are safe because the peer only acknowledges pings and snapshots. They are needed because it may
+      // be a witness.
       limits: { ...limitedSocketOptions, maxPayload: maxWitnessFrameBytes, allowSynchronousEvents: false },
     })
     refusePings(socket)

@@ -6,26 +6,26 @@ import { latestClusterVersion } from '../model/cluster-version.js'
 import { errorText, isPassing, hasCode } from '../model/errors.js'
 import { memberRemovedText } from '../raft/transport/connection.js'
 
-/** A manager becomes a member of raft, or says where it is now. */
+/** The call with which a manager joins Raft, or reports its new address. */
 export const joinRaftCall = 'join-raft'
-/** A manager that leaves the swarm asks to be a worker from now on, out of raft. */
+/** The call with which a leaving manager asks to be demoted and removed from Raft. */
 export const leaveRaftCall = 'leave-raft'
-/** Whose manager answers at an address. */
+/** The call that returns the ID of the node that listens at an address. */
 export const probeCall = 'probe'
 
 const ResponseSchema = Type.Object({ addr: Type.String() })
 
 const backoff = { firstMs: 100, maxMs: 5000 }
 
-/** How long a manager that leaves asks the others for their consent, and how long it waits for each answer. */
+/** How long a leaving manager retries its removal from Raft, and the timeout of each attempt. */
 const leaveTimeoutMs = 12_000
 const leaveCallTimeoutMs = 4000
 
 /**
- * Makes a manager known to the leader as a member of raft, under its present address, however long that takes.
- * @param isMember whether the log shows it so already.
- * @returns the address under which the others know this manager; `removed` when its member was taken out for
- *   good, and another one has to be made.
+ * Asks the leader to add this manager to Raft under its current address. Retries until `signal` aborts.
+ * @param options `isMember` returns whether the log already lists the manager under that address.
+ * @returns the address under which the leader registered this manager; `removed` if its member ID was removed
+ * permanently, and it needs a new one.
  */
 export async function joinRaft(
   env: Env,
@@ -33,7 +33,7 @@ export async function joinRaft(
     readonly memberId: string
     readonly addr: string
     readonly isMember: () => boolean
-    /** A log that is not empty may say so when it has been read. */
+    /** Delay before the first call. It gives an existing log time to load, which may make the call unnecessary. */
     readonly firstDelayMs: number
     readonly callManagers: (name: string, args: unknown) => Promise<unknown>
   },
@@ -61,10 +61,10 @@ export async function joinRaft(
 }
 
 /**
- * Has the other managers take this one out of raft, so that they need no majority with it. The leader may change
- * meanwhile; it does if it is this one.
- * @param ready rejects when the swarm has no leader, and will not have one soon.
- * @throws {SwarmError} when they have not done it within 12 s, or refuse.
+ * Asks the managers to remove this one from Raft, so that it no longer counts towards the quorum. Retries across leader
+ * changes, which always happen if this manager is the leader.
+ * @param ready rejects if the swarm has no leader, and will not have one soon.
+ * @throws {SwarmError} if the managers refuse, or do not finish within `leaveTimeoutMs`.
  */
 export async function leaveRaft(
   env: Env,
@@ -78,7 +78,7 @@ export async function leaveRaft(
       await callManagers(leaveRaftCall, leaveCallTimeoutMs)
       return
     } catch (error) {
-      // It is no longer a manager, but the answer that said so was lost.
+      // An earlier attempt already demoted this node, but its response was lost.
       if (hasCode(error, 'PermissionDenied')) return
       if (!isPassing(error) || env.monotonicMs() >= endMs) throw error
     }

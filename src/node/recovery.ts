@@ -14,31 +14,31 @@ import type { Membership } from './membership.js'
 
 const anyHost = '0.0.0.0'
 
-/** Where a node is found, as its state remembers it. */
+/** A node's addresses, as saved in its state file. */
 export type NodeAddresses = Pick<
   SavedNodeState,
   'listenAddr' | 'advertiseAddr' | 'dataPathAddr' | 'localAddr' | 'advertiseFrom'
 >
 
 export interface RecoverRequest {
-  /** Also while the swarm has a leader. */
+  /** Recover even if the swarm has a leader. */
   readonly force: boolean
-  /** Empty: the ones that it has. */
+  /** If this and `advertiseAddr` are empty, the manager keeps its current addresses. */
   readonly listenAddr: string
   readonly advertiseAddr: string
 }
 
 export interface BackupRequest {
-  /** `SWMKEY-1-…`: locks the backup where the swarm has no unlock key. Empty: none. */
+  /** A key (`SWMKEY-1-…`) that encrypts the backup if the swarm has no unlock key. May be empty. */
   readonly unlockKey: string
-  /** Without asking the others for what this manager may not have yet. */
+  /** Back up this manager's data as it is, without first catching up with the leader. */
   readonly stale: boolean
 }
 
-/** Empty: as in the backup. */
+/** The addresses of the restored manager. An empty one defaults to the address in the backup. */
 export type RestoreRequest = Pick<RecoverRequest, 'listenAddr' | 'advertiseAddr'>
 
-/** Contents of a recovered cluster. */
+/** Summary of a recovered cluster. */
 export interface Recovered {
   readonly nodeId: string
   readonly advertiseAddr: string
@@ -52,8 +52,10 @@ export interface Recovered {
 }
 
 /**
- * The addresses of a restored manager: what is said, else what the backup says, as far as this machine has it.
- * @throws {SwarmError} InvalidArgument when it has not the address that others would look for.
+ * Returns the addresses of a restored manager: those in the request, or else those in the backup if this machine has
+ * them.
+ * @throws {SwarmError} InvalidArgument if the request has no advertise address and this machine lacks the one in the
+ * backup.
  */
 export function restoredAddresses(
   state: NodeAddresses,
@@ -109,7 +111,7 @@ export async function mergeSettings(
   const spec = mergedSwarmSpec(cluster.spec, request.Spec, request.AutoLockManagers ?? false)
   const addressing = {
     ...((request.DataPathPort ?? 0) !== 0 && { dataPathPort: plan.dataPathPort }),
-    // The CLI always sends a size.
+    // The CLI always sends a subnet size, so it applies only together with an address pool.
     ...((request.DefaultAddrPool ?? []).length > 0 && {
       defaultAddressPools: plan.addressPools,
       subnetSize: plan.subnetSize,

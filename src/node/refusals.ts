@@ -1,13 +1,16 @@
 import type { NodeRole } from '../ca/index.js'
 
-/** Docker's words for what a node cannot do. Source: moby daemon/cluster/errors.go, swarm.go. */
+/**
+ * Docker's error texts for operations that a node's state does not allow.
+ * Source: moby daemon/cluster/errors.go, swarm.go.
+ */
 
 const notManager = 'This node is not a swarm manager. '
 
 export const alreadyInSwarmText =
   'This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.'
 
-/** The leader's answer to a worker that asks for something only managers may do. */
+/** The leader's error for a worker that makes a manager-only call. */
 export const managersOnlyText = 'Permission denied: only managers may do that'
 
 export const lockedText =
@@ -17,8 +20,8 @@ export const joinTimeoutText =
   'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.'
 
 /**
- * Why this node does not answer calls for managers.
- * @param role of the certificate; a node that is about to join has none, and counts as a worker.
+ * Returns the error text for a manager request on a node that cannot serve it.
+ * @param role the role in the node's certificate. A joining node has none yet, and counts as a worker.
  */
 export function noManagerText(
   state: 'inactive' | 'pending' | 'active' | 'error' | 'locked',
@@ -40,15 +43,15 @@ export function noManagerText(
   }
 }
 
-/** The managers as one that would leave sees them. */
+/** The numbers of reachable and unreachable managers, as seen by a manager that is asked to leave. */
 export interface ManagerCounts {
   readonly reachable: number
   readonly unreachable: number
 }
 
 /**
- * Why a manager does not leave without force.
- * @param counts undefined when this manager cannot tell: it has trouble with the others itself.
+ * Returns the error text for `docker swarm leave` without `--force` on a manager.
+ * @param counts undefined if this manager cannot determine which managers are reachable.
  */
 export function leaveRefusal(state: string, counts: ManagerCounts | undefined): string {
   if (state === 'locked') {

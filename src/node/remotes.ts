@@ -4,29 +4,29 @@ import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from
 
 export interface RemoteManager {
   readonly nodeId: string
-  /** `10.0.0.1:2377`. */
+  /** Host and port, such as `10.0.0.1:2377`. */
   readonly addr: string
 }
 
-/** A manager as a session tells of it: of two, the one with twice the weight gets twice the sessions. */
+/** A manager as listed in a session message. Nodes choose managers in proportion to their weights. */
 export interface WeightedManager extends RemoteManager {
   readonly weight?: number
 }
 
 const defaultWeight = 10
-/** A manager that failed is asked that much less often, for so long: others should get the sessions. */
+/** After a failure, a manager's weight is divided by this for `failedForMs`, so that other managers get the sessions. */
 const failedDivisor = 64
 const failedForMs = 30_000
 
 /**
- * The managers that this node knows of, and whom of them to ask next: any, so that the nodes spread over them.
- * Behaviour: moby/swarmkit remotes/remotes.go, with failures that are forgotten after a while.
+ * The managers that this node knows. Picks one at random for each connection, so that nodes spread over all managers.
+ * Behaviour: moby/swarmkit remotes/remotes.go, except that failures expire.
  */
 export class Remotes {
   readonly #env: Env
   #managers: readonly RemoteManager[] = []
   #weights: ReadonlyMap<string, number> = new Map()
-  /** By address, until when. Monotonic. */
+  /** The monotonic time until which a manager counts as failed, by address. */
   readonly #failed = new Map<string, number>()
 
   constructor(env: Env, managers: readonly WeightedManager[]) {
@@ -38,7 +38,10 @@ export class Remotes {
     return this.#managers
   }
 
-  /** @returns whether there are other managers, or other addresses, than before. */
+  /**
+   * Replaces the list of managers, unless the new list is empty.
+   * @returns whether the managers or their addresses have changed.
+   */
   learn(managers: readonly WeightedManager[]): boolean {
     if (managers.length === 0) return false
     this.#weights = new Map(managers.map(({ addr, weight }) => [addr, weight ?? defaultWeight]))
@@ -50,8 +53,8 @@ export class Remotes {
   }
 
   /**
-   * The manager to ask, by chance and weight.
-   * @param except a node to leave out.
+   * Picks a manager at random, by weight.
+   * @param except the ID of a node to exclude.
    */
   pick(except?: string): HostPort | undefined {
     const choices = this.#managers
@@ -64,8 +67,9 @@ export class Remotes {
   }
 
   /**
-   * The manager to ask from a node that is one: itself, unless it failed and another did not, or did so earlier.
-   * @param own under which address the node asks itself.
+   * Picks a manager for a node that is itself a manager. Prefers its own, unless that has failed more recently than the
+   * alternative.
+   * @param own the address at which the node reaches its own manager.
    */
   pickOwnFirst(own: HostPort, nodeId: string): HostPort {
     if (!this.hasFailed(formatHostPort(own))) return own
@@ -75,8 +79,8 @@ export class Remotes {
   }
 
   /**
-   * Calls one manager after another, as `pick` names them, until one answers.
-   * @throws {SwarmError} what the answer was; Unavailable when there was none.
+   * Calls the managers that `pick` returns, one after another, until one responds.
+   * @throws {SwarmError} the error in the response, or Unavailable if no manager responded.
    */
   async ask<T>(call: (address: HostPort) => Promise<T>, pick = () => this.pick()): Promise<T> {
     let last: SwarmError | undefined
@@ -106,7 +110,7 @@ export class Remotes {
     this.#failed.set(addr, this.#env.monotonicMs() + failedForMs)
   }
 
-  /** A whole number above zero. */
+  /** Returns a manager's effective weight, a positive integer. */
   #weightOf(addr: string): number {
     const weight = Math.max(1, Math.round((this.#weights.get(addr) ?? defaultWeight) * failedDivisor))
     return this.hasFailed(addr) ? Math.max(1, Math.round(weight / failedDivisor)) : weight

@@ -28,11 +28,14 @@ export interface ReplicaOptions {
   readonly keys: KeyReadWriter
   readonly identity: NodeIdentity
   readonly state: SavedNodeState
-  /** This node founds the swarm: its log begins with itself as the only member. */
+  /** True if this node creates the swarm. Its log then starts with itself as the only member. */
   readonly isBootstrapping: boolean
-  /** Another member says that this one was removed. May be called again. */
+  /** Called, possibly more than once, when another member reports that this one was removed from Raft. */
   readonly onRemoved: () => void
-  /** The swarm's state needs a newer build. This member applies nothing more. May be called again. */
+  /**
+   * Called, possibly more than once, when the swarm's state needs a newer build. This member then stops applying
+   * entries.
+   */
   readonly onUnsupported: (error: Error) => void
 }
 
@@ -47,8 +50,8 @@ interface Parts {
 }
 
 /**
- * A manager's copy of the swarm's state: the raft log, the store that the log changes, and both on disk. They are joined
- * here because raft and the store know nothing of each other.
+ * A manager's copy of the swarm's state: the Raft log, the store that it is applied to, and their database. This class
+ * connects Raft and the store, which do not depend on each other.
  */
 export class Replica {
   readonly store: Store
@@ -72,8 +75,8 @@ export class Replica {
   }
 
   /**
-   * Opens what is on disk. The member takes part in raft, but hears nothing from the others before `connect`.
-   * @throws {SwarmError} Internal if the database is damaged or does not fit the key.
+   * Loads the replica from disk and starts Raft. It receives no messages from other members until `connect` is called.
+   * @throws {SwarmError} Internal if the database is damaged or does not match the data key.
    */
   static async open(env: IoEnv, directory: SwarmDirectory, options: ReplicaOptions): Promise<Replica> {
     const path = directory.managerDatabase
@@ -94,7 +97,7 @@ export class Replica {
     await db.close()
   }
 
-  /** From here on, messages of other members arrive. */
+  /** Starts delivering messages from other members to Raft. */
   connect(): void {
     this.transport.attach(this.raft)
   }
@@ -103,7 +106,7 @@ export class Replica {
     return this.raft.status().lastIndex > 0
   }
 
-  /** Whether this member knows that it has a vote. A new one is a learner first. */
+  /** Whether this member knows that it is a voter. A new member starts as a learner. */
   get hasVote(): boolean {
     const { id, members } = this.raft.status()
     return members.some((member) => member.id === id && member.kind === 'voter')
@@ -114,18 +117,18 @@ export class Replica {
     const { leaderId } = this.raft.leadership
     if (leaderId === undefined) return undefined
     const listed = this.raft.membership.members.find(({ id }) => id === leaderId)?.context
-    // The leader's own message is newer than the log.
+    // Prefer the address that the leader itself sent, because the one in the log may be outdated.
     return decodeMemberContext(this.transport.contextOf(leaderId) ?? listed ?? '')
   }
 
-  /** Copies the database as of one moment after the call: all that is applied here by now, at least. */
+  /** Writes a consistent copy of the database to `path`. It includes every entry applied before the call. */
   async copyDatabase(path: string): Promise<void> {
-    // An entry is applied once a majority has it, which may be before it is on this disk.
+    // Flush pending writes first: an entry is applied once a majority has it, which may be before it is on this disk.
     await this.#db.write([])
     await this.#db.copyTo(path)
   }
 
-  /** Makes another member the leader, so that nobody has to wait for an election. */
+  /** Transfers leadership to another member, so that the swarm does not have to wait for an election timeout. */
   async handOver(): Promise<void> {
     if (!this.raft.leadership.isLeader || this.raft.membership.members.length <= 1) return
     await this.raft.transferLeadership().catch((error: unknown) => {
@@ -151,7 +154,7 @@ async function openParts(
   sealer: Sealer,
   { state, identity, keys, isBootstrapping, onRemoved, onUnsupported }: ReplicaOptions,
 ): Promise<Parts> {
-  // The store proposes to the log and the log applies to the store: the log comes second.
+  // The store and Raft refer to each other, so Raft is filled in after the store is created.
   const log: { raft?: RaftDriver } = {}
   const store = new Store(env, {
     propose: (data) => {
@@ -185,7 +188,7 @@ async function openParts(
     stateMachine: stateMachineOf(env, store, persistence, onUnsupported),
     transport,
     ...(isBootstrapping && { bootstrap: { context: context() } }),
-    // Going on could acknowledge what is not on disk, or make members differ.
+    // Raft must not continue: it could acknowledge entries that are not on disk, or let members diverge.
     onFatal: (error) => {
       if (error.cause instanceof UnsupportedStateError) onUnsupported(error.cause)
       else env.crash(error)
@@ -216,7 +219,10 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
   }
 }
 
-/** The store as what the log drives. A member that lags too far behind is sent all objects. */
+/**
+ * Adapts the store to Raft's state machine interface. A member that lags too far behind receives a snapshot of all
+ * objects.
+ */
 function stateMachineOf(
   env: IoEnv,
   store: Store,

@@ -7,8 +7,8 @@ import { SwarmError } from '../model/errors.js'
 import { damagedFiles, missingFile } from './damage.js'
 
 /**
- * A node's memory of its part in the cluster, in `swarm/node-state.json`. The rest is in its certificate (node ID,
- * role, cluster) and, on managers, in the database.
+ * Schema of `swarm/node-state.json`. The rest of a node's state is in its certificate (node ID, role, cluster) and, on
+ * managers, in the database.
  */
 const NodeStateSchema = Type.Object({
   listenAddr: Type.String(),
@@ -17,11 +17,13 @@ const NodeStateSchema = Type.Object({
   localAddr: Type.String(),
   /** The user's `--advertise-addr`: an address, an interface, a name, or nothing. */
   advertiseFrom: Type.Optional(Type.String()),
-  /** This manager's ID in the raft cluster, in decimal. Never used again after removal. */
+  /** This manager's Raft member ID. It is never reused after removal. */
   raftMemberId: Type.Optional(Type.String()),
-  /** This manager's next start makes a cluster of its own out of its data: the others are gone for good. */
+  /**
+   * If true, the next start makes this manager the only Raft member, because the other managers are permanently lost.
+   */
   newCluster: Type.Optional(Type.Boolean()),
-  /** The managers that this node knew last. */
+  /** The last known list of managers. */
   managers: Type.Optional(
     Type.Array(
       Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Optional(Type.Number()) }),
@@ -51,7 +53,7 @@ export class SwarmDirectory {
     return join(this.certificates, 'swarm-node.key')
   }
 
-  /** Where the database is copied to for a backup; see `removeLeftovers`. */
+  /** Returns the path of a backup's temporary database copy. See `removeLeftovers`. */
   backupCopy(id: string): string {
     return join(dirname(this.managerDatabase), `${copyPrefix}${id}.db`)
   }
@@ -65,9 +67,9 @@ export class SwarmDirectory {
   }
 
   /**
-   * Begins an init, join or restore: until `complete`, files that a crash leaves behind do not count. Deletes those of
-   * an earlier attempt.
-   * @throws {SwarmError} FailedPrecondition for a swarm's data that cannot be from an earlier attempt.
+   * Begins an init, join or restore, and deletes the files of an earlier attempt. Until `complete` is called, a restart
+   * discards the new files.
+   * @throws {SwarmError} FailedPrecondition if the directory holds the data of an existing swarm.
    */
   async begin(): Promise<void> {
     this.create()
@@ -91,12 +93,12 @@ export class SwarmDirectory {
     await this.#files.syncFolder(this.path)
   }
 
-  /** Whether an attempt to become a member was broken off by a crash. */
+  /** Whether an init, join, restore or leave has begun and not completed, for example because of a crash. */
   get isIncomplete(): boolean {
     return this.#files.size(this.#incompletePath) !== undefined
   }
 
-  /** Whether this node is in a swarm, or has its data at least. */
+  /** Whether the directory has a node certificate, which means that it holds the data of a swarm. */
   get holdsCertificate(): boolean {
     return !this.isIncomplete && this.#files.size(join(this.certificates, 'swarm-node.crt')) !== undefined
   }
@@ -107,8 +109,8 @@ export class SwarmDirectory {
   }
 
   /**
-   * Undefined where the node is in no swarm.
-   * @throws {SwarmError} Internal when the file is damaged.
+   * Reads `node-state.json`. Returns undefined if the node is in no swarm.
+   * @throws {SwarmError} Internal if the file is damaged.
    */
   readState(): SavedNodeState | undefined {
     const path = this.#statePath
@@ -139,7 +141,7 @@ export class SwarmDirectory {
     return loaded.state === 'loaded' ? loaded.keys : undefined
   }
 
-  /** After a crash, the file has the old state or the new one. */
+  /** Replaces the state file atomically. */
   writeState(state: SavedNodeState): Promise<void> {
     return replaceFile(this.#files, this.#statePath, JSON.stringify(state, undefined, 2), 0o600)
   }

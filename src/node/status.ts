@@ -11,7 +11,7 @@ export interface NodeStatus {
   readonly nodeId: string
   readonly nodeAddr: string
   readonly error: string
-  /** This node serves the API of managers. */
+  /** Whether this node serves the manager API. */
   readonly controlAvailable: boolean
   readonly remoteManagers: readonly RemoteManager[]
   readonly warnings: readonly string[]
@@ -36,7 +36,8 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
     nodeId: membership.nodeId,
     nodeAddr: nodeAddr(membership),
     error: error || worker.agent.awaits,
-    // Also while the manager starts. Calls wait for it, but `docker stack deploy` would not even try.
+    // Also true while the manager starts. API calls wait for it, but `docker stack deploy` gives up at once if this is
+    // false.
     controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
     remoteManagers: membership.managers.remotes.managers,
     warnings: [...(manager.server?.manager.warnings ?? []), ...worker.warnings],

@@ -9,12 +9,12 @@ import { SwarmError, errorText, hasCode } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 import { CloseCode, tunnelStream, wholeBuffer } from '../wire/index.js'
 
-/** Where nodes open the tunnels that they were asked for. */
+/** WebSocket path on which a node opens a tunnel that a manager requested. */
 export const tunnelPath = '/tunnel'
-/** How long a node tries to connect. */
+/** Timeout for a node to connect a tunnel. */
 export const tunnelTimeoutMs = 5000
 
-/** The node's side: names the tunnel, and lets `gate` answer what comes through it. */
+/** Runs on the node: sends the tunnel's ID, then lets `gate` serve the requests that arrive through the tunnel. */
 export function serveTunnel(
   socket: WebSocket,
   tunnelId: string,
@@ -27,16 +27,16 @@ export function serveTunnel(
 
 const greetingShape = new Shape(Type.Object({ tunnelId: Type.String() }))
 
-/** A session that moves to another manager, or to another leader, is back by then; what is gone is not. */
+/** How long to retry while a node has no session. This is enough for a session to move to another manager or leader. */
 const waitTimeoutMs = 3000
 const askAgainMs = 100
-/** A node answers at once, or has lost its session without anybody noticing. */
+/** Timeout for a node to open a requested tunnel. It is only reached if the node's session has died unnoticed. */
 const openTimeoutMs = 10_000
-/** A node that connects sends the tunnel's ID first. */
+/** Timeout for a tunnel's first message, which contains its ID. */
 const greetingTimeoutMs = 5000
 const maxGreetingBytes = 1024
-/** A node that is turned away has so long to read why. */
-const farewellMs = 1000
+/** Time that a rejected node gets to read the reason before its connection is cut. */
+const closeGraceMs = 1000
 
 interface Awaited {
   readonly nodeId: string
@@ -44,22 +44,25 @@ interface Awaited {
 }
 
 /**
- * Streams between this manager and the engines of other nodes. Nodes may be where no manager can reach them, so it
- * is they who connect: the leader tells them to, on their sessions. Each stream has a connection of its own, so
- * that what it carries holds no session up.
+ * Opens streams from this manager to the engines of other nodes. Managers may be unable to reach a node, so the leader
+ * asks the node, over its session, to connect back. Each stream has its own connection, so that its data cannot delay
+ * the session.
  */
 export class Tunnels {
   readonly #env: Env
   readonly #ask: (request: TunnelRequest) => Promise<void>
   readonly #awaited = new Map<string, Awaited>()
 
-  /** @param ask has the leader tell the node. */
+  /** @param ask makes the leader send the tunnel request to the node. */
   constructor(env: Env, ask: (request: TunnelRequest) => Promise<void>) {
     this.#env = env
     this.#ask = ask
   }
 
-  /** @throws {SwarmError} Unavailable when there is no leader, the node has no session, or does not come. */
+  /**
+   * Opens a stream to a node's engine.
+   * @throws {SwarmError} Unavailable if there is no leader, or the node has no session or does not connect.
+   */
   open(nodeId: string, purpose: string): Promise<Duplex> {
     const tunnelId = newId(this.#env)
     return new Promise((resolve, reject) => {
@@ -78,28 +81,28 @@ export class Tunnels {
           resolve(stream)
         },
       })
-      this.#insist({ nodeId, tunnelId, purpose }).catch((error: unknown) => {
+      this.#askWithRetries({ nodeId, tunnelId, purpose }).catch((error: unknown) => {
         end()
         reject(error)
       })
     })
   }
 
-  async #insist(request: TunnelRequest): Promise<void> {
+  async #askWithRetries(request: TunnelRequest): Promise<void> {
     const untilMs = this.#env.monotonicMs() + waitTimeoutMs
     for (;;) {
       try {
         await this.#ask(request)
         return
       } catch (error) {
-        const mayPass = hasCode(error, 'Unavailable')
-        if (!mayPass || this.#env.monotonicMs() >= untilMs) throw error
+        const isTransient = hasCode(error, 'Unavailable')
+        if (!isTransient || this.#env.monotonicMs() >= untilMs) throw error
         await sleep(this.#env, askAgainMs)
       }
     }
   }
 
-  /** A node has come. */
+  /** Accepts a node's connection, and matches it to the pending tunnel that its first message names. */
   accept(socket: WebSocket, { nodeId }: NodeIdentity): void {
     socket.on('error', (error) => this.#env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted'))
     const cancelTimer = this.#env.after(greetingTimeoutMs, () => socket.terminate())
@@ -112,24 +115,24 @@ export class Tunnels {
     })
   }
 
-  /** Reads nothing more: data in tunnels is not charged to the node. */
+  /** Closes the socket and stops reading from it, because tunnel data is not rate-limited. */
   #refuse(socket: WebSocket): void {
     socket.close(CloseCode.NotFound, 'nobody waits for this tunnel')
     socket.pause()
     socket.once(
       'close',
-      this.#env.after(farewellMs, () => socket.terminate()),
+      this.#env.after(closeGraceMs, () => socket.terminate()),
     )
   }
 
   #awaitedBy(nodeId: string, greeting: Buffer): Awaited | undefined {
     if (greeting.length > maxGreetingBytes) return undefined
     try {
-      const said: unknown = JSON.parse(greeting.toString())
-      const awaited = greetingShape.validate(said) ? this.#awaited.get(said.tunnelId) : undefined
+      const message: unknown = JSON.parse(greeting.toString())
+      const awaited = greetingShape.validate(message) ? this.#awaited.get(message.tunnelId) : undefined
       return awaited?.nodeId === nodeId ? awaited : undefined
     } catch {
-      // No JSON, no tunnel.
+      // A greeting that is not JSON matches no tunnel.
       return undefined
     }
   }

@@ -22,7 +22,7 @@ export interface BrowserProxyOptions {
   readonly forwarder: Forwarder
   readonly files: DashboardFiles
   /** Limits the connections that have not shown the secret. */
-  readonly strangers: ConnectionCounter
+  readonly anonymous: ConnectionCounter
   /** Called when a browser has used the code. */
   readonly onEnter: () => void
 }
@@ -115,7 +115,7 @@ export class BrowserProxy {
   async #admit({ method = '', url = '', socket }: IncomingMessage, secret: unknown): Promise<void> {
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
-    this.#options.strangers.admitted(socket)
+    this.#options.anonymous.admitted(socket)
     // Asks each time, because skepd may have restarted with another mode.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(

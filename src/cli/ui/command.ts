@@ -3,7 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { limitRequests } from '../../env/http-limits.js'
 import { systemFiles } from '../../env/system-files.js'
-import { strangerCounter } from '../../node/cluster-port/connection-limits.js'
+import { anonymousCounter } from '../../node/cluster-port/connection-limits.js'
 import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
 import { findEndpoint } from '../endpoint.js'
 import { parseCommand, wholeNumber } from '../flags.js'
@@ -47,17 +47,17 @@ export const uiCommand = {
     const daemon = forwarder(endpoint)
     let deleteCode: (() => void) | undefined
     const files = new DashboardFiles(daemon.download)
-    const strangers = strangerCounter(systemFiles)
+    const anonymous = anonymousCounter(systemFiles)
     const proxy = new BrowserProxy({
       code,
       forwarder: daemon,
       files,
-      strangers,
+      anonymous,
       onEnter: () => deleteCode?.(),
     })
     const server = createServer((request, response) => proxy.answer(request, response))
     server.on('upgrade', (request, socket, head) => proxy.upgrade(request, socket, head))
-    server.on('connection', (socket) => strangers.arrived(socket))
+    server.on('connection', (socket) => anonymous.arrived(socket))
     limitRequests(server)
     server.listen(port, address)
     await once(server, 'listening')

@@ -5,12 +5,12 @@ import type { AssignedTask } from '../../model/assigned-task.js'
 import { dataPathNetwork } from '../../model/data-path-network.js'
 import { overlayNetworks } from '../../worker/executor/task-networks.js'
 
-/** Label of a network that serves one build. Its value is the owner of the build's attachment. */
+/** Label that marks a network as created for one image build. Its value is the owner of the build's attachment. */
 export const buildLabel = 'skep.build'
 
 /**
- * The engine's network for the containers of one build. The engine creates them without Skep, so the network itself tells
- * the driver their addresses. They run one after the other, and share the attachment's addresses.
+ * Returns the engine network for the containers of one build. The engine creates these containers without Skep, so the
+ * network's options pass their addresses to the driver. They run one at a time, and share the attachment's addresses.
  * @returns undefined unless the attachment is in an overlay network. In other networks, the engine assigns addresses.
  */
 export function buildNetwork(owner: string, attachment: AssignedTask): NetworkCreateBody | undefined {

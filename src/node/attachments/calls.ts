@@ -7,14 +7,14 @@ import { clusterError, hasCode } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { networkNameOf, ownerOf } from './memberships.js'
 
-/** Calls to the leader about containers that users connect to networks of the swarm. */
+/** Calls to the leader about standalone containers that users connect to swarm networks. */
 const findCall = 'find-network'
 const attachCall = 'attach-network'
 const nameAttachmentCall = 'name-attachment'
 const detachCall = 'detach-network'
 const attachmentsCall = 'network-attachments'
 
-/** All managers keep what a node sends here, so it is bounded. */
+/** The length is limited because every manager stores these names. */
 const Name = Type.String({ maxLength: 255 })
 const Names = Type.Array(Name, { maxItems: 256 })
 /** Older nodes send `containerId` and `names` only in a second call. */
@@ -29,7 +29,7 @@ const FindSchema = Type.Object({ network: Name })
 const DetachSchema = Type.Object({ id: Type.String() })
 const ListSchema = Type.Object({ containerId: Type.Optional(Name) })
 
-/** A node's side of the calls. `Attachments` in `src/manager/control` describes them. */
+/** Client for a node's attachment calls to the leader. `Attachments` in `src/manager/control` documents them. */
 export interface AttachmentClient {
   find(network: string): Promise<NetworkIdentity>
   attach(args: Required<Static<typeof AttachSchema>>): Promise<AssignedTask>
@@ -66,10 +66,10 @@ export function attachmentClient(call: (name: string, args: unknown) => Promise<
   return client
 }
 
-type Answer = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
+type AttachmentHandler = (manager: Manager, nodeId: string, args: unknown) => Promise<unknown>
 
-/** The leader's answers. A node speaks for its own containers only. */
-export const attachmentResponses: Readonly<Record<string, Answer>> = {
+/** The leader's handlers for attachment calls, by name. A node can only access the attachments of its own containers. */
+export const attachmentHandlers: Readonly<Record<string, AttachmentHandler>> = {
   [findCall]: checked(FindSchema, ({ attachments }, _nodeId, { network }) =>
     Promise.resolve(attachments.find(network)),
   ),
@@ -90,11 +90,11 @@ export const attachmentResponses: Readonly<Record<string, Answer>> = {
 
 function checked<S extends TSchema>(
   schema: S,
-  answer: (manager: Manager, nodeId: string, args: Static<S>) => Promise<unknown>,
-): Answer {
+  handler: (manager: Manager, nodeId: string, args: Static<S>) => Promise<unknown>,
+): AttachmentHandler {
   const shape = new Shape(schema)
   return (manager, nodeId, args) => {
     if (!shape.validate(args)) throw clusterError('InvalidArgument', 'malformed request about an attachment')
-    return answer(manager, nodeId, args)
+    return handler(manager, nodeId, args)
   }
 }

@@ -23,14 +23,14 @@ import { podmanBody, type PreparedNetwork } from './podman.js'
 import { cannotConnect, Reconciler, type ReconcilerHost } from './reconciler.js'
 import { chosenSettings, localEndpoint } from './requests.js'
 
-/** Interval of full comparisons. They find attachments that managers deleted while this node was down. */
+/** Interval between sweeps, which find attachments that managers deleted while this node was down. */
 const sweepMs = 60_000
 const retryMs = 2000
 /** How long a stopped container keeps its networks on this node, in case the engine is restarting it. */
 const lingerMs = 5000
 /** How long a request waits for managers to free addresses. Users must be able to stop containers without managers. */
 const settleMs = 5000
-/** Owns the attachments of containers that Podman is about to create. */
+/** Placeholder owner for the attachments of a container that Podman has not created yet. */
 const noContainer = ''
 
 export interface AttachmentsOptions extends Pick<ReconcilerHost, 'executor' | 'managers'> {
@@ -44,8 +44,9 @@ interface Entry {
 }
 
 /**
- * Standalone containers of this node in networks of the swarm. A container has its addresses and names while it runs.
- * This class decides when to reconcile a container: around requests of users, after events of the engine, and in sweeps.
+ * Manages this node's standalone containers in swarm networks. A container holds its addresses and DNS names only while
+ * it runs. This class decides when to reconcile a container: around user requests, after engine events, and in periodic
+ * sweeps.
  * Behaviour: moby daemon/container_operations.go, findAndAttachNetwork; daemon/cluster/networks.go.
  */
 export class ContainerAttachments {
@@ -55,7 +56,7 @@ export class ContainerAttachments {
   readonly #stopping = new AbortController()
   /** Containers that hold a network or have work queued, by ID. */
   readonly #entries = new Map<string, Entry>()
-  /** The running builds. Each owns an attachment under a name that no container has. */
+  /** Owner names of the running image builds. Each build owns an attachment under a name that no container has. */
   readonly #builds = new Set<string>()
   #cancelSweep: () => void = () => undefined
   #watching: Promise<void> | undefined
@@ -72,9 +73,9 @@ export class ContainerAttachments {
   }
 
   /**
-   * Lets the engine create a container that stores the user's request. It holds no address until it starts.
-   * @returns undefined, without calling `create`, if the body names no network of the swarm.
-   * @throws {SwarmError} Unavailable without managers; on Podman, as `start` and `podmanBody`.
+   * Creates a container that stores its requested swarm networks. It gets no address until it starts.
+   * @returns undefined, without calling `create`, if the body names no swarm network.
+   * @throws {SwarmError} Unavailable without managers; on Podman, the errors of `start` and `podmanBody`.
    */
   async create<T>(body: CreateBody, create: (body: CreateBody) => Promise<T>): Promise<T | undefined> {
     const endpoints = splitEndpoints(body, await this.#find(networkRefs(body)))
@@ -92,16 +93,16 @@ export class ContainerAttachments {
         return create(podmanBody(body, endpoints, prepared))
       })
     } finally {
-      // The start builds a namespace of the same name, so this one must be gone first.
+      // Starting the container creates a namespace with the same name, so release this one first.
       await this.#reconcile(noContainer, 'release')
     }
   }
 
   /**
-   * Holds an address in a network of the swarm while the engine builds an image.
-   * @param build gets the engine's network for the build's containers, and resolves when the build has ended.
-   * @returns false, without calling `build`, on Podman or if the network is not the swarm's.
-   * @throws {SwarmError} as `start`.
+   * Reserves an address in a swarm network while the engine builds an image.
+   * @param build receives the engine network for the build's containers, and resolves when the build has ended.
+   * @returns false, without calling `build`, on Podman or if `ref` is not a swarm network.
+   * @throws {SwarmError} the errors of `start`.
    */
   async build(ref: string, build: (network: string) => Promise<unknown>): Promise<boolean> {
     const identity = this.#engine.isPodman ? undefined : (await this.#find([ref])).get(ref)
@@ -122,8 +123,8 @@ export class ContainerAttachments {
   }
 
   /**
-   * Gives a stopped container its addresses, and lets the engine start or restart it.
-   * @returns undefined, without calling `start`, if the container is in no network of the swarm.
+   * Reserves addresses for a stopped container, then calls `start` to start or restart it.
+   * @returns undefined, without calling `start`, if the container is in no swarm network.
    * @throws {SwarmError} Unknown `Could not attach to network …`.
    */
   async start<T>(ref: string, start: () => Promise<T>): Promise<T | undefined> {
@@ -148,9 +149,9 @@ export class ContainerAttachments {
   }
 
   /**
-   * Connects a container to a network of the swarm. A stopped one gets its address when it starts.
-   * @returns false if the container does not exist, or the network is not the swarm's.
-   * @throws {SwarmError} AlreadyExists; Unimplemented on Podman; as `start`.
+   * Connects a container to a swarm network. A stopped container gets its address when it starts.
+   * @returns false if the container does not exist, or `networkRef` is not a swarm network.
+   * @throws {SwarmError} AlreadyExists; Unimplemented on Podman; the errors of `start`.
    */
   async connect(ref: string, networkRef: string, settings: EndpointSettings): Promise<boolean> {
     const found = await this.#engine.inspect(ref)
@@ -177,7 +178,7 @@ export class ContainerAttachments {
   }
 
   /**
-   * Lets the engine stop, remove, rename or disconnect a container, and then tells the managers.
+   * Calls `act` to stop, remove, rename or disconnect a container, then reports the change to the managers.
    * @returns undefined, without calling `act`, if the container has no attachments.
    */
   async update<T>(ref: string, act: () => Promise<T>): Promise<T | undefined> {
@@ -188,7 +189,10 @@ export class ContainerAttachments {
     return result
   }
 
-  /** Frees everything that stopped containers hold, without waiting for their events. Returns their number. */
+  /**
+   * Releases the addresses and networks of stopped containers without waiting for engine events. Returns the number of
+   * these containers.
+   */
   async releaseStopped(exceptId?: string): Promise<number> {
     const ids = [...this.#entries.keys()].filter((id) => id !== exceptId)
     if (ids.length === 0) return 0
@@ -204,7 +208,7 @@ export class ContainerAttachments {
     return stopped.length
   }
 
-  /** Compares all containers with the managers' attachments, regularly once it has found one. Never rejects. */
+  /** Reconciles all containers with the managers' attachments. Repeats periodically once there is one. Never rejects. */
   async sweep(): Promise<void> {
     try {
       const attached = (await this.#host.managers.list()).map(ownerOf)
@@ -246,7 +250,7 @@ export class ContainerAttachments {
     })
   }
 
-  /** Those of `refs` that name networks of the swarm. The engine's own networks need no manager. */
+  /** Looks up the `refs` that name swarm networks. The engine's own networks are skipped without asking a manager. */
   async #find(refs: readonly string[]): Promise<ReadonlyMap<string, NetworkIdentity>> {
     const networks = await this.#engine.networks()
     const found = new Map<string, NetworkIdentity>()
@@ -262,7 +266,10 @@ export class ContainerAttachments {
     return found
   }
 
-  /** Behaviour: moby daemon/daemon.go, RestartSwarmContainers. */
+  /**
+   * Starts a container whose automatic restart failed because its swarm network was missing or its address was taken.
+   * Behaviour: moby daemon/daemon.go, RestartSwarmContainers.
+   */
   async #revive(id: string): Promise<void> {
     const container = await this.#engine.inspect(id)
     if (container === undefined || !isStranded(container)) return
@@ -274,7 +281,7 @@ export class ContainerAttachments {
     })
   }
 
-  /** Runs `work`, and then frees the addresses that it took in vain. */
+  /** Runs `work`, then releases any addresses that it reserved but the container does not use. */
   async #change<T>(id: string, work: (reconciler: Reconciler) => Promise<T>): Promise<T> {
     try {
       return await this.#run(id, work)

@@ -2,18 +2,21 @@ import type { NetworkIdentity } from '../../manager/control/attachments.js'
 import type { CreateBody, EndpointSettings } from '../../worker/engine/types.js'
 import { chosenSettings, localEndpoint, type EndpointRequest } from './requests.js'
 
-/** The networks in a body, as the user wrote them. */
+/** Returns the network names or IDs in a container create request, as the user wrote them. */
 export const networkRefs = ({ HostConfig, NetworkingConfig }: CreateBody): readonly string[] => [
   ...new Set([HostConfig?.NetworkMode ?? '', ...Object.keys(NetworkingConfig?.EndpointsConfig ?? {})]),
 ]
 
-/** The endpoints of a body: those in networks of the swarm, and the engine's own. */
+/** The endpoints of a container create request, split into swarm networks (`requests`) and engine networks. */
 export interface SplitEndpoints {
   readonly requests: readonly EndpointRequest[]
   readonly others: Readonly<Record<string, EndpointSettings>>
 }
 
-/** @param found the swarm's networks, by the user's word for them. A body may name one both by ID and by name. */
+/**
+ * Separates the endpoints in swarm networks from those in the engine's own networks.
+ * @param found the swarm networks, by the name or ID that the user wrote. A body may refer to one network by both.
+ */
 export function splitEndpoints(
   body: CreateBody,
   found: ReadonlyMap<string, NetworkIdentity>,
@@ -36,7 +39,10 @@ export function splitEndpoints(
   return { requests: [...requests.values()], others }
 }
 
-/** Docker accepts networks that do not exist yet. At the start, they will exist under their names, but with other IDs. */
+/**
+ * Returns the create request for Docker, which accepts networks that do not exist yet. It refers to swarm networks by
+ * name, because they will have other IDs in the engine when the container starts.
+ */
 export function dockerBody(body: CreateBody, { requests, others }: SplitEndpoints): CreateBody {
   const main = requests.find(({ mode }) => mode !== undefined)
   const own = Object.fromEntries(requests.map((request) => [request.network, localEndpoint(request)]))

@@ -23,7 +23,7 @@ const eventFilters = {
 
 export interface ContainerChange {
   readonly containerId: string
-  /** A container that belongs to no task has started. */
+  /** True if the event is the start of a container that belongs to no task. */
   readonly isStandaloneStart: boolean
 }
 
@@ -76,7 +76,7 @@ export class EngineClient {
     await this.#call({ method: 'POST', path: `/containers/${containerId}/${action}` })
   }
 
-  /** Takes the container's anonymous volumes along. */
+  /** Removes the container and its anonymous volumes. */
   async remove(containerId: string): Promise<void> {
     await this.#call({ method: 'DELETE', path: `/containers/${containerId}?v=1` })
   }
@@ -91,7 +91,10 @@ export class EngineClient {
     await this.#call({ method: 'POST', path, body: { Container, Force: true } })
   }
 
-  /** Yields changes until the engine ends the stream. @param onOpen from this call on, no change is missed. */
+  /**
+   * Yields container changes until the engine ends the event stream.
+   * @param onOpen called when the stream is open. No later change is missed.
+   */
   async *changes(signal: AbortSignal, onOpen: () => void): AsyncIterable<ContainerChange> {
     const path = `/events?filters=${encodeURIComponent(JSON.stringify(eventFilters))}`
     const { status, body } = await this.#engine.stream({ method: 'GET', path }, signal)

@@ -15,10 +15,10 @@ import {
 } from './requests.js'
 
 const shortIdLength = 12
-/** Network modes that name no network of the user's. */
+/** Network modes that do not refer to a user-defined network. */
 const builtInModes = /^(|default|bridge|host|none|private|pasta|slirp4netns|.*:.*)$/
 
-/** A container's wish to be in a network of the swarm. */
+/** A swarm network that a container is configured to join. */
 export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
   /** Absent until managers have confirmed the network. */
   readonly networkId?: string
@@ -26,7 +26,7 @@ export interface NetworkMembership extends Omit<EndpointRequest, 'networkId'> {
   readonly endpoint?: { readonly name: string; readonly addresses: readonly string[] }
 }
 
-/** The swarm's name for a network, or `ref` if the engine does not know it. Undefined for the engine's own networks. */
+/** Returns the swarm's name for a network, `ref` if the engine does not know it, or undefined for an engine network. */
 export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[]): string | undefined {
   if (builtInModes.test(ref)) return undefined
   const found =
@@ -36,7 +36,7 @@ export function swarmNetworkOf(ref: string, networks: readonly NetworkSummary[])
   return found === undefined ? ref : found.Labels?.[swarmNetworkNameLabel]
 }
 
-/** Whether a listed container is worth inspecting for memberships. */
+/** Whether a listed container may be in a swarm network, and therefore needs to be inspected. */
 export function mayBeMember(
   { Labels, NetworkSettings }: ContainerSummary,
   networks: readonly NetworkSummary[],
@@ -48,13 +48,16 @@ export function mayBeMember(
   )
 }
 
-/** The request of a container that starts in a prepared namespace. A label alone may come from a committed image. */
+/**
+ * Returns the stored network request if the container starts in a prepared namespace. Also checks the network mode,
+ * because the label alone may be inherited from a committed image.
+ */
 export function namespaceRequestOf({ Config, HostConfig }: ContainerInspect): ContainerRequest | undefined {
   const request = containerRequestOf(Config.Labels)
   return HostConfig?.NetworkMode === `ns:${namespacePath(request?.namespaceId ?? '')}` ? request : undefined
 }
 
-/** Leaves out the networks that a task has from its service. */
+/** Returns the swarm networks of a container, except those that a task gets from its service. */
 export function membershipsOf(
   container: ContainerInspect,
   networks: readonly NetworkSummary[],
@@ -105,7 +108,10 @@ export function dnsNames(
   return [...new Set(names)].filter((name) => name !== '')
 }
 
-/** Whether the engine tried to restart the container by itself, and lacked its network or its address. */
+/**
+ * Whether the engine's automatic restart of the container failed because its network was missing or its address was
+ * taken.
+ */
 export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
   return (
     State.Status === 'exited' &&

@@ -5,17 +5,18 @@ import type { PortConfig } from '../../model/spec/index.js'
 import type { SplitEndpoints } from './create-body.js'
 import { requestLabel, type ContainerRequest } from './requests.js'
 
-// Podman has no network plugins. Its containers start in a namespace that is already in the network.
+// Podman has no network plugins, so its containers start in a namespace that Skep has already connected to the network.
 
-/** A network of the swarm that exists on this node while Podman creates a container. */
+/** A swarm network that is set up on this node while Podman creates a container. */
 export interface PreparedNetwork {
   readonly attachment: AssignedTask
   readonly plan: NetworkPlan
 }
 
 /**
- * The body with the engine's names of the networks, or with the namespace, and with the user's request in a label.
- * @param prepared one for each request.
+ * Rewrites a container create request for Podman. The result uses the engine's network names or the prepared namespace,
+ * and stores the user's original settings in a label.
+ * @param prepared one entry for each of `requests`.
  * @throws {SwarmError} InvalidArgument for settings that a container in a prepared namespace cannot have.
  */
 export function podmanBody(
@@ -57,7 +58,7 @@ export function namespaceTask(
   }
 }
 
-/** From `{ '80/tcp': [{ HostPort: '8080' }] }`. Port 0 stands for any free one. */
+/** Converts bindings such as `{ '80/tcp': [{ HostPort: '8080' }] }` to host-mode ports. Port 0 means any free port. */
 function publishedPorts({ PortBindings }: ContainerRequest['host']): readonly PortConfig[] {
   return Object.entries(PortBindings).flatMap(([key, bindings]) => {
     const [target, protocol = 'tcp'] = key.split('/')
@@ -70,7 +71,7 @@ function publishedPorts({ PortBindings }: ContainerRequest['host']): readonly Po
   })
 }
 
-/** A port binding as services have it: without an address of the host or a range of ports. */
+/** Whether a service port can express this binding: it has no specific host address and no port range. */
 const isPlain = ({ HostIp = '', HostPort = '' }: PortBinding): boolean =>
   ['', '0.0.0.0', '::'].includes(HostIp) && /^\d*$/.test(HostPort)
 

@@ -26,11 +26,14 @@ export interface ReconcilerHost {
   readonly signal: AbortSignal
 }
 
-/** Makes the managers' attachments and this node's networks match one container. Calls must not overlap. */
+/**
+ * Reconciles the managers' attachments and this node's networks with the state of one container. Calls must not
+ * overlap.
+ */
 export class Reconciler {
   readonly #host: ReconcilerHost
   readonly #containerId: string
-  /** The tasks for which the executor keeps a network or a namespace on this node, by the name of the network. */
+  /** The tasks for which the executor keeps a network or a namespace on this node, by network name. */
   readonly #held = new Map<string, AssignedTask>()
 
   constructor(host: ReconcilerHost, containerId: string) {
@@ -64,7 +67,7 @@ export class Reconciler {
       const names = dnsNames(container, membership)
       const attachment = kept[index] ?? (await this.#reclaim(membership, names))
       if (attachment === undefined) return this.#restart(membership)
-      // Only the first name can change, by `docker rename`.
+      // Only the first DNS name can change, through `docker rename`.
       if (attachment.networks[0]?.aliases[0] !== names[0])
         await managers.rename(attachment.id, container.Id, names)
       if (!this.#held.has(membership.network)) await this.#hold(attachment, container)
@@ -72,7 +75,10 @@ export class Reconciler {
     return true
   }
 
-  /** Gives a stopped container new addresses in all its networks of the swarm. @throws as `join`. */
+  /**
+   * Reserves new addresses for a stopped container in all its swarm networks.
+   * @throws the errors of `join`.
+   */
   async prepareStart(): Promise<void> {
     const { engine } = this.#host
     const container = await engine.inspect(this.#containerId)
@@ -80,7 +86,7 @@ export class Reconciler {
     await this.reconcile('release')
     for (const membership of membershipsOf(container, await engine.networks())) {
       const isFound = await this.join(container, membership)
-      // The engine may know an unconfirmed network by the start of its ID.
+      // If managers have not confirmed the network, its name may just be an ID prefix of an engine network.
       const isConfirmed = membership.networkId !== undefined || membership.endpoint === undefined
       if (!isFound && isConfirmed) throw new SwarmError('NotFound', `network ${membership.network} not found`)
     }
@@ -164,7 +170,10 @@ export class Reconciler {
     return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
   }
 
-  /** The engine started the container by itself, with its previous addresses. Undefined if they are taken or unknown. */
+  /**
+   * Reserves the previous addresses of a container that the engine restarted by itself. Returns undefined if they are
+   * taken or unknown.
+   */
   async #reclaim(
     { network, endpoint }: NetworkMembership,
     names: string[],

@@ -5,8 +5,8 @@ import type { EndpointSettings } from '../../worker/engine/types.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 
-// The engine gets other network settings than the user asked for. The container itself stores the user's request, so
-// the request lives exactly as long as the container.
+// Skep rewrites a container's network settings before it passes them to the engine. The user's original request is
+// stored in the container itself, so it lives exactly as long as the container.
 
 /** Driver option of an endpoint: an `EndpointRequest` as JSON. */
 const requestOption = 'skep.request'
@@ -24,9 +24,9 @@ const endpointRequest = new Shape(
 )
 const containerRequest = new Shape(
   Type.Object({
-    /** By the name of the swarm's network. */
+    /** The user's endpoint settings, by swarm network name. */
     endpoints: Type.Record(Type.String(), EndpointSchema),
-    /** Names the network namespace in which the container starts. Absent: it uses networks of the engine. */
+    /** ID of the network namespace in which the container starts. Absent if the container uses engine networks. */
     namespaceId: Type.Optional(Type.String({ pattern: '^[0-9a-z]+$' })),
     host: Type.Object({
       NetworkMode: Type.String(),
@@ -45,7 +45,10 @@ export const containerRequestOf = (
   labels: Readonly<Record<string, string>> | null | undefined,
 ): ContainerRequest | undefined => parse(containerRequest, labels?.[requestLabel])
 
-/** The fields of an endpoint that users choose. A copy of inspect output also has IDs and addresses of the original. */
+/**
+ * Keeps only the endpoint fields that users set. Clients that copy inspect output also send the original's IDs and
+ * addresses.
+ */
 export function chosenSettings(endpoint: EndpointSettings): EndpointSettings {
   const { IPAMConfig = null, Aliases = null, Links = null, MacAddress = '', GwPriority = 0 } = endpoint
   return { IPAMConfig, Aliases, Links, MacAddress, GwPriority, DriverOpts: chosenOptions(endpoint) }
@@ -80,11 +83,14 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
   }
 }
 
-/** An endpoint that is complete for a network such as macvlan, in which the engine assigns addresses and resolves aliases. */
+/**
+ * Returns the final endpoint for a node-local network such as macvlan, where the engine assigns addresses and resolves
+ * aliases.
+ */
 export const localEndpoint = (request: EndpointRequest): EndpointSettings =>
   engineEndpoint(request, { Aliases: [] })
 
-/** Users can write any text to labels and options, so a malformed one counts as absent. */
+/** Returns undefined for malformed JSON, because users can put any text in labels and options. */
 function parse<S extends TSchema>(shape: Shape<S>, json: string | undefined): Spec<S> | undefined {
   if (json === undefined) return undefined
   try {

@@ -7,27 +7,27 @@ import { formatTime } from '../../model/time.js'
 import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
 import { writeBackup, type BackupFile, type BackupManifest } from './format.js'
 
-/** A manager that is backed up. */
+/** The manager to back up. */
 export interface BackupSource {
   readonly directory: SwarmDirectory
   readonly keys: KeyReadWriter
   readonly state: SavedNodeState
   readonly hostname: string
-  /** Copies the database, as of one moment that comes after the call. */
+  /** Writes a consistent snapshot of the database to `path`. It includes all changes made before the call. */
   readonly copyDatabase: (path: string) => Promise<void>
 }
 
 export interface Backup {
   readonly manifest: BackupManifest
-  /** To be read to its end, or returned: a copy on disk lasts as long. */
+  /** The tar archive. Read it to the end or call `return()`, which deletes the temporary database copy. */
   readonly content: AsyncGenerator<Buffer>
 }
 
 /**
- * Everything that a manager of the same cluster can be made of on another machine. The objects are sealed with
- * the data key as they are on disk; the data key and the node's private key are locked with the swarm's unlock
- * key or, without autolock, with `backupKey`.
- * @throws {SwarmError} InvalidArgument where a key is needed and there is none.
+ * Creates a backup from which a manager of the same cluster can be restored on another machine. Objects stay encrypted
+ * with the data key. The data key and the node's private key are encrypted with the swarm's unlock key or, without
+ * autolock, with `backupKey`.
+ * @throws {SwarmError} InvalidArgument if autolock is off and `backupKey` is undefined.
  */
 export async function createBackup(
   env: IoEnv,
@@ -82,7 +82,7 @@ async function* withoutCopy(
   }
 }
 
-/** Database and keys that fit: a data key may be replaced while the database is copied. */
+/** Copies the database and returns the matching key files. Retries if the data key rotates during the copy. */
 async function copyTogether(
   files: Files,
   { keys, directory, copyDatabase }: BackupSource,
@@ -118,7 +118,10 @@ function certificateFiles(
   ]
 }
 
-/** A key file that is not locked, locked. Its version is 0, so that any cluster's word on unlock keys is newer. */
+/**
+ * Encrypts an unencrypted key file with `key`. Sets its key version to 0, so that any unlock key of the cluster
+ * supersedes it.
+ */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)
   if ('locked' in file || key === undefined) {

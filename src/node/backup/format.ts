@@ -6,20 +6,20 @@ import { SwarmError, errorText } from '../../model/errors.js'
 import { readTar, tarEnd, tarHeader, tarPadding } from './tar.js'
 
 /**
- * A backup is a tar archive: unpacked into `DATA_ROOT/swarm` of a stopped daemon it is a manager's data. Before
- * the files stands what it is, and after them the SHA-256 of each, without which it is not whole.
+ * A backup is a tar archive of a manager's `DATA_ROOT/swarm`. It starts with a manifest, and ends with the SHA-256 of
+ * each file. An archive without these checksums is incomplete.
  */
 
 const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
-  /** The data format of its files. */
+  /** The data format version of the files in the backup. */
   version: Type.Integer(),
   /** RFC 3339. */
   createdAt: Type.String(),
   clusterId: Type.String(),
   nodeId: Type.String(),
   hostname: Type.String(),
-  /** Which key opens it: that of the swarm's autolock, or one made for the backup. */
+  /** The key that decrypts the backup: the swarm's autolock key, or a key created for this backup. */
   lockedBy: Type.Union([Type.Literal('unlockKey'), Type.Literal('backupKey')]),
 })
 
@@ -27,16 +27,16 @@ export type BackupManifest = Readonly<Static<typeof ManifestSchema>>
 
 const manifestName = 'backup.json'
 const sumsName = 'SHA256SUMS'
-/** Beyond this a small file is something else. */
+/** Size limit for the manifest and the checksum file, which are read into memory. */
 const maxSmallBytes = 1024 * 1024
 
-/** Part of a backup: its path below `swarm/`, and its content. */
+/** One file of a backup. Its name is relative to `swarm/`. */
 export interface BackupFile {
   readonly name: string
   readonly content: Buffer | { readonly sizeBytes: number; readonly pieces: AsyncIterable<Buffer> }
 }
 
-/** The archive, piece by piece. */
+/** Yields the backup as a tar archive, in chunks. */
 export async function* writeBackup(
   manifest: BackupManifest,
   files: readonly BackupFile[],
@@ -65,13 +65,14 @@ async function* writeFile({ name, content }: BackupFile, nowMs: number, hash: Ha
   yield tarPadding(sizeBytes)
 }
 
-/** Takes one file of a backup; reads its content to the end. */
+/** Handles one file of a backup. It must read the content to the end. */
 type TakeFile = (name: string, content: AsyncIterable<Buffer>) => Promise<void>
 
 /**
- * Reads a backup and gives its files, whose names the caller checks, to `take` one after another.
- * @param onManifest told what the backup is before the first file.
- * @throws {SwarmError} InvalidArgument when it is no backup, or not whole; what `onManifest` and `take` throw.
+ * Reads a backup and passes its files to `take`, one at a time. The caller must validate the file names.
+ * @param onManifest called with the manifest before the first file.
+ * @throws {SwarmError} InvalidArgument if the archive is not a backup or is incomplete; the errors of `onManifest` and
+ * `take`.
  */
 export async function readBackup(
   archive: AsyncIterable<Uint8Array>,
@@ -105,7 +106,7 @@ export async function readBackup(
   throw invalid(manifest === undefined ? 'it is none' : `its ${sumsName} is missing: it is not whole`)
 }
 
-/** Error for a damaged archive. */
+/** Reports a failure of `step` as a damaged backup. */
 async function broken<T>(step: Promise<T>): Promise<T> {
   try {
     return await step

@@ -13,8 +13,8 @@ const fileNames: readonly string[] = [
 ]
 
 /**
- * Unpacks a backup into a directory that is empty and counts as nothing yet.
- * @throws {SwarmError} InvalidArgument when it is no backup, or not whole.
+ * Unpacks a backup into an empty swarm directory that is still marked as incomplete.
+ * @throws {SwarmError} InvalidArgument if the archive is not a backup or is incomplete.
  */
 export async function unpackBackup(
   files: Files,

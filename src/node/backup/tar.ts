@@ -1,15 +1,18 @@
-/** The plain part of the tar format (POSIX ustar): files with short names. Any tar reads what this writes. */
+/** A subset of the tar format (POSIX ustar): regular files with short names. Any tar program can read the output. */
 
 const blockBytes = 512
 
-/** A file of an archive. Its content is read to the end before the next file is asked for, or is skipped. */
+/** A file in a tar archive. Content that is still unread when the next file is requested is skipped. */
 export interface TarEntry {
   readonly name: string
   readonly sizeBytes: number
   readonly content: AsyncIterable<Buffer>
 }
 
-/** Header of a file. @param name up to 100 bytes. */
+/**
+ * Returns the tar header of a file.
+ * @param name at most 100 bytes.
+ */
 export function tarHeader(name: string, sizeBytes: number, mode: number, mtimeMs: number): Buffer {
   const header = Buffer.alloc(blockBytes)
   const octal = (value: number, digits: number) => `${value.toString(8).padStart(digits, '0')}\0`
@@ -26,17 +29,17 @@ export function tarHeader(name: string, sizeBytes: number, mode: number, mtimeMs
   return header
 }
 
-/** Fills a file's last block. */
+/** Returns the zeros that pad a file to a whole number of blocks. */
 export function tarPadding(sizeBytes: number): Buffer {
   return Buffer.alloc((blockBytes - (sizeBytes % blockBytes)) % blockBytes)
 }
 
-/** Ends an archive. */
+/** The end-of-archive marker. */
 export const tarEnd = Buffer.alloc(2 * blockBytes)
 
 /**
- * The files of an archive, in their order.
- * @throws {Error} in the middle, when it is no such archive or breaks off.
+ * Yields the files of a tar archive in order.
+ * @throws {Error} during iteration, if the input is not a tar archive or is truncated.
  */
 export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerator<TarEntry> {
   const input = new Input(archive)
@@ -76,7 +79,7 @@ function sumOf(header: Buffer): number {
   return header.reduce((sum, byte) => sum + byte, 0)
 }
 
-/** Bytes of a stream in pieces of the wanted length. */
+/** Reads a byte stream in chunks of a requested length. */
 class Input {
   readonly #source: AsyncIterator<Uint8Array>
   #piece: Buffer = Buffer.alloc(0)
@@ -85,7 +88,7 @@ class Input {
     this.#source = source[Symbol.asyncIterator]()
   }
 
-  /** At least one byte, `most` at most. */
+  /** Reads between 1 and `most` bytes. */
   async some(most: number): Promise<Buffer> {
     while (this.#piece.length === 0) {
       const next = await this.#source.next()

@@ -1,13 +1,13 @@
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from '../addresses.js'
 import type { ClusterServer } from './cluster-server.js'
 
-/** Where a node listens for the cluster, and under which address others find it. */
+/** The address on which a node listens for cluster traffic, and the address that it advertises to other nodes. */
 export interface ClusterAddresses {
   readonly listenAddr: string
   readonly advertiseAddr: string
 }
 
-/** Listens, and puts the real port where the user asked for any. */
+/** Starts listening. If the user asked for port 0, the returned state has the port that was assigned. */
 export async function bind<T extends ClusterAddresses>(
   server: ClusterServer,
   state: T,

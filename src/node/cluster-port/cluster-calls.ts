@@ -7,19 +7,22 @@ import type { IoEnv } from '../../env/io.js'
 import { SwarmError, clusterError, type ErrorCode } from '../../model/errors.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
-/** Calls between nodes: one JSON value there, one back, over HTTPS on the cluster port. */
+/**
+ * URL prefix of calls between nodes. A call is an HTTPS request on the cluster port, with a JSON body and a JSON
+ * response.
+ */
 
 export const callPrefix = '/call/'
-/** Whose call a manager passes on. */
+/** HTTP header that identifies the original caller when a manager forwards a call. */
 export const originHeader = 'skep-origin'
 
 /** The node that makes a call. */
 export interface Caller {
   /** Undefined for a node that has no certificate of this swarm. */
   readonly identity: NodeIdentity | undefined
-  /** The other end of the connection: the same, or the manager that passed the call on. */
+  /** The peer of the TLS connection: the caller itself, or the manager that forwarded the call. */
   readonly sender: NodeIdentity | undefined
-  /** Of the node that makes the call. */
+  /** The IP address of the original caller. */
   readonly remoteAddress: string
   readonly isForwarded: boolean
 }
@@ -43,21 +46,24 @@ const ResponseSchema = Type.Object({
 
 export interface CallOptions {
   readonly tls: ConnectionOptions
-  /** Default 5 s. Behaviour: moby/swarmkit ca/certificates.go, the timeout of its calls. */
+  /**
+   * Default: `defaultTimeoutMs`.
+   * Behaviour: moby/swarmkit ca/certificates.go, the timeout of its calls.
+   */
   readonly timeoutMs?: number
-  /** Keeps connections for further calls. Default: each call has its own. */
+  /** Connection pool. Without it, each call opens its own connection. */
   readonly agent?: Agent
-  /** Looks at the other end when the handshake is over; what it throws ends the call. */
+  /** Checks the peer after the TLS handshake. If it throws, the call fails with that error. */
   readonly verify?: (socket: TLSSocket) => void
-  /** The longest response. Set it if the other end may not be a manager. */
+  /** Size limit for the response. Set it if the peer may not be a manager. */
   readonly maxResponseBytes?: number
-  /** Set where a manager passes on somebody's call. */
+  /** The original caller. Set it when a manager forwards another node's call. */
   readonly origin?: Pick<Caller, 'identity' | 'remoteAddress'>
 }
 
 export interface CallResponse {
   readonly result: unknown
-  /** This machine's address on the way to the other one. */
+  /** The local address of the connection. */
   readonly localAddress: string
 }
 
@@ -70,9 +76,8 @@ export function keepAliveAgent({ network }: IoEnv, idleMs: number): Agent {
 }
 
 /**
- * Makes one call.
- * @throws {SwarmError} what the other side threw; Unavailable where there is no connection to it;
- *   DeadlineExceeded.
+ * Makes one call to another node.
+ * @throws {SwarmError} the error that the remote handler threw; Unavailable if the connection fails; DeadlineExceeded.
  */
 export function callNode(
   env: IoEnv,
@@ -104,7 +109,7 @@ export function callNode(
     let localAddress = ''
     request.on('socket', (socket) => {
       localAddress = socket.localAddress ?? ''
-      // A connection that is used again has no handshake: a listener would stay, and hold on to the body.
+      // A reused connection has no handshake, so the listener below would never fire and would leak the body.
       if (request.reusedSocket) return
       socket.once('secureConnect', () => {
         localAddress = socket.localAddress ?? ''
@@ -169,15 +174,15 @@ export function decodeOrigin(text: string): Pick<Caller, 'identity' | 'remoteAdd
 }
 
 function readResponse(name: string, bytes: Buffer): unknown {
-  let answer: unknown
+  let response: unknown
   try {
-    answer = JSON.parse(bytes.toString())
+    response = JSON.parse(bytes.toString())
   } catch (error) {
     throw clusterError('Unimplemented', `the other node knows no call ${name}`, { cause: error })
   }
-  if (!Value.Check(ResponseSchema, answer)) throw clusterError('Internal', `malformed answer to ${name}`)
-  if (answer.code === undefined) return answer.result
-  throw decodeError(answer)
+  if (!Value.Check(ResponseSchema, response)) throw clusterError('Internal', `malformed answer to ${name}`)
+  if (response.code === undefined) return response.result
+  throw decodeError(response)
 }
 
 const codes: readonly string[] = [
@@ -208,12 +213,15 @@ const systemTexts: Readonly<Record<string, string>> = {
   ECONNRESET: 'read: connection reset by peer',
 }
 
-/** OpenSSL's errors for an answer in plain text, as from the port of the API. */
+/** OpenSSL's errors for a plain-text response, such as one from the API port. */
 const notTls = /wrong version number|packet length too long/
 /** Source: Go crypto/tls, RecordHeaderError. */
 const notTlsText = 'tls: first record does not look like a TLS handshake'
 
-/** In gRPC's words, which clients print. Behaviour: google.golang.org/grpc, as dockerd 28 shows it. */
+/**
+ * Words a connection error as gRPC does, because clients print this text.
+ * Behaviour: google.golang.org/grpc, as dockerd 28 shows it.
+ */
 function unreachable(address: HostPort, error: Error): SwarmError {
   const { code = '' } = error as NodeJS.ErrnoException
   const system = systemTexts[code]

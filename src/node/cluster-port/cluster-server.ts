@@ -26,8 +26,8 @@ import { listen } from './listen.js'
 import { keepAliveMs } from './open-socket.js'
 
 /**
- * Takes over a WebSocket whose other end has proven who it is.
- * @param share of the node on this path. Undefined for a manager.
+ * Takes over a WebSocket from an authenticated node.
+ * @param share the node's rate limit on this path. Undefined for a manager.
  */
 export type SocketHandler = (
   socket: WebSocket,
@@ -36,42 +36,42 @@ export type SocketHandler = (
   share: FairShare | undefined,
 ) => void
 
-/** One path of the cluster port. */
+/** Configures one WebSocket path of the cluster port. */
 export interface SocketRoute {
-  /** Roles that may open it. */
+  /** The node roles that may connect to this path. */
   readonly roles: readonly NodeRole[]
   readonly accept: SocketHandler
-  /** The longest message of a manager. Default: `maxAgentMessageBytes`. */
+  /** Size limit for a message from a manager. Default: `maxAgentMessageBytes`. */
   readonly maxMessageBytes?: number
-  /** The same for other nodes. */
+  /** Size limit for a message from a worker or a witness. Default: `maxAgentMessageBytes`. */
   readonly maxLimitedBytes?: number
-  /** Gets one message of those nodes per turn of the event loop. One read can contain thousands. */
-  readonly takesTurns?: true
-  /** Also open to certificates whose time is over: raft elects a leader before anybody can get a new one. */
-  readonly takesExpired?: true
-  /** Tells removed nodes so in its own way. Elsewhere they are refused. */
-  readonly takesRemoved?: true
+  /** Handles only one message from a worker or a witness per event-loop turn. One socket read can contain thousands. */
+  readonly isOnePerTurn?: true
+  /** Also accepts expired certificates, because Raft must elect a leader before any certificate can be renewed. */
+  readonly acceptsExpired?: true
+  /** Also accepts removed nodes, so that the handler can notify them of their removal. Other routes refuse them. */
+  readonly acceptsRemoved?: true
 }
 
-/** Answers one call. What it throws is told to the caller, with its code if it is a `SwarmError`. */
+/** Handles one call. If it throws a `SwarmError`, the caller receives its code and message. */
 export type CallHandler = (args: unknown, caller: Caller) => Promise<unknown>
 
 export interface ClusterRoutes {
-  /** By path, such as `/session`. */
+  /** WebSocket routes by path, such as `/session`. */
   readonly sockets: ReadonlyMap<string, SocketRoute>
-  /** By name. */
+  /** Call handlers by call name. */
   readonly calls: ReadonlyMap<string, CallHandler>
-  /** Calls that may be made with a certificate whose time is over, too: for the next one. */
+  /** Names of the calls that also accept an expired certificate, so that a node can renew it. */
   readonly expiredMayCall?: ReadonlySet<string>
   /**
-   * The role in which a node may act now, whatever its certificate says; undefined for one that was removed.
-   * @param certificate of the node; absent where another manager names the node.
+   * Returns a node's current role, which may differ from the role in its certificate, or undefined for a removed node.
+   * @param certificate the node's certificate. Absent if another manager forwarded the call.
    */
   readonly roleOf: (identity: NodeIdentity, certificate?: Certificate) => NodeRole | undefined
 }
 
-/** A WebSocket that is open. */
-interface Opened {
+/** The route and the peer's certificate of an open WebSocket. */
+interface OpenSocket {
   readonly route: SocketRoute
   readonly certificate: Certificate
 }
@@ -79,27 +79,35 @@ interface Opened {
 /** Longest request from a client without a certificate. A certificate request has 500 bytes. */
 const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
-/** Managers pass on what clients write. */
+/** Large, because managers forward the write requests of API clients. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
-/** For callers that are not managers. The heaviest call has the 256 names of a container. */
+/**
+ * Limit on the JSON complexity (`jsonWeight`) of a call from a non-manager. The largest call has a container's 256
+ * names.
+ */
 const maxBodyWeight = 1024
-/** A call that would wait longer for its node's share is refused. Callers give up after 5 seconds. */
+/** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
-/** For the TLS handshake, and then for the head of a request: as long as an agent waits for a busy manager. */
+/**
+ * Timeout for the TLS handshake, and again for the request headers. It matches how long an agent waits for a busy
+ * manager.
+ */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
-/** A demoted manager learns of that on one of its connections, and then ends those of a manager itself. */
+/**
+ * Delay before a demoted manager's connections are closed. It needs them to learn of its demotion, and then closes them
+ * itself.
+ */
 const demotedGraceMs = 5000
-/** A node that is turned away has so long to read why. */
-const farewellMs = 1000
+/** Time that a rejected node gets to read the reason before its connection is cut. */
+const closeGraceMs = 1000
 /** Managers keep connections to the leader for further calls, and close idle ones themselves. */
 const keepAliveTimeoutMs = 60_000
 
 /**
- * The one port of cluster traffic: TLS with certificates of the cluster's own CA. Behind it are WebSockets by
- * path, for who has a certificate of the right role, and calls, some of which anybody may make: a node that
- * joins has no certificate yet.
+ * Serves the port for all cluster traffic, over TLS with certificates from the cluster's CA. WebSockets need a
+ * certificate with the right role. Some calls are open to anyone, because a joining node has no certificate yet.
  */
 export class ClusterServer {
   readonly #env: IoEnv
@@ -108,13 +116,13 @@ export class ClusterServer {
   readonly #server: ReturnType<TlsNetwork['createServer']>
   readonly #connections: ConnectionCounter
   #rootPem: string
-  /** By path. */
+  /** WebSocket servers by path: one for managers, and one with stricter limits for other nodes. */
   readonly #webSockets: ReadonlyMap<string, Record<'managers' | 'limited', WebSocketServer>>
   readonly #shares: FairShares
-  /** Connections that may not make a call now. */
+  /** Connections that have a call in progress or are about to close. A further call on them is a protocol violation. */
   readonly #busy = new WeakSet<Socket>()
-  readonly #opened = new Map<WebSocket, Opened>()
-  /** Cancel what is to come. */
+  readonly #opened = new Map<WebSocket, OpenSocket>()
+  /** Functions that cancel the pending timers. */
   readonly #timers = new Set<() => void>()
 
   constructor(
@@ -143,7 +151,7 @@ export class ClusterServer {
     this.#shares = new FairShares(env)
     this.#webSockets = new Map([...routes.sockets].map(([path, route]) => [path, webSocketServers(route)]))
     this.#server.on('connection', (socket: Socket) => this.#connections.arrived(socket))
-    this.#server.on('secureConnection', (socket: TLSSocket) => this.#greet(socket))
+    this.#server.on('secureConnection', (socket: TLSSocket) => this.#authenticate(socket))
     this.#server.on('request', (request, response) => this.#call(request, response))
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
       this.#upgrade(request, socket, head)
@@ -155,8 +163,8 @@ export class ClusterServer {
   }
 
   /**
-   * @returns the address with the real port.
-   * @throws {SwarmError} Unknown when the address is taken or not this machine's.
+   * Starts listening, and returns the address with the assigned port.
+   * @throws {SwarmError} Unknown if the address is in use or does not belong to this machine.
    */
   async listen(address: HostPort): Promise<HostPort> {
     const bound = await listen(this.#server, address)
@@ -166,7 +174,7 @@ export class ClusterServer {
     return bound
   }
 
-  /** Certificates that were renewed; connections that exist stay. */
+  /** Uses renewed certificates for new connections. Existing connections stay open. */
   setCredentials(credentials: NodeCredentials): void {
     this.#rootPem = credentials.rootPem
     this.#server.setSecureContext(serverTlsOptions(credentials))
@@ -178,13 +186,13 @@ export class ClusterServer {
     return [...this.#routes.sockets.keys(), ...calls]
   }
 
-  /** These nodes were removed or have another role: ends connections that they may no longer have. */
+  /** Closes the connections that these nodes may no longer have, after their removal or a role change. */
   recheck(nodeIds: ReadonlySet<string>): void {
     this.#dismiss(nodeIds, false)
     this.#later(demotedGraceMs, () => this.#dismiss(nodeIds, true))
   }
 
-  /** Ignores everything that the other end sends from now on. */
+  /** Closes the WebSockets of removed (and optionally demoted) nodes, and ignores anything that they still send. */
   #dismiss(nodeIds: ReadonlySet<string>, alsoDemoted: boolean): void {
     const dismissed: WebSocket[] = []
     for (const [socket, { certificate, route }] of this.#opened) {
@@ -198,12 +206,12 @@ export class ClusterServer {
       dismissed.push(socket)
     }
     if (dismissed.length === 0) return
-    this.#later(farewellMs, () => {
+    this.#later(closeGraceMs, () => {
       for (const socket of dismissed) socket.terminate()
     })
   }
 
-  /** Unless the port is closed by then. */
+  /** Runs `fn` after a delay, unless the server closes first. */
   #later(delayMs: number, fn: () => void): void {
     const cancel = this.#env.after(delayMs, () => {
       this.#timers.delete(cancel)
@@ -218,22 +226,24 @@ export class ClusterServer {
     await new Promise<void>((resolve) => {
       this.#server.close(() => resolve())
       this.#server.closeAllConnections()
-      this.#connections.endStrangers()
+      this.#connections.closeAnonymous()
     })
   }
 
-  /** Nodes of this swarm are no strangers, however old their certificates are. */
-  #greet(socket: TLSSocket): void {
-    const node = this.#member(socket)
+  /**
+   * Counts a new connection as authenticated if it comes from a node of this swarm, even with an expired certificate.
+   */
+  #authenticate(socket: TLSSocket): void {
+    const node = this.#nodeOf(socket)
     if (node === undefined || this.#connections.proven(socket, node)) return
     this.#env.log.warn({ node: node.nodeId }, 'a node has too many connections; closing the newest')
     socket.destroy()
   }
 
-  #member(socket: TLSSocket): NodeIdentity | undefined {
+  #nodeOf(socket: TLSSocket): NodeIdentity | undefined {
     try {
       const certificate = this.#certificate(socket, true)
-      return certificate && this.#present(certificateIdentity(certificate), certificate)
+      return certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
     } catch {
       // The path decides whether, and how, the client learns that its certificate is invalid.
       return undefined
@@ -253,7 +263,7 @@ export class ClusterServer {
     let certificate: Certificate
     let identity: NodeIdentity
     try {
-      certificate = this.#shown(socket as TLSSocket, route)
+      certificate = this.#requireCertificate(socket as TLSSocket, route)
       identity = this.#authorize(certificate, route)
     } catch (error) {
       refuse(socket, '403 Forbidden', errorText(error))
@@ -265,7 +275,7 @@ export class ClusterServer {
       socket,
       head,
       (webSocket) => {
-        // A route that turns the node away does not listen, and a bad frame would end the process.
+        // A route that rejects the node adds no error listener, so a malformed frame would crash the process.
         webSocket.on('error', (error) => this.#env.log.debug({ err: error.message }, 'a WebSocket failed'))
         if (share !== undefined) refusePings(webSocket)
         this.#opened.set(webSocket, { route, certificate })
@@ -275,37 +285,40 @@ export class ClusterServer {
     )
   }
 
-  /** Managers have no limit. Neither have strangers, who pay for each call with a TLS handshake. */
+  /**
+   * Returns a node's rate limit. Managers have none. Anonymous clients have none either, because each call costs them a
+   * TLS handshake.
+   */
   #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
 
   /** @throws {SwarmError} PermissionDenied, Unauthenticated. */
-  #shown(socket: TLSSocket, { takesExpired }: SocketRoute): Certificate {
-    const certificate = this.#certificate(socket, takesExpired === true)
+  #requireCertificate(socket: TLSSocket, { acceptsExpired }: SocketRoute): Certificate {
+    const certificate = this.#certificate(socket, acceptsExpired === true)
     if (certificate !== undefined) return certificate
     throw new SwarmError('PermissionDenied', 'a certificate of this swarm is needed')
   }
 
   /** @throws {SwarmError} PermissionDenied. */
-  #authorize(certificate: Certificate, { roles, takesRemoved }: SocketRoute): NodeIdentity {
+  #authorize(certificate: Certificate, { roles, acceptsRemoved }: SocketRoute): NodeIdentity {
     const identity = certificateIdentity(certificate)
     if (identity.clusterId !== this.#clusterId) {
       throw new SwarmError('PermissionDenied', 'the certificate is of another swarm')
     }
-    const present = this.#routes.roleOf(identity, certificate)
-    if (present === undefined && takesRemoved !== true) {
+    const current = this.#routes.roleOf(identity, certificate)
+    if (current === undefined && acceptsRemoved !== true) {
       throw new SwarmError('PermissionDenied', `Permission denied: ${removedText(identity)}`)
     }
-    const role = present ?? identity.role
+    const role = current ?? identity.role
     if (!roles.includes(role)) {
       throw new SwarmError('PermissionDenied', `a node with the role ${role} may not make this request`)
     }
     return { ...identity, role }
   }
 
-  #certificate(socket: TLSSocket, takesExpired: boolean): Certificate | undefined {
-    return takesExpired
+  #certificate(socket: TLSSocket, acceptsExpired: boolean): Certificate | undefined {
+    return acceptsExpired
       ? peerCertificate(socket, { rootPem: this.#rootPem, nowMs: this.#env.nowMs() })
       : peerCertificate(socket)
   }
@@ -315,7 +328,8 @@ export class ClusterServer {
       this.#env.log.debug({ err: error.message }, 'a call from another node was interrupted'),
     )
     const { socket } = request
-    // No node sends a call before the last one has its response, or a body in chunks. One read could hold thousands.
+    // Real nodes never pipeline calls or send chunked bodies. Refuse both, because one read could contain thousands of
+    // them.
     if (this.#busy.has(socket) || request.headers['transfer-encoding'] !== undefined) {
       socket.destroy()
       return
@@ -326,8 +340,8 @@ export class ClusterServer {
       else this.#busy.delete(socket)
       sendJson(response, status, body)
     }
-    // A node that joins asks once or twice, and needs no connection for more.
-    const isStranger = this.#connections.isStranger(socket)
+    // Anonymous connections are not kept alive, because a joining node makes only one or two calls.
+    const isAnonymous = this.#connections.isAnonymous(socket)
     const url = request.url ?? ''
     const name = url.startsWith(callPrefix) ? url.slice(callPrefix.length) : ''
     const handler = this.#routes.calls.get(name)
@@ -335,20 +349,21 @@ export class ClusterServer {
       response.writeHead(404, { Connection: 'close' }).end()
       return
     }
-    this.#answer(name, handler, request).then(
-      (body) => respond(200, body, isStranger),
+    this.#handle(name, handler, request).then(
+      (body) => respond(200, body, isAnonymous),
       (error: unknown) => {
         if (!(error instanceof SwarmError)) {
           this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
         }
-        // A call that was refused before its body was read has not been charged.
-        respond(400, JSON.stringify(encodeError(error)), isStranger || !request.readableEnded)
+        // Also close the connection if the call was refused before its body was read, because the rate limit has not
+        // counted it.
+        respond(400, JSON.stringify(encodeError(error)), isAnonymous || !request.readableEnded)
       },
     )
   }
 
-  /** @returns the response as JSON. */
-  async #answer(name: string, handler: CallHandler, request: IncomingMessage): Promise<string> {
+  /** Runs the handler within the caller's rate limit, and returns the response as JSON. */
+  async #handle(name: string, handler: CallHandler, request: IncomingMessage): Promise<string> {
     const caller = this.#caller(request, this.#routes.expiredMayCall?.has(name) === true)
     const share = this.#shareOf(caller.sender, callPrefix)
     if (share !== undefined) await this.#awaitShare(share, Number(request.headers['content-length'] ?? 0))
@@ -358,12 +373,15 @@ export class ClusterServer {
     return body
   }
 
-  /** @throws {SwarmError} Unavailable. */
+  /**
+   * Waits until the node's rate limit allows a call of this size.
+   * @throws {SwarmError} Unavailable if the wait would be too long.
+   */
   async #awaitShare(share: FairShare, bytes: number): Promise<void> {
     const { waitMs } = share
     if (waitMs > maxCallWaitMs) {
-      // Without the wait, the node would ask again at once.
-      await sleep(this.#env, farewellMs)
+      // Delay the refusal, or the node would retry immediately.
+      await sleep(this.#env, closeGraceMs)
       throw new SwarmError('Unavailable', 'this node makes too many calls: try again later')
     }
     share.spend(callCost + bytesCost(Math.min(bytes, maxNodeBodyBytes)))
@@ -371,17 +389,17 @@ export class ClusterServer {
   }
 
   /**
-   * The caller: the node in the certificate, or the one for which a manager passes on the call. A caller without a
+   * Identifies the caller: the node in the certificate, or the node whose call a manager forwards. A caller without a
    * valid certificate of this swarm has no identity.
    */
-  #caller(request: IncomingMessage, takesExpired: boolean): Caller {
-    const certificate = this.#certificate(request.socket as TLSSocket, takesExpired)
-    const sender = certificate && this.#present(certificateIdentity(certificate), certificate)
+  #caller(request: IncomingMessage, acceptsExpired: boolean): Caller {
+    const certificate = this.#certificate(request.socket as TLSSocket, acceptsExpired)
+    const sender = certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
     const remoteAddress = request.socket.remoteAddress ?? ''
     const header = request.headers[originHeader]
     if (typeof header !== 'string') return { identity: sender, sender, remoteAddress, isForwarded: false }
     const origin = decodeOrigin(header)
-    // A manager that was demoted still asks itself for its next certificate.
+    // A demoted manager may still forward its own call, which is how it requests its next certificate.
     const isOwn = sender !== undefined && origin.identity?.nodeId === sender.nodeId
     if (sender?.role !== 'manager' && !isOwn) {
       const wasManager = certificate !== undefined && certificateIdentity(certificate).role === 'manager'
@@ -391,15 +409,18 @@ export class ClusterServer {
       )
     }
     return {
-      identity: origin.identity && this.#present(origin.identity),
+      identity: origin.identity && this.#withCurrentRole(origin.identity),
       sender,
       remoteAddress: origin.remoteAddress,
       isForwarded: true,
     }
   }
 
-  /** The node in its present role; undefined for one that was removed, or is of another swarm. */
-  #present(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
+  /**
+   * Returns the identity with the node's current role, or undefined if the node was removed or belongs to another
+   * swarm.
+   */
+  #withCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
     if (identity.clusterId !== this.#clusterId) return undefined
     const role = this.#routes.roleOf(identity, certificate)
     return role && { ...identity, role }
@@ -409,7 +430,7 @@ export class ClusterServer {
 function webSocketServers({
   maxMessageBytes = maxAgentMessageBytes,
   maxLimitedBytes = maxAgentMessageBytes,
-  takesTurns,
+  isOnePerTurn,
 }: SocketRoute) {
   const options = { noServer: true, clientTracking: false, perMessageDeflate: false }
   return {
@@ -418,7 +439,7 @@ function webSocketServers({
       ...options,
       ...limitedSocketOptions,
       maxPayload: maxLimitedBytes,
-      allowSynchronousEvents: takesTurns !== true,
+      allowSynchronousEvents: isOnePerTurn !== true,
     }),
   }
 }
@@ -458,7 +479,7 @@ function sendJson(response: ServerResponse, status: number, json: string): void 
     .end(bytes)
 }
 
-/** Answers, and closes: the client would otherwise keep the connection for as long as it likes. */
+/** Sends an HTTP error and closes the socket. Otherwise, the client could keep the connection open indefinitely. */
 function refuse(socket: Duplex, status: string, text: string): void {
   const body = JSON.stringify({ message: text })
   socket.end(

@@ -1,34 +1,38 @@
 import { jsonWeight, logFrameHeader, maxJsonWeight } from '../../wire/index.js'
 
 /**
- * Estimates of the leader's time for what a node sends, in milliseconds. They are not measured, because a follower relays
- * most of the work, and because a busy manager would otherwise punish honest nodes.
+ * Estimates how many milliseconds of the leader's time a node's message costs. The costs are not measured, because
+ * followers relay most of the work, and because a busy manager would then throttle well-behaved nodes.
  */
 
 const megabyte = 1024 * 1024
-/** Any message may lead to a write and a response. */
+/** Base cost of a message, which may cause a write and a response. */
 const perMessage = 0.5
-/** Text may go into the log of every manager. */
+/** Cost per byte, because the text may be written to the Raft log of every manager. */
 const perByte = 50 / megabyte
 const perJsonWeight = 0.002
 
-/** A call may lead to a signature and several writes. */
+/** Base cost of a call, which may cause a certificate signature and several writes. */
 export const callCost = 2.5
 
 export const bytesCost = (bytes: number): number => bytes * perByte
 
 const weightCost = (text: string) => Math.min(jsonWeight(text), maxJsonWeight) * perJsonWeight
 
-/** A node confirms each change of its tables, however many there are. */
+/** Matches acknowledgements of network tables. They cost little, because a node must acknowledge every change. */
 const networkAck = /^\{"type":"network-ack","revision":\d{1,16}\}$/
 const perNetworkAck = 0.04
 const perLogFrame = 0.02
-/** Log data is only passed on. */
+/** Divides the cost of log data, which the manager only relays. */
 const logDiscount = 100
-/** The header of a frame with lines of 400 tasks. */
+/** Header cost of a log frame with lines from 400 tasks. Any cost above this is not discounted. */
 const usualHeaderCost = 10
 
-/** @param wantsLogs whether a client reads logs of the node. Then it may send some 40 MB of them per second. */
+/**
+ * Returns the cost of one session message, in milliseconds.
+ * @param wantsLogs whether a client is reading the node's logs. If so, the node may send about 40 MB of logs per
+ * second.
+ */
 export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean): number {
   const bytes = bytesCost(data.length)
   if (!isBinary) {
@@ -40,8 +44,11 @@ export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean)
   return perLogFrame + headerCost + (wantsLogs ? bytes / logDiscount : bytes)
 }
 
-/** The longest Raft frame of a witness. It only sends replies, of a few bytes each. */
+/** Size limit for a Raft frame from a witness, which only sends replies of a few bytes each. */
 export const maxWitnessFrameBytes = 16 * 1024
 
-/** A witness replies to each round of writes, so it may send some thousand frames per second. */
+/**
+ * Cost of a Raft frame from a witness. It allows a few thousand per second, because a witness replies to every round of
+ * writes.
+ */
 export const witnessCost = (data: Buffer): number => 0.01 + data.length * 0.0005

@@ -2,22 +2,31 @@ import type { WebSocket } from 'ws'
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/** In milliseconds of a manager's time, as `costs.ts` estimates them: a twentieth, and half a second at once. */
+/**
+ * Each node may use 5% of a manager's time, in bursts of up to half a second. Unit: milliseconds, as `costs.ts`
+ * estimates them.
+ */
 const limits = { perSecond: 50, burst: 500 }
 const sweepEveryMs = 60_000
 
 /** Returns the cost of a message, in milliseconds. */
 export type MessageCost = (data: Buffer, isBinary: boolean) => number
 
-/** Options of `ws` against frames that cost time, but are not messages. No node splits a message. */
+/**
+ * `ws` options that block floods of pings and fragments, which cost time but do not count as messages. Real nodes send
+ * neither.
+ */
 export const limitedSocketOptions = { autoPong: false, maxFragments: 4 } as const
 
-/** No node sends WebSocket pings or pongs. */
+/** Terminates the socket on a ping or pong frame, because real nodes never send them. */
 export function refusePings(socket: WebSocket): void {
   for (const event of ['ping', 'pong']) socket.once(event, () => socket.terminate())
 }
 
-/** The part of a manager's time that one node may use. A node that talks without end waits, and nobody else does. */
+/**
+ * Rate-limits one node's use of a manager's time. A node that floods the manager is throttled without delaying other
+ * nodes.
+ */
 export class FairShare extends Budget {
   readonly #env: Env
   readonly #sockets = new Set<WebSocket>()
@@ -32,7 +41,7 @@ export class FairShare extends Budget {
     return this.#sockets.size === 0 && this.isFull
   }
 
-  /** Charges for each message of the socket. While the share is overdrawn, none of its sockets is read. */
+  /** Charges each message of the socket to this share. Pauses all of the share's sockets while it is over budget. */
   limit(socket: WebSocket, costOf: MessageCost): void {
     this.#sockets.add(socket)
     socket.once('close', () => {
@@ -55,14 +64,14 @@ export class FairShare extends Budget {
     for (const socket of this.#sockets) socket.pause()
     this.#cancelTimer = this.#env.after(waitMs, () => {
       this.#cancelTimer = undefined
-      // Messages that were already read may have cost more.
+      // Messages that were already buffered may have used more budget during the pause.
       if (this.waitMs > 0) this.#pauseIfOverdrawn()
       else for (const socket of this.#sockets) socket.resume()
     })
   }
 }
 
-/** The shares of all nodes. They outlive connections, so a node gains nothing from a new one. */
+/** The rate limits of all nodes. They outlive connections, so a node cannot reset its limit by reconnecting. */
 export class FairShares {
   readonly #env: Env
   readonly #shares = new Map<string, FairShare>()
@@ -73,7 +82,7 @@ export class FairShares {
     this.#sweptMs = env.monotonicMs()
   }
 
-  /** @param purpose a node has one share for each, so that its calls cannot delay its heartbeats. */
+  /** Returns a node's rate limit for one purpose. Each purpose has its own, so that calls cannot delay heartbeats. */
   of(nodeId: string, purpose: string): FairShare {
     this.#sweep()
     const key = `${nodeId} ${purpose}`

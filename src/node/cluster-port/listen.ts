@@ -4,8 +4,8 @@ import { SwarmError } from '../../model/errors.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
 /**
- * @returns the address with the real port.
- * @throws {SwarmError} Unknown when the address is taken or not this machine's.
+ * Starts listening, and returns the address with the assigned port.
+ * @throws {SwarmError} Unknown if the address is in use or does not belong to this machine.
  */
 export function listen(server: Server, address: HostPort): Promise<HostPort> {
   return new Promise((resolve, reject) => {
@@ -22,7 +22,10 @@ export function listen(server: Server, address: HostPort): Promise<HostPort> {
   })
 }
 
-/** Finds out whether a server could listen there now. @throws {SwarmError} as `listen`. */
+/**
+ * Checks that a server could listen on the address now.
+ * @throws {SwarmError} the errors of `listen`.
+ */
 export async function tryToListen(network: TlsNetwork, address: HostPort): Promise<void> {
   const server = network.createServer({})
   await listen(server, address)

@@ -12,9 +12,9 @@ export const keepAliveMs = 5000
 export interface SocketOptions {
   readonly tls: ConnectionOptions
   readonly timeoutMs: number
-  /** Checks the other end after the handshake. If it throws, the connection fails. */
+  /** Checks the peer after the handshake. If it throws, the connection fails. */
   readonly verify?: (socket: TLSSocket) => void
-  /** Limits for the messages that arrive. */
+  /** Limits for incoming messages. */
   readonly limits?: ClientOptions
 }
 
@@ -33,7 +33,8 @@ export function openSocket(
       ...limits,
       createConnection: () => env.network.connect({ ...tls, ...address }) as TLSSocket,
       perMessageDeflate: false,
-      // A mask of zeros costs nothing. Masks protect proxies from browsers, and this connection has neither.
+      // Leaves the mask at zero, which skips masking. Masks only protect proxies from browsers, and neither is involved
+      // here.
       generateMask: () => undefined,
     })
     const fail = (error: unknown) => {

@@ -2,7 +2,7 @@ import type { RawData, WebSocket } from 'ws'
 import { closeReason, wholeBuffer } from '../../wire/index.js'
 import type { PeerConnection } from '../../raft/transport/index.js'
 
-/** An open WebSocket as a connection between members of raft. Errors of the socket end it. */
+/** Wraps an open WebSocket as a connection between Raft members. A socket error closes the connection. */
 export function peerConnection(socket: WebSocket): PeerConnection {
   let onMessage: ((data: Uint8Array) => void) | undefined
   let onClose: ((code: number, reason: string) => void) | undefined
@@ -20,7 +20,7 @@ export function peerConnection(socket: WebSocket): PeerConnection {
     onClose?.(closed.code, closed.reason)
   })
   return {
-    // A failure to send is one of the connection: it closes, and `onClose` tells.
+    // Send errors are not reported here: they close the connection, which calls `onClose`.
     send: (data, onSent) => {
       if (socket.readyState === socket.OPEN) socket.send(data, () => onSent())
       else onSent()

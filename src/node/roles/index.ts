@@ -25,13 +25,13 @@ interface StartOptions {
   readonly keys: KeyReadWriter
   readonly state: SavedNodeState
   readonly bootstrap: Bootstrap | undefined
-  /** The managers have removed this node from the swarm. */
+  /** Called when the managers have removed this node from the swarm. */
   readonly onRemoved: (reason: string) => void
-  /** The manager needs an upgrade before it can continue. */
+  /** Called when the manager needs an upgrade before it can continue. */
   readonly onUnsupported: (error: Error) => void
 }
 
-/** Longer than the leader waits for the addresses. */
+/** Timeout of attachment calls. It is longer than the leader's own wait for address allocation. */
 const attachTimeoutMs = 15_000
 
 /**
@@ -70,7 +70,7 @@ export async function startRoles(
   await membership.save(state)
   try {
     await manager.start(bootstrap)
-    // A new swarm needs its engine. Later, the manager does not wait for it.
+    // Only a new swarm requires the engine to be up. Otherwise, the manager starts without waiting for it.
     await worker.agent.startInTime(bootstrap !== undefined)
   } catch (error) {
     await membership.stop()
@@ -81,7 +81,7 @@ export async function startRoles(
   return { membership, worker, manager, attachments }
 }
 
-/** Containers keep running. */
+/** Stops all roles. Containers keep running. */
 export async function stopRoles(
   { membership, worker, manager, attachments }: Roles,
   scope?: StopScope,
@@ -92,7 +92,7 @@ export async function stopRoles(
   await manager.stop()
 }
 
-/** Also leaves Raft, and removes the containers of the swarm's tasks. */
+/** Stops all roles, leaves Raft, and removes the containers of the swarm's tasks. */
 export async function leaveRoles({ membership, worker, manager, attachments }: Roles): Promise<void> {
   await attachments.leave()
   await membership.stop()

@@ -36,7 +36,7 @@ export class ManagerRole {
   readonly #changes = new SerialQueue()
   #server: ManagerServer | undefined
   #joining: Promise<void> | undefined
-  /** Raft has removed this node's member. */
+  /** True after this node's member was removed from Raft. */
   #isEvicted = false
   #reachabilityAtMs = -Infinity
 
@@ -49,7 +49,7 @@ export class ManagerRole {
       onCredentials: () => this.#server?.useCredentials(membership.keys),
       onRenewed: () => this.#changes.run(() => this.#followCertificate()),
     })
-    // The old key was on disk unencrypted, so it must be replaced.
+    // Once the key file is locked, replace the node's private key, because the old one was on disk unencrypted.
     membership.keys.onLocked(() => {
       if (this.#server !== undefined) membership.renewer.renewNow()
     })
@@ -74,7 +74,7 @@ export class ManagerRole {
     return this.#changes.run(() => this.#stopServer())
   }
 
-  /** Leaves Raft, so that the other managers need no majority with this one. Only logs a failure. */
+  /** Leaves Raft, so that this manager no longer counts towards the quorum. Logs a failure instead of throwing. */
   async resign(): Promise<void> {
     const manager = this.#server?.manager
     const { nodeId, managers } = this.#membership
@@ -111,7 +111,7 @@ export class ManagerRole {
     return all && { reachable: all.length - unreachable, unreachable }
   }
 
-  /** Can be repeated after a failure. */
+  /** Starts or stops the manager to match the role in the certificate. Safe to repeat after a failure. */
   async #followCertificate(): Promise<void> {
     const { identity, state } = this.#membership
     if (identity.role !== 'worker') {
@@ -138,7 +138,7 @@ export class ManagerRole {
     }
   }
 
-  /** Deletes this node's member of Raft. A later manager starts as a new member, with an empty log. */
+  /** Deletes this node's Raft data and member ID. A later manager starts as a new member, with an empty log. */
   async #forgetMember(): Promise<void> {
     await this.#stopServer()
     await this.#options.directory.removeManagerFiles()
@@ -191,7 +191,7 @@ export class ManagerRole {
     await this.#joining
   }
 
-  /** Tells the leader about this member, or about its new address. This may take long. */
+  /** Registers this member, or its new address, with the leader. Retries until that succeeds or the manager stops. */
   async #joinRaft(server: ManagerServer, memberId: string): Promise<void> {
     const { managers, stopping, state } = this.#membership
     const addr = state.advertiseAddr
@@ -211,10 +211,13 @@ export class ManagerRole {
       await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
   }
 
-  /** The next certificate says whether the node becomes a worker, or joins Raft again as a new member. */
+  /**
+   * Handles removal from Raft by renewing the certificate. Its role decides whether the node becomes a worker or
+   * rejoins Raft.
+   */
   #onEvicted(memberId: string): void {
     const { state, stopping, renewer, nodeId } = this.#membership
-    // A message about a former member must not end its successor.
+    // Ignore a late removal notice for an earlier member ID of this node.
     if (memberId !== state.raftMemberId || this.#isEvicted || stopping.aborted) return
     this.#isEvicted = true
     this.#env.log.warn(

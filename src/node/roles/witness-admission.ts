@@ -15,7 +15,7 @@ type Admission = Pick<Membership<WitnessState>, 'keys' | 'state'>
 
 /**
  * Loads the witness's membership from its folder or, at the first start, joins the swarm.
- * @throws {Error} when the flags do not suffice, the files are damaged, or the managers refuse.
+ * @throws {Error} if required flags are missing, the files are damaged, or the managers refuse.
  */
 export async function admit(
   env: IoEnv,
@@ -71,7 +71,7 @@ async function join(
     advertiseAddr: plan.state.advertiseAddr,
     managers: [{ nodeId: '', addr: formatHostPort(plan.address) }],
   }
-  // The certificate comes last: with it this witness is complete.
+  // Write the state before the certificate, because a certificate on disk marks the join as complete.
   directory.create()
   await directory.writeState(state)
   const { keys } = await joinCluster(env, directory, { ...plan, witness: true }, signal)

@@ -8,11 +8,11 @@ import type { WholeFile } from '../../raft/index.js'
 const StateSchema = Type.Object({
   listenAddr: Type.String(),
   advertiseAddr: Type.String(),
-  /** The managers that it knew last. */
+  /** The last known list of managers. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String() })),
 })
 
-/** What a witness remembers of its place in the network. */
+/** The addresses and the list of managers that a witness keeps on disk. */
 export type WitnessState = Readonly<Static<typeof StateSchema>>
 
 /** The files of a witness: `DATA_ROOT/witness`. */
@@ -29,7 +29,7 @@ export class WitnessDirectory {
     return join(this.path, 'certificates')
   }
 
-  /** Term, vote, and where the log ends. */
+  /** The file with the witness's Raft term, its vote, and its last log position. */
   get vote(): WholeFile {
     const path = this.#votePath
     return {
@@ -38,7 +38,7 @@ export class WitnessDirectory {
     }
   }
 
-  /** Deletes the vote of a member that was removed. */
+  /** Deletes the vote file, after the witness was removed from Raft. */
   async forgetVote(): Promise<void> {
     await this.#files.remove(this.#votePath)
     await this.#files.syncFolder(this.path)

@@ -18,15 +18,15 @@ export interface MemberOptions {
   readonly directory: WitnessDirectory
   readonly keys: KeyReadWriter
   readonly nodeId: string
-  /** Where the managers find it. */
+  /** Returns the witness's advertised address. */
   readonly addr: () => string
-  /** The other members took it out. May be called again. */
+  /** Called, possibly more than once, when the witness has been removed from Raft. */
   readonly onRemoved: () => void
-  /** It could not go on: a write failed. */
+  /** Called when the witness cannot continue because a disk write failed. */
   readonly onFatal: (error: Error) => void
 }
 
-/** The witness as a member of raft: its vote on disk, and its connections to the other members. */
+/** The witness's Raft member: its vote on disk, and its connections to the other members. */
 export class WitnessMember {
   readonly id: MemberId
   readonly #raft: RaftDriver
@@ -55,7 +55,7 @@ export class WitnessMember {
     return new WitnessMember(id, raft, transport)
   }
 
-  /** Nodes of all members. */
+  /** The node IDs of all Raft members. */
   get nodeIds(): readonly string[] {
     const { members } = this.#raft.membership
     return members.flatMap(({ context }) => decodeMemberContext(context)?.nodeId ?? [])

@@ -17,20 +17,20 @@ import { WitnessMember } from './witness-member.js'
 export interface WitnessRoleOptions {
   readonly directory: WitnessDirectory
   readonly description: Pick<NodeDescription, 'Hostname' | 'Platform'>
-  /** A manager has opened a session. Called again after each interruption. */
+  /** Called when a manager has opened a session, and again after each reconnect. */
   readonly onSession: () => void
-  /** The witness cannot vote any longer: it was removed, or could not write. */
+  /** Called when the witness can no longer vote, because it was removed or a disk write failed. */
   readonly onEnded: (error: Error) => void
 }
 
-/** Votes in Raft without storing the swarm's data. Its session only shows that it is alive, and brings no tasks. */
+/** Votes in Raft without storing the swarm's data. Its session only shows that it is alive, and carries no tasks. */
 export class WitnessRole {
   readonly #env: IoEnv
   readonly #membership: Membership<WitnessState>
   readonly #options: WitnessRoleOptions
   readonly #server: ClusterServer
   readonly #session: SessionClient
-  /** Announcements of the member, and its replacement. */
+  /** Serializes joining Raft and replacing a removed member. */
   readonly #changes = new SerialQueue()
   #member: WitnessMember | undefined
   #isAnnouncing = false
@@ -42,7 +42,7 @@ export class WitnessRole {
     const { keys, managers, nodeId, identity } = membership
     const raft: SocketRoute = {
       roles: ['manager'],
-      takesExpired: true,
+      acceptsExpired: true,
       accept: (socket, peer) => {
         if (this.#member === undefined) socket.close(PeerClose.NotReady, 'the witness is starting')
         else this.#member.accept(peerConnection(socket), peer)
@@ -123,7 +123,10 @@ export class WitnessRole {
     this.#announce()
   }
 
-  /** Tells the leader about this member. Only the response reveals a removal, because nobody calls a removed member. */
+  /**
+   * Registers this member with the leader. This is also how the witness learns of its removal, because nobody contacts
+   * a removed member.
+   */
   #announce(): void {
     const member = this.#member
     if (member === undefined || this.#isAnnouncing) return

@@ -45,7 +45,7 @@ export class WorkerRole {
     return [...(problem === undefined ? [] : [isolated]), ...warnings].map((text) => `WARNING: ${text}`)
   }
 
-  /** Only logs a failure, because the manager has its own timeout for the tunnel. */
+  /** Opens the tunnel that a manager requested. Only logs a failure, because the manager has its own timeout. */
   async #openTunnel({ tunnelId, addr, purpose }: TunnelMessage): Promise<void> {
     const address = parseHostPort(addr, defaultClusterPort)
     if (address === undefined) return

@@ -5,7 +5,7 @@ import {
   dataPathAddress,
   nameIn,
   parseHostPort,
-  presentAddresses,
+  currentAddresses,
   resolveAddresses,
 } from '../../../src/node/addresses.js'
 import type { NetworkInterface } from '../../../src/env/io.js'
@@ -147,7 +147,7 @@ describe('addresses of a node', () => {
       interfaces = [lo, eth0],
     ) => {
       const from = advertiseFrom === undefined ? {} : { advertiseFrom }
-      const { advertiseFrom: _from, ...rest } = presentAddresses(
+      const { advertiseFrom: _from, ...rest } = currentAddresses(
         { ...state, ...more, ...from },
         interfaces,
         flag,

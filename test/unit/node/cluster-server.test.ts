@@ -46,12 +46,12 @@ async function listen(
     accept: (socket) => socket.close(),
     ...fields,
   })
-  const stays: SocketRoute = { roles: ['manager', 'worker'], accept: () => undefined, takesRemoved: true }
+  const stays: SocketRoute = { roles: ['manager', 'worker'], accept: () => undefined, acceptsRemoved: true }
   const whoCalls = (_args: unknown, { identity }: Caller) => Promise.resolve(identity?.nodeId ?? 'nobody')
   const routes: ClusterRoutes = {
     sockets: new Map([
       ['/plain', route({})],
-      ['/raft', route({ takesExpired: true })],
+      ['/raft', route({ acceptsExpired: true })],
       ['/session', stays],
     ]),
     calls: new Map([
@@ -221,7 +221,7 @@ test('a refused client cannot keep its connection', { timeout: 60_000 }, async (
 })
 
 test('when anonymous clients hold too many connections, the oldest are closed, and nodes notice nothing', async (t) => {
-  const { address, call } = await listen(t, node(aManager), { all: 100, strangers: 5, perNode: 2 })
+  const { address, call } = await listen(t, node(aManager), { all: 100, anonymous: 5, perNode: 2 })
   const openSession = (nodeId: string) =>
     openSocket(env, address, '/session', {
       tls: clientTlsOptions(node({ nodeId, role: 'worker' })),

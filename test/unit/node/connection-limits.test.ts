@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { ConnectionCounter } from '../../../src/node/cluster-port/connection-limits.js'
 
 test('connections from one address and port do not use up the places of strangers forever', async () => {
-  const counter = new ConnectionCounter({ all: 100, strangers: 2, perNode: 1 })
+  const counter = new ConnectionCounter({ all: 100, anonymous: 2, perNode: 1 })
   const arrive = () => {
     const socket = new Socket()
     counter.arrived(socket)
