@@ -1,7 +1,7 @@
 import type { ComposeModel } from './model.js'
 import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
 
-/** Compose's defaults: names, the default network, dependencies that other keys imply. */
+/** Adds Compose's defaults: resource names, the default network, and dependencies that other keys imply. */
 export function completeModel(tree: Mapping, project: string): ComposeModel {
   const services = mapValues(mappingAt(tree, 'services'), (service) => completeService(asMapping(service)))
   const named = (kind: string) =>
@@ -17,7 +17,7 @@ export function completeModel(tree: Mapping, project: string): ComposeModel {
     configs: named('configs'),
     secrets: named('secrets'),
   }
-  // Every file has passed the schema, and every value has its long form.
+  // The cast is safe because every file has passed the schema, and every value has its long form.
   return model as ComposeModel
 }
 
@@ -43,7 +43,7 @@ function completeBuild(build: Mapping): Mapping {
   return build['dockerfile_inline'] === undefined ? { dockerfile: 'Dockerfile', ...build } : build
 }
 
-/** Services whose network, processes, volumes or names a service uses must run before it. */
+/** Returns the dependencies implied by shared namespaces (such as `network_mode`), `links` and `volumes_from`. */
 function impliedDependencies(service: Mapping): Mapping {
   const texts = (key: string) => [service[key] ?? []].flat().filter((item) => typeof item === 'string')
   const shared = ['network_mode', 'ipc', 'pid', 'uts', 'cgroup']

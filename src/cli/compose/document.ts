@@ -12,7 +12,7 @@ import {
 import { ComposeError, Positions, type Position } from './positions.js'
 import type { Mapping, Path, Value } from './tree.js'
 
-/** One document of a Compose file, or what several became. */
+/** One YAML document of a Compose file, or the result of merging several. */
 export interface Layer {
   readonly tree: Mapping
   readonly positions: Positions
@@ -28,7 +28,10 @@ const octal = {
   resolve: (text: string) => Number.parseInt(text, 8),
 }
 
-/** @throws {ComposeError} for text that is no YAML, or no mapping. */
+/**
+ * Parses the YAML documents of a Compose file.
+ * @throws {ComposeError} if the text is not YAML, or a document is not a mapping.
+ */
 export function parseDocuments(file: string, text: string): readonly Layer[] {
   const lines = new LineCounter()
   const documents = parseAllDocuments(text, { lineCounter: lines, customTags: (tags) => [octal, ...tags] })
@@ -44,7 +47,7 @@ class DocumentReader {
   readonly #document: Document.Parsed
   readonly #positions = new Map<string, Position>()
   readonly #resets: Path[] = []
-  /** Anchored nodes around the present one: an alias to one of them would never end. */
+  /** The ancestors of the node being read. An alias to one of them would recurse forever. */
   readonly #open = new Set<Node>()
 
   constructor(file: string, lines: LineCounter, document: Document.Parsed) {
@@ -104,7 +107,7 @@ class DocumentReader {
       value,
       name: isScalar(key) ? String(key.value) : '',
     }))
-    // Keys of the mapping itself win, then those of the first one merged.
+    // With `<<`, the mapping's own keys take precedence, and earlier merged mappings override later ones.
     const merged = named.filter(({ name }) => name === '<<').flatMap(({ value }) => this.#merged(value, path))
     const entries = new Map<string, Value>(merged.reverse().flatMap((mapping) => Object.entries(mapping)))
     for (const { key, value, name } of named) {

@@ -2,7 +2,7 @@ import { interpolate, type Lookup } from './interpolate.js'
 
 export type Environment = Readonly<Record<string, string>>
 
-/** Finds variables in `environment`, and nothing that every object of JavaScript has. */
+/** Returns a lookup for the variables in `environment`. It ignores inherited properties such as `constructor`. */
 export function lookupIn(environment: Readonly<Record<string, string | null>>): Lookup {
   return (name) => (Object.hasOwn(environment, name) ? (environment[name] ?? undefined) : undefined)
 }
@@ -19,13 +19,13 @@ const escapes: Readonly<Record<string, string>> = {
 
 /** `KEY=value`, `KEY: value`, or `KEY` alone, with or without `export`. */
 const keyPattern = /^(?:export\s+)?([\w.[\]-]+)[^\S\n]*(?:([=:])[^\S\n]*|(?=\n|$))/
-/** A value in quotes, which may go over several lines. */
+/** A quoted value, which may span several lines. */
 const quotedPattern = /^(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')/s
 
 /**
- * Adds what a `.env` file sets to `earlier` files. Values without quotes and in double quotes may name variables: those
- * of `lookup` come first, then what was set so far. A name without a value takes that of `lookup`.
- * @throws {Error} for a line that is no assignment.
+ * Parses a `.env` file, and merges its variables over `earlier`. Unquoted and double-quoted values are interpolated,
+ * first from `lookup`, then from the variables read so far. A name without a value gets its value from `lookup`.
+ * @throws {Error} for a line that is not an assignment.
  */
 export function parseEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
   const environment: Record<string, string> = { ...earlier }
@@ -64,7 +64,7 @@ function readValue(text: string, lookup: Lookup): { readonly value: string; read
   return { value: interpolate(unescaped, lookup), length: quoted.length }
 }
 
-/** The same for a file of `format: raw`: everything behind `=` is the value. */
+/** Parses an env file with `format: raw`, in which everything after `=` is the literal value. */
 export function parseRawEnvFile(text: string, lookup: Lookup, earlier: Environment = {}): Environment {
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '' && !line.startsWith('#'))
   const entries = lines.map((line): [string, string | undefined] => {

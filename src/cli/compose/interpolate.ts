@@ -1,14 +1,14 @@
-/** The value of a variable, if it is set. */
+/** Returns the value of a variable, or undefined if it is not set. */
 export type Lookup = (name: string) => string | undefined
 
 const name = /^[_a-z][_a-z0-9]*/i
 
 /**
- * Puts the values of variables into a text: `$A`, `${A}`, and with `${A:-default}`, `${A:?error}`, `${A:+instead}`
- * what holds if the variable is unset or empty; without the colon, an empty one counts as set. `$$` is a dollar sign,
- * and so is a `$` before anything but a name or a brace.
- * @param missing is told each variable that is unset and has no default.
- * @throws {Error} for other uses of `${`, and for a variable that is required.
+ * Substitutes `$A` and `${A}` in a text. Supports `${A:-default}`, `${A:?error}` and `${A:+alternative}`. Without the
+ * colon, an empty variable counts as set. `$$` is a literal dollar sign, and so is a `$` that is not followed by a name
+ * or a brace.
+ * @param missing called for each variable that is unset and has no default.
+ * @throws {Error} for other uses of `${`, and for a required variable that is missing.
  */
 export function interpolate(
   text: string,

@@ -22,17 +22,23 @@ import {
 } from './tree.js'
 import { resolveVariables } from './variables.js'
 
-/** The content of a file, or undefined if there is none. @throws {FolderError} */
+/**
+ * Returns the content of a file, or undefined if it does not exist.
+ * @throws {FolderError} if the path is a folder.
+ */
 export type ReadFile = (path: string) => Buffer | undefined
 
-/** A path that must be a file is a folder. */
+/** Thrown when a path that must be a file is a folder. */
 export class FolderError extends Error {
   constructor(path: string) {
     super(`${path} is a folder, not a file`)
   }
 }
 
-/** Compose skips a folder with the name `.env`, which Python projects often have. */
+/**
+ * Whether the path is a file. A folder counts as absent, because Compose skips the `.env` folder that many Python
+ * projects have.
+ */
 export function hasFile(path: string, readFile: ReadFile): boolean {
   try {
     return readFile(path) !== undefined
@@ -42,21 +48,21 @@ export function hasFile(path: string, readFile: ReadFile): boolean {
   }
 }
 
-/** Everything that decides how the files of one project are read. */
+/** The context in which the files of one project are loaded. */
 export interface Surroundings {
   readonly readFile: ReadFile
-  /** Variables that the files may name. */
+  /** The variables that are available for interpolation. */
   readonly environment: Environment
-  /** Where relative paths start. */
+  /** The base folder for relative paths. */
   readonly directory: string
-  /** Files that are being included, from the outside in. */
+  /** The chain of files that include the current one, outermost first. It is used to detect cycles. */
   readonly including: readonly string[]
   readonly warn: (text: string) => void
 }
 
 const empty: Layer = { tree: {}, positions: new Positions(), resets: [] }
 
-/** Reads files and merges them, each over those before. Nothing is left of `include` and `extends`. */
+/** Reads and merges Compose files. Later files override earlier ones. Resolves all `include` and `extends` keys. */
 export function loadFiles(files: readonly string[], surroundings: Surroundings): Layer {
   const layers = files.flatMap((file) => documents(file, surroundings).map((layer) => ({ file, layer })))
   const merged = layers.reduce((below, { file, layer }) => {
@@ -84,7 +90,9 @@ function documents(file: string, { readFile, environment, directory, warn }: Sur
   })
 }
 
-/** Compose drops the rest of such a command without a word. */
+/**
+ * Warns about commands with an unquoted shell operator such as `&&`. Compose silently drops everything from there on.
+ */
 function warnOfCutCommands({ tree, positions }: Layer, warn: Surroundings['warn']): void {
   const services = mappingAt(tree, 'services')
   for (const name of Object.keys(services)) {
@@ -99,7 +107,7 @@ function warnOfCutCommands({ tree, positions }: Layer, warn: Surroundings['warn'
   }
 }
 
-/** Changes every value. Errors get the position of the value. */
+/** Applies `change` to every value in the tree. Adds the value's file and line to any error. */
 function changed(layer: Layer, change: Rewrite): Layer {
   const visit: Rewrite = (value, path) => {
     const own = located(path, layer.positions, () => change(value, path))
@@ -128,7 +136,7 @@ function asMapping(value: Value): Mapping {
   return isMapping(value) ? value : {}
 }
 
-/** Gives each service what the one that it extends has. */
+/** Resolves `extends` by merging each service over its base service. */
 function extendServices(layer: Layer, file: string, surroundings: Surroundings): Layer {
   return Object.keys(mappingAt(layer.tree, 'services')).reduce(
     (extended, name) => extendService(extended, name, file, surroundings, []),
@@ -176,12 +184,12 @@ function extendService(
   return { ...layer, tree: { ...layer.tree, services }, positions: merged.positions }
 }
 
-/** A file from which a service is taken. Its paths start at its own folder. */
+/** Loads a file that `extends` refers to. Its relative paths are resolved against its own folder. */
 function extendedFile(file: string, surroundings: Surroundings): Layer {
   return documents(file, { ...surroundings, directory: posix.dirname(file) }).reduce(mergeLayers, empty)
 }
 
-/** Puts what the file includes below what it says itself. */
+/** Resolves `include`. The file's own definitions override the included ones. */
 function includeFiles(layer: Layer, file: string, surroundings: Surroundings): Layer {
   const { include = null, ...tree } = layer.tree
   const own = { ...layer, tree }
@@ -208,7 +216,7 @@ function includedProject(item: Value, file: string, surroundings: Surroundings):
   return loadFiles(files, { ...surroundings, directory: inner, environment, including })
 }
 
-/** `outer`, and what the files set besides. */
+/** Reads env files, and returns their variables merged with `outer`, which takes precedence. */
 export function loadEnvironment(
   files: readonly string[],
   outer: Environment,

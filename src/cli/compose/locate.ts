@@ -11,7 +11,7 @@ const overrideNames = [
   'docker-compose.override.yaml',
 ]
 
-/** The user's flags and environment. Relative paths start at `workingDirectory`. */
+/** The user's flags and environment. Relative paths are resolved against `workingDirectory`. */
 export interface ComposeInvocation {
   readonly workingDirectory: string
   readonly files: readonly string[]
@@ -22,7 +22,8 @@ export interface ComposeInvocation {
 }
 
 /**
- * Finds the files of a project as Docker Compose does: by flags, then by its variables, then by their usual names.
+ * Finds a project's files as Docker Compose does: first from the flags, then from `COMPOSE_FILE`, then by their default
+ * names.
  * @throws {ComposeError} if there is no Compose file.
  */
 export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource, 'name' | 'profiles'> {
@@ -42,7 +43,10 @@ export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource
   return { files, envFiles, environment, readFile, ...(directory !== undefined && { directory }) }
 }
 
-/** `outer`, and the variables of `envFiles`, or else those of the `.env` in `directory`. */
+/**
+ * Returns the variables of `envFiles` (by default, the `.env` in `directory`), merged with `outer`, which takes
+ * precedence.
+ */
 export function projectEnvironment(
   directory: string,
   envFiles: readonly string[],
@@ -55,7 +59,7 @@ export function projectEnvironment(
   return loadEnvironment(usesStandard ? [standard] : envFiles, outer, readFile)
 }
 
-/** The items of one of Compose's variables. */
+/** Splits a list-valued variable such as `COMPOSE_FILE` into its items. */
 function listIn(value: string | undefined, separator: string): readonly string[] {
   return (value ?? '')
     .split(separator)
@@ -63,12 +67,12 @@ function listIn(value: string | undefined, separator: string): readonly string[]
     .filter((item) => item !== '')
 }
 
-/** Whether one of Compose's variables is switched on. */
+/** Whether a boolean variable such as `COMPOSE_DISABLE_ENV_FILE` is true. */
 export function isOn(value: string | undefined): boolean {
   return /^(1|t|true|y)$/i.test(value ?? '')
 }
 
-/** The Compose file of the nearest folder that has one, and its override. */
+/** Searches `start` and its parent folders for a Compose file. Returns it, and its override file if there is one. */
 function standardFiles(start: string, readFile: ReadFile): readonly string[] {
   for (let folder = start; ; folder = posix.dirname(folder)) {
     const [main, override] = [standardNames, overrideNames].map((names) =>

@@ -13,18 +13,21 @@ import {
 } from './tree.js'
 import { parseVolume } from './volumes.js'
 
-/** Compose lets many keys be written in several ways. Each becomes its long form, so that layers can be merged. */
+/**
+ * Many Compose keys have short and long syntaxes. These rules convert each to its long form, so that files can be
+ * merged.
+ */
 
 function toList(value: Value): Value {
   return isList(value) || value === null ? value : [value]
 }
 
-/** `[A=1, B]` becomes `{A: '1', B: null}`, and every value text. */
+/** Converts `[A=1, B]` to `{A: '1', B: null}`, and all values to strings. */
 function toVariables(value: Value): Value {
   return mapValues(isMapping(value) ? value : pairs(value), toText)
 }
 
-/** The same where a name alone has an empty value. */
+/** Converts `[A=1, B]` to `{A: '1', B: ''}`, and all values to strings. */
 function toLabels(value: Value): Value {
   return mapValues(isMapping(value) ? value : pairs(value), (item) => toText(item) ?? '')
 }
@@ -44,7 +47,7 @@ function keyed(inner: Value): Rewrite {
   return (value) => (isList(value) ? Object.fromEntries(textsOf(value).map((name) => [name, inner])) : value)
 }
 
-/** `a` becomes `{source: a}`, or what else the text stands for. */
+/** Returns a rule that converts a string `a` to `{[key]: a}`, and adds the defaults in `others`. */
 function named(key: string, others: Mapping = {}): Rewrite {
   return (value) => {
     if (isMapping(value)) return { ...others, ...value }
@@ -69,7 +72,10 @@ function toPorts(value: Value): Value {
   )
 }
 
-/** `name:address` or `name=address`; a name may have several. */
+/**
+ * Converts `extra_hosts` to a list of `name=address`. Also accepts `name:address`, and a mapping with several addresses
+ * per name.
+ */
 function toHosts(value: Value): Value {
   const hosts = isMapping(value)
     ? Object.entries(value).flatMap(([name, addresses]) =>
@@ -95,7 +101,7 @@ function toCount(value: Value): Value {
   return value === 'all' ? -1 : toNumber(value)
 }
 
-/** `external: {name: x}` is how version 3 wrote `external: true` and `name: x`. */
+/** Converts the version 3 syntax `external: {name: x}` to `external: true` and `name: x`. */
 function toResource(value: Value): Value {
   if (!isMapping(value) || !isMapping(value['external'])) return value ?? {}
   return { ...value, ...value['external'], external: true }

@@ -10,7 +10,7 @@ import {
   type Value,
 } from './tree.js'
 
-/** A later layer replaces these, and does not add to them. */
+/** Keys whose values a later file replaces instead of merging. */
 const replaced = new PathRules<true>({
   'services.*.command': true,
   'services.*.entrypoint': true,
@@ -20,7 +20,10 @@ const replaced = new PathRules<true>({
   'services.*.ulimits.*': true,
 })
 
-/** Two items of a list with the same key are one: the later one, in the place of the first. */
+/**
+ * The identity of the items in each list. A later item replaces an earlier one with the same identity, and keeps its
+ * position.
+ */
 const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
   'services.*.ports': ({ host_ip = '', published = '', target = 0, protocol = 'tcp' }) => [
     host_ip,
@@ -37,9 +40,9 @@ const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
 })
 
 /**
- * Puts `later` over `earlier`: mappings are merged, lists get longer, other values are replaced. Both are in long
- * forms. A key without a value changes nothing.
- * @throws {Error} when one is a mapping or a list and the other is not.
+ * Merges `later` over `earlier`, both in long form. Mappings are merged, lists are concatenated, and other values are
+ * replaced. A key without a value changes nothing.
+ * @throws {Error} if one value is a mapping or a list and the other is not.
  */
 export function merge(earlier: Value, later: Value, path: Path = []): Value {
   if (later === null && !replaced.at(path)) return earlier
@@ -58,7 +61,10 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
   return later
 }
 
-/** Options of one log driver mean nothing to another. */
+/**
+ * False if two `logging` keys name different drivers. Their options are then not merged, because they are
+ * driver-specific.
+ */
 function sameDriver(earlier: Value, later: Value, path: Path): boolean {
   if (path.length !== 3 || path[2] !== 'logging' || !isMapping(earlier) || !isMapping(later)) return true
   return (
@@ -66,7 +72,7 @@ function sameDriver(earlier: Value, later: Value, path: Path): boolean {
   )
 }
 
-/** Leaves one item of each key in the lists of `value`. */
+/** Removes duplicate items from all lists in `value`. */
 export const uniqueItems: Rewrite = (value, path) => {
   if (isMapping(value)) return mapValues(value, (item, key) => uniqueItems(item, [...path, key]))
   if (!isList(value) || replaced.at(path)) return value

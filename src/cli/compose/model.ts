@@ -1,8 +1,8 @@
 import type { Environment } from './env-file.js'
 
 /**
- * A project whose values are resolved: every key in its long form, every default named. This is what
- * `docker compose config` shows. Durations are Go's (`1m30s`), sizes are bytes, and modes octal, all as text.
+ * A fully resolved project, as `docker compose config` shows it: all keys have their long form, and defaults are filled
+ * in. Durations (Go syntax, `1m30s`), sizes (bytes) and file modes (octal) are strings.
  */
 export interface ComposeModel {
   readonly name: string
@@ -45,7 +45,7 @@ export interface NetworkModel extends ResourceModel {
 export interface SourceModel extends ResourceModel {
   readonly file?: string
   readonly environment?: string
-  /** For `environment`, too, if the variable is set. */
+  /** The inline content, or the value of the `environment` variable if that is set. */
   readonly content?: string
   readonly template_driver?: string
 }
@@ -68,7 +68,7 @@ export interface PortModel {
 }
 
 export interface MountModel {
-  /** The folder from which a source of the user's machine was named. Absent for other paths. Skep adds this key. */
+  /** Added by Skep: whether the source is in the project's folder or the user's home folder. Absent for other paths. */
   readonly 'x-origin'?: 'project' | 'home'
   readonly type: string
   readonly source?: string
@@ -152,11 +152,11 @@ export interface HealthCheckModel {
 
 /** The key `build` of a service, in its long form. */
 export interface BuildModel {
-  /** Where relative paths start. Skep adds this key. */
+  /** Added by Skep: the base folder for relative paths. */
   readonly 'x-directory': string
   /** An absolute path or a URL. */
   readonly context?: string
-  /** Relative to the context. */
+  /** Path of the Dockerfile, relative to the build context. */
   readonly dockerfile?: string
   readonly dockerfile_inline?: string
   readonly additional_contexts?: Environment
@@ -178,14 +178,14 @@ export interface BuildModel {
   readonly sbom?: string | boolean
   readonly secrets?: readonly FileReference[]
   readonly shm_size?: string
-  /** `ID` or `ID=PATH`; as a mapping, paths by ID. */
+  /** A list of `ID` or `ID=PATH`, or a mapping from ID to path. */
   readonly ssh?: readonly string[] | Readonly<Record<string, string | null>>
   readonly tags?: readonly string[]
   readonly target?: string
   readonly ulimits?: Named<number | { readonly soft: number; readonly hard: number }>
 }
 
-/** The keys that Skep reads. A service may have others of the specification. */
+/** The service keys that Skep reads. A service may also have other keys of the Compose specification. */
 export interface ServiceModel {
   readonly image?: string
   readonly build?: BuildModel
@@ -196,7 +196,7 @@ export interface ServiceModel {
 
   readonly command?: readonly string[] | null
   readonly entrypoint?: readonly string[] | null
-  /** Null for a variable that is set nowhere. */
+  /** A value is null if the variable is listed without a value and is not set in the environment. */
   readonly environment?: Readonly<Record<string, string | null>>
   readonly env_file?: readonly {
     readonly path: string

@@ -2,20 +2,20 @@ import { posix } from 'node:path'
 import { isWithin } from '../../model/local-volumes.js'
 import { isMapping, PathRules, type Mapping, type Rewrite, type Value } from './tree.js'
 
-/** Makes paths absolute: they start at the folder of the file, or at the project's. */
+/** Returns rules that resolve relative paths against `directory`, and `~` against `home`. */
 export function absolutePaths(directory: string, home: string | undefined): PathRules<Rewrite> {
   const absolute = (path: Value): Value => {
     if (typeof path !== 'string' || posix.isAbsolute(path) || path === '') return path
     if (/^~(\/|$)/.test(path) && home !== undefined) return posix.resolve(home, `.${path.slice(1)}`)
     return posix.resolve(directory, path)
   }
-  /** A URL, or a name that Docker knows, is no path. */
+  /** Leaves remote build contexts, such as URLs and Git repositories, unchanged. */
   const context = (path: Value): Value =>
     typeof path === 'string' && /^[a-z][\w+.-]*:|^git@|^github\.com\//i.test(path) ? path : absolute(path)
   const origin = (path: Value): Mapping => {
     if (typeof path !== 'string') return {}
     if (path.startsWith('~')) return { 'x-origin': 'home' }
-    // `${PWD}/nginx.conf` is a file of the project, too.
+    // An absolute path inside the project, such as `${PWD}/nginx.conf`, also counts as a project file.
     const isOwn = !posix.isAbsolute(path) || (directory !== '/' && isWithin(path, directory))
     return isOwn ? { 'x-origin': 'project' } : {}
   }

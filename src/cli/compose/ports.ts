@@ -9,9 +9,9 @@ interface Range {
 }
 
 /**
- * `127.0.0.1:8000-8001:80-81/udp` and its shorter forms. A range becomes one port each, except that several numbers
- * published for one target are a choice.
- * @throws {Error} for anything else.
+ * Parses `127.0.0.1:8000-8001:80-81/udp` and its shorter forms. Ranges expand to one entry per port. A published range
+ * with a single target stays one entry, and means any port in that range.
+ * @throws {Error} for invalid syntax.
  */
 export function parsePort(text: string): readonly Mapping[] {
   const { ip = '', published = '', target = '', protocol = 'tcp' } = pattern.exec(text)?.groups ?? {}

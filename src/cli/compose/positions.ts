@@ -5,7 +5,7 @@ export interface Position {
   readonly line: number
 }
 
-/** Says where in which file a value was written. */
+/** Records the file and line at which each value was written. */
 export class Positions {
   readonly #positions: ReadonlyMap<string, Position>
 
@@ -17,7 +17,7 @@ export class Positions {
     return path.join('\0')
   }
 
-  /** The position of the value, or of the nearest one around it. */
+  /** Returns the position of the value, or else of its nearest ancestor that has one. */
   at(path: Path): Position | undefined {
     for (let length = path.length; length > 0; length--) {
       const position = this.#positions.get(Positions.key(path.slice(0, length)))
@@ -26,12 +26,12 @@ export class Positions {
     return undefined
   }
 
-  /** These, and those of `later` where both know one. */
+  /** Merges two sets of positions. Those of `later` take precedence. */
   with(later: Positions): Positions {
     return new Positions(new Map([...this.#positions, ...later.#positions]))
   }
 
-  /** Moves all positions below `from` to below `to`. */
+  /** Returns the positions below the path `from`, re-keyed to be below `to`. */
   moved(from: Path, to: Path): Positions {
     const start = Positions.key(from)
     const moved = [...this.#positions]
@@ -49,7 +49,7 @@ export class ComposeError extends Error {
   }
 }
 
-/** Runs `action`; its error gets the position of the value at `path`. */
+/** Runs `action`, and adds the file and line of the value at `path` to any error that it throws. */
 export function located<T>(path: Path, positions: Positions, action: () => T): T {
   try {
     return action()

@@ -2,19 +2,19 @@ import { posix } from 'node:path'
 import type { Environment } from '../env-file.js'
 import type { BuildModel, ComposeModel, ServiceModel } from '../model.js'
 
-/** One call of `docker build`, without its tags. */
+/** One `docker build` command, without its tags. */
 export interface BuildCall {
-  /** Flags, and the context at the end. */
+  /** The command's flags, followed by the build context. */
   readonly args: readonly string[]
-  /** Values of secrets, which must not appear in the list of processes. */
+  /** Environment variables with the values of build secrets, which must not appear in the process list. */
   readonly variables: Environment
-  /** Standard input. */
+  /** The command's standard input: the inline Dockerfile, or empty. */
   readonly input: string
-  /** Working folder. */
+  /** The command's working directory. */
   readonly directory: string
 }
 
-/** Keys whose flags the builder without BuildKit lacks. */
+/** Keys of `build` that need buildx, because the classic builder has no flags for them. */
 export const buildxKeys = [
   'additional_contexts',
   'cache_to',
@@ -27,24 +27,27 @@ export const buildxKeys = [
   'ssh',
 ] as const satisfies readonly (keyof BuildModel)[]
 
-/** The context as an absolute path or a URL. */
+/** Returns the build context as an absolute path or a URL. */
 export function contextOf(build: BuildModel): string {
   return build.context || build['x-directory']
 }
 
-/** The Dockerfile, as an absolute path if the context is a folder. Undefined for one in the Compose file. */
+/** Returns the Dockerfile's path, which is absolute if the context is a folder. Undefined for `dockerfile_inline`. */
 export function dockerfileOf(build: BuildModel): string | undefined {
   if (build.dockerfile_inline !== undefined) return undefined
   const [context, file] = [contextOf(build), build.dockerfile || 'Dockerfile']
   return posix.isAbsolute(context) ? posix.resolve(context, file) : file
 }
 
-/** The service whose image an additional context names. */
+/** Returns NAME for an additional context of the form `service:NAME`. */
 export function serviceOfContext(context: string): string | undefined {
   return /^service:(.+)/.exec(context)?.[1]
 }
 
-/** @param model in which every service has an `image`. */
+/**
+ * Converts a service's `build` to a `docker build` command.
+ * @param model every service in it must have an `image`.
+ */
 export function toBuildCall(build: BuildModel, service: ServiceModel, model: ComposeModel): BuildCall {
   const pairs = (values: Environment = {}) => Object.entries(values).map((pair) => pair.join('='))
   const contexts = Object.entries(build.additional_contexts ?? {}).map(([name, context]) => {
@@ -61,7 +64,7 @@ export function toBuildCall(build: BuildModel, service: ServiceModel, model: Com
   const dockerfile = dockerfileOf(build) ?? '-'
   const isUsual = ['Dockerfile', posix.join(contextOf(build), 'Dockerfile')].includes(dockerfile)
   const flags: Readonly<Record<string, string | boolean | readonly string[] | undefined>> = {
-    // Without the flag, Docker also finds `dockerfile`.
+    // Omit `--file` for the default name, so that Docker also finds a lowercase `dockerfile`.
     file: isUsual ? undefined : dockerfile,
     target: build.target,
     'build-arg': pairs(build.args),

@@ -16,14 +16,14 @@ import {
 
 /** An image that a project can build. */
 export interface ImageBuild {
-  /** Key of the service. */
+  /** The service's name in the Compose file. */
   readonly service: string
   readonly image: string
-  /** `image`, and its other names. */
+  /** All tags of the image: `image`, followed by `build.tags`. */
   readonly tags: readonly string[]
-  /** When an image from the registry replaces the build. `first`: unless this image has been built before. */
+  /** When to pull the image instead of building it. `first` pulls only if the image has not been built before. */
   readonly pull: 'never' | 'first' | 'always'
-  /** A key of `build` that needs the plugin buildx. */
+  /** The first key of `build` that needs the buildx plugin, if any. */
   readonly buildxKey: string | undefined
   readonly call: BuildCall
 }
@@ -31,8 +31,8 @@ export interface ImageBuild {
 type Fail = (text: string, ...path: readonly string[]) => never
 
 /**
- * Finds the builds of a project, each after those whose images it may use.
- * @returns also the project without its builds: each service has an image, and secrets of builds are gone.
+ * Extracts a project's builds, ordered so that base images are built first.
+ * @returns the builds, and the project with an `image` in every service and without build-only secrets.
  * @throws {ComposeError} for a build that cannot work.
  */
 export function splitBuilds(
@@ -97,7 +97,10 @@ function inBuildOrder({ services }: ComposeModel, failIn: (key: string) => Fail)
   return postOrder(started, bases)
 }
 
-/** @param before has no cycles. */
+/**
+ * Sorts `keys` topologically.
+ * @param before returns the keys that must precede a key. It must not form cycles.
+ */
 function postOrder(keys: readonly string[], before: (key: string) => readonly string[]): readonly string[] {
   const order = new Set<string>()
   const visit = (key: string) => {

@@ -5,14 +5,17 @@ import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { mountsOf, type ProjectBind } from './binds.js'
 
-/** Compressed bytes. One archive must fit into a secret, and all of a stack into one entry of the Raft log. */
+/**
+ * Size limits in compressed bytes. One archive must fit in a secret, and all archives of a stack in one Raft log entry.
+ */
 export const archiveLimits = { one: 500_000, all: 750_000 } as const
 
 const longestName = 55
 
 /**
- * The secret that carries the files of a mount. Mounts with the same content get the same name.
- * @param others the project's mounts.
+ * Packs the files of a bind mount into a secret. Mounts of the same source share a secret name, unless they need other
+ * mount points.
+ * @param others all of the project's bind mounts.
  */
 export function toArchive(stack: string, bind: ProjectBind, others: readonly ProjectBind[]): SecretSpec {
   const { content, name, service, target } = bind
@@ -28,7 +31,7 @@ export function toArchive(stack: string, bind: ProjectBind, others: readonly Pro
   }
 }
 
-/** `PREFIX_TEXT-HASH`, valid for a secret or a volume. Different identities give different names. */
+/** Returns `PREFIX_TEXT-HASH`, a valid name for a secret or a volume. The hash is computed from `identity`. */
 export function nameFor(prefix: string, text: string, identity: string): string {
   const hash = createHash('sha256').update(identity).digest('hex').slice(0, 6)
   const readable = text

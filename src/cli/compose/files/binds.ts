@@ -6,29 +6,29 @@ import type { MountModel } from '../model.js'
 import { ComposeError } from '../positions.js'
 import type { Project } from '../project.js'
 
-/** The content of a path on the machine that deploys. */
+/** The content of a path on the machine that runs `skep deploy`. */
 export type PathContent =
   | { readonly kind: 'missing' }
   | { readonly kind: 'entries'; readonly entries: readonly ShippedEntry[] }
-  /** `reason` completes "./data …". */
+  /** `reason` is the end of a sentence that starts with the path, such as "./data …". */
   | { readonly kind: 'unshippable'; readonly reason: string }
 
 /** One bind mount of one service. */
 export interface Bind {
   readonly service: ServiceSpec
-  /** An item of the service's `Mounts`. */
+  /** The corresponding entry in the service's `Mounts`. */
   readonly mount: Mount
   readonly source: string
   readonly target: string
-  /** As the Compose file has it. */
+  /** The mount as written in the Compose file. */
   readonly written: MountModel
-  /** The source for people: `./data`. */
+  /** The source path as shown in messages, such as `./data`. */
   readonly name: string
-  /** An error with the file and line of the mount. */
+  /** Creates an error that points to the mount's file and line. */
   readonly refusal: (text: string) => ComposeError
 }
 
-/** A bind mount of files of the project, as opposed to a path of the node. */
+/** A bind mount whose source is in the user's project, as opposed to a path on the node. */
 export interface ProjectBind extends Bind {
   readonly content: PathContent
 }
@@ -60,15 +60,15 @@ export function mountsOf({ TaskTemplate: task }: ServiceSpec): readonly Mount[] 
   return task?.ContainerSpec?.Mounts ?? []
 }
 
-/** Whether two mounts show some of the same files. */
+/** Whether the source of one mount contains the source of the other. */
 export function overlap(a: Bind, b: Bind): boolean {
   return isWithin(a.source, b.source) || isWithin(b.source, a.source)
 }
 
-/** Git keeps no empty folders, so projects put such a file into them. */
+/** Files such as `.gitkeep`, which only exist because Git cannot store empty folders. */
 const placeholder = /^\.\/\.(gitkeep|keep|gitignore)$/
 
-/** Whether a new, empty folder could take the place of the content. */
+/** Whether the path is missing, or is a folder that contains at most placeholder files. */
 export function isBlank(content: PathContent): boolean {
   if (content.kind !== 'entries') return content.kind === 'missing'
   return content.entries.every(({ path, kind }) =>

@@ -5,18 +5,19 @@ import type { Project } from '../project.js'
 import { mountsOf } from './binds.js'
 import type { ComparePath } from './on-node.js'
 
-/** A volume of a service whose `driver_opts` bind a folder of the project. */
+/** A named volume whose `driver_opts` bind-mount a folder of the project, and the service that uses it. */
 export interface DeviceVolume {
   readonly service: ServiceSpec
   /** The node that has the folder. */
   readonly nodeId: string
-  /** For the plan. */
+  /** A sentence for the deployment plan that the user sees. */
   readonly note: string
 }
 
 /**
- * Finds the node for such volumes. No engine creates their folders.
- * @throws {ComposeError} unless the manager has the folder.
+ * Finds the node for each volume whose `driver_opts` bind a project folder. The folder must exist, because no engine
+ * creates it.
+ * @throws {ComposeError} if the manager does not have the folder.
  */
 export async function locateDeviceVolumes(
   { model, positions, directory }: Project,

@@ -7,10 +7,10 @@ import { nameFor } from './archives.js'
 import { mountsOf } from './binds.js'
 
 /**
- * Gives a name to each anonymous volume of a service, so that the next task of a replica finds its data, as the next
- * container does in Compose.
+ * Names each anonymous volume of a service, so that a replica's data survives the replacement of its task, as it does
+ * in Compose.
  * @param imageVolumes the paths in the image's `VOLUME`.
- * @returns `spec` itself if it has no such volumes.
+ * @returns `spec` itself if it has no anonymous volumes.
  */
 export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string[]): ServiceSpec {
   const { Name = '', Labels, TaskTemplate: task } = spec
@@ -31,7 +31,7 @@ export function withKeptVolumes(spec: ServiceSpec, imageVolumes: readonly string
   return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task?.ContainerSpec, Mounts } } }
 }
 
-/** False if the file says that the service's local data may be lost. */
+/** False if the label `skep.sticky=off` declares that the service's local data may be lost. */
 export function keepsVolumes({ Labels }: ServiceSpec): boolean {
   return Labels?.['skep.sticky'] !== 'off'
 }

@@ -2,31 +2,34 @@ import { declaredDataMounts, isWithin } from '../../../model/local-volumes.js'
 import type { Mount, ServiceSpec } from '../../../model/spec/index.js'
 import { isBlank, mountsOf, overlap, type Bind, type ProjectBind } from './binds.js'
 
-/** A service of the stack as the swarm has it now. */
+/** A service of the stack, as currently deployed. */
 export interface DeployedService {
   readonly spec: ServiceSpec
-  /** The node of its latest task that has started. */
+  /** The node of the service's most recent task that has started. */
   readonly nodeId: string | undefined
 }
 
-/** Asks the manager that receives the deployment whether it has this machine's file at the same path. */
+/** Asks the manager that receives the deployment whether `path` there is the same file as on this machine. */
 export type ComparePath = (
   path: string,
 ) => Promise<{ readonly nodeId: string; readonly hostname: string; readonly same: boolean }>
 
-/** A mount of the project that cannot be shipped. */
+/** A project bind mount whose files cannot be shipped in a secret, and so must exist on a node. */
 export interface NodeBind extends ProjectBind {
-  /** Why not. Completes "./data …". */
+  /** Why the files cannot be shipped. It ends a sentence that starts with the path, such as "./data …". */
   readonly reason: string
-  /** The source on the node. */
+  /** The mount's source path on the node. */
   readonly nodePath: string
 }
 
-/** Where the files of some mounts are. */
+/** The location of the files of a group of bind mounts. */
 export interface Whereabouts {
-  /** The node to which their services must be constrained. Undefined if it is enough that tasks follow their data. */
+  /**
+   * The node to which the services must be constrained. Undefined if the scheduler already keeps their tasks with the
+   * data.
+   */
   readonly nodeId: string | undefined
-  /** Completes "./data …". */
+  /** Describes the location to the user. It ends a sentence that starts with the path, such as "./data …". */
   readonly text: string
 }
 
@@ -39,8 +42,8 @@ export function overlapping(binds: readonly NodeBind[]): readonly (readonly Node
 }
 
 /**
- * Finds the node for mounts that share files.
- * @throws {ComposeError} if only the machine that deploys has the files.
+ * Finds the node for a group of mounts that share files.
+ * @throws {ComposeError} if the files exist only on the machine that runs `skep deploy`.
  */
 export async function locate(
   group: readonly NodeBind[],
@@ -69,7 +72,7 @@ export async function locate(
 
   const [user] = users
   if (user !== undefined) {
-    // One of the services may be constrained for another reason. That must not change the others.
+    // Reuse a node constraint only if all services have it, because one may be constrained for an unrelated reason.
     const [common, ...different] = new Set(users.map(({ spec }) => constrainedNode(spec)))
     const nodeId =
       (different.length === 0 ? common : undefined) ?? (needsConstraint(group) ? user.nodeId : undefined)
@@ -87,7 +90,10 @@ export async function locate(
   return { nodeId, text: `is created on ${hostname}, where all services that share it run` }
 }
 
-/** The scheduler keeps services together only if they write to the same path, or if the file names their node. */
+/**
+ * Whether services that share files need a node constraint. They do not if all write to the same path, or all already
+ * name a node.
+ */
 function needsConstraint(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every(
@@ -106,14 +112,15 @@ function constrainedNode(spec: ServiceSpec): string | undefined {
   return constraintsOf(spec).flatMap((text) => /^node\.id==(\w+)$/.exec(text)?.[1] ?? [])[0]
 }
 
-/** Whether a mount of an absolute path keeps data, as opposed to a socket or a file of the system. */
+/** Whether a mount of an absolute path holds data, as opposed to a socket or a system file. */
 export function keepsData({ mount }: Bind): boolean {
   return declaredDataMounts({ ContainerSpec: { Mounts: [mount] } }).length > 0
 }
 
 /**
- * The mount of a path of the node.
- * @param mayCreate whether `create_host_path` applies. A mount that is deployed keeps its option, to restart no task.
+ * Returns the bind mount of a path on the node.
+ * @param mayCreate whether `create_host_path` applies. An already deployed mount keeps its setting, so that no task
+ * restarts.
  */
 export function nodeMount(
   { service, mount, written }: Bind,

@@ -21,27 +21,27 @@ import { isWritten } from './writes.js'
 /** Compose's label. On a service with mounts of the project, it names the project's folder on the node. */
 export const directoryLabel = 'com.docker.compose.project.working_dir'
 
-/** The machine that deploys, and the swarm. */
+/** Access to the files of the machine that runs `skep deploy`, and to the state of the swarm. */
 export interface BindFacts {
   readonly read: (path: string) => PathContent
   readonly exists: (path: string) => boolean
   readonly compare: ComparePath
-  /** Services of the stack whose mounts have been in use. */
+  /** The stack's deployed services whose mounts have been in use. */
   readonly deployed: readonly DeployedService[]
 }
 
 export interface PlacedBinds {
   readonly services: readonly ServiceSpec[]
-  /** Archives that the services refer to. */
+  /** The secrets with the shipped files that the services refer to. */
   readonly secrets: readonly SecretSpec[]
-  /** A sentence about each bind mount. */
+  /** One sentence for each bind mount, which explains to the user how it is handled. */
   readonly notes: readonly string[]
 }
 
-/** The result for one bind mount: an archive, or a mount on the node. */
+/** The decision for one bind mount: ship its files as an archive, or mount a path on the node. */
 interface Decision {
   readonly bind: Bind
-  /** Completes "./data …". */
+  /** Explains the decision to the user. It ends a sentence that starts with the path, such as "./data …". */
   readonly text: string
   readonly archive?: SecretSpec
   readonly mount?: Mount
@@ -81,7 +81,7 @@ export async function placeBinds(
   if (missing !== undefined)
     throw missing.refusal(`cannot find ${missing.name}: create it, or set bind.create_host_path`)
 
-  // A file that tasks could write to may have changed on its node.
+  // Files that deployed tasks can write to also count as written, because they may have changed on their node.
   const writers = own.filter(
     (bind) =>
       isWritten(bind) ||
@@ -97,7 +97,8 @@ export async function placeBinds(
     }
   }
   for (const bind of binds.filter(({ written }) => written['x-origin'] === undefined)) {
-    // A path that this machine has may be a file. An empty folder must not take its place on another node.
+    // Create the path only if this machine lacks it too. Otherwise, it may be a file, which an empty folder must not
+    // replace.
     const mount = nodeMount(bind, bind.source, keepsData(bind) && !facts.exists(bind.source), facts.deployed)
     const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
     decisions.push({ bind, text: `is a path of the node that runs the task${created}`, mount })
@@ -123,10 +124,13 @@ export async function placeBinds(
   }
 }
 
-/** Many systems keep these in memory, or clean them regularly. */
+/** Folders that many systems keep in memory, or clean regularly. */
 const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 
-/** CI systems check projects out into temporary folders, and the node uses the same path. */
+/**
+ * Warns about writable mounts in temporary folders. CI systems check projects out there, and the node uses the same
+ * path.
+ */
 function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
@@ -137,13 +141,16 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
   )
 }
 
-/** Another laptop has the project in another folder, but its deployment must find the same data on the node. */
+/**
+ * Returns the project's folder on the node. Keeps the previous one, so that a deployment from another checkout finds
+ * the same data.
+ */
 async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
   const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])
   return before === directory || (await compare(directory)).same ? directory : before
 }
 
-/** Packs the mounts that can be shipped, and says why the others cannot. */
+/** Packs the mounts that can be shipped, and returns the others with the reason why they cannot. */
 function ship(stack: string, binds: readonly ProjectBind[], writers: readonly ProjectBind[]) {
   const shipped: Decision[] = []
   const others: Omit<NodeBind, 'nodePath'>[] = []

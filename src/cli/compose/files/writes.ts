@@ -3,7 +3,7 @@ import { isWithin } from '../../../model/local-volumes.js'
 import type { ContainerSpec } from '../../../model/spec/index.js'
 import { isBlank, type ProjectBind } from './binds.js'
 
-/** Folders that well-known images only read. */
+/** Configuration and content folders that well-known images only read. */
 const settingsFolders = [
   '/docker-entrypoint-initdb.d',
   '/docker-entrypoint.d',
@@ -20,7 +20,7 @@ const settingsFolders = [
   '/usr/share/nginx/html',
 ]
 
-/** An absolute path in the container. `isTree`: everything below it is written, too. */
+/** An absolute path that a container writes to. With `isTree`, it also writes to everything below that path. */
 interface Write {
   readonly path: string
   readonly isTree?: boolean
@@ -32,12 +32,12 @@ const certificateWrites: readonly Write[] = [
   { path: '/usr/share/nginx/html' },
 ]
 
-/** Where images write although the mount looks like settings. By the last part of the image's name. */
+/** Paths that certain images write to although they look like configuration, by the last part of the image name. */
 const imageWrites: ReadonlyMap<string, readonly Write[]> = new Map([
   ['acme-companion', certificateWrites],
   ['certbot', certificateWrites],
   ['docker-gen', [{ path: '/etc/nginx/conf.d' }]],
-  // Its entrypoint changes the owner of these files, and exits if it cannot.
+  // The entrypoint of `influxdb` changes the owner of these files, and exits if it cannot.
   ['influxdb', [{ path: '/etc/influxdb2', isTree: true }]],
   ['nginx-proxy', [{ path: '/etc/nginx/conf.d' }]],
 ])
@@ -46,8 +46,8 @@ const imageWrites: ReadonlyMap<string, readonly Write[]> = new Map([
 const dataFile = /(^|\/)(acme[^/]*|db|data|database)\.json$|(^|\/)sentinel[^/]*\.conf$|\.log$/
 
 /**
- * Whether the container may be meant to write to the mount. Many files omit `:ro` for settings. A wrong "no" is not
- * silent: the plan calls the mount read-only, and writes fail.
+ * Guesses whether the container writes to the mount, because many Compose files omit `:ro` on configuration files. A
+ * wrong "no" is visible: the plan shows the mount as read-only, and writes fail.
  */
 export function isWritten({ service, mount, content, source, target }: ProjectBind): boolean {
   if (mount.ReadOnly !== undefined) return !mount.ReadOnly
@@ -71,7 +71,10 @@ export function isWritten({ service, mount, content, source, target }: ProjectBi
   return dataFile.test(source) || (!isSettings && (root.data.length === 0 || root.data.includes(0)))
 }
 
-/** Finds the paths that `command` and `entrypoint` visibly write to. Paths in variables and scripts stay unknown. */
+/**
+ * Finds the literal paths that `command` and `entrypoint` write to. It cannot see paths in variables or in script
+ * files.
+ */
 function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonly Write[] {
   const script = [...Command, ...Args].join(' ').replace(/["']/g, '')
   const redirected = [...script.matchAll(/>\s*([^\s;&|<>)]+)/g)].map(([, path = '']) => ({ path }))
@@ -89,9 +92,9 @@ function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonl
 }
 
 /**
- * The image `nginx` fills in its templates at each start. If it cannot write the results, it starts without them.
- * Scripts do the same for a `NAME.template` among the active sites, and put `NAME` beside it.
- * @param files paths in the container that are known to exist, besides its mounts.
+ * Finds the paths that nginx templates are rendered to. The `nginx` image renders its templates at each start, and
+ * skips them if it cannot write. Custom scripts often render `conf.d/NAME.template` to `conf.d/NAME`.
+ * @param files container paths that are known to exist, in addition to the mount targets.
  */
 function templateWrites(
   { Mounts = [], Env = [] }: ContainerSpec,
