@@ -49,7 +49,7 @@ export function hasFile(path: string, readFile: ReadFile): boolean {
 }
 
 /** The context in which the files of one project are loaded. */
-export interface Surroundings {
+export interface LoadContext {
   readonly readFile: ReadFile
   /** The variables that are available for interpolation. */
   readonly environment: Environment
@@ -63,16 +63,16 @@ export interface Surroundings {
 const empty: Layer = { tree: {}, positions: new Positions(), resets: [] }
 
 /** Reads and merges Compose files. Later files override earlier ones. Resolves all `include` and `extends` keys. */
-export function loadFiles(files: readonly string[], surroundings: Surroundings): Layer {
-  const layers = files.flatMap((file) => documents(file, surroundings).map((layer) => ({ file, layer })))
+export function loadFiles(files: readonly string[], context: LoadContext): Layer {
+  const layers = files.flatMap((file) => documents(file, context).map((layer) => ({ file, layer })))
   const merged = layers.reduce((below, { file, layer }) => {
-    const complete = includeFiles(extendServices(layer, file, surroundings), file, surroundings)
+    const complete = includeFiles(extendServices(layer, file, context), file, context)
     return mergeLayers(below, complete)
   }, empty)
-  return { ...merged, tree: resolveVariables(merged.tree, surroundings.environment) }
+  return { ...merged, tree: resolveVariables(merged.tree, context.environment) }
 }
 
-function documents(file: string, { readFile, environment, directory, warn }: Surroundings): readonly Layer[] {
+function documents(file: string, { readFile, environment, directory, warn }: LoadContext): readonly Layer[] {
   const content = readFile(file)
   if (content === undefined) throw new ComposeError(`cannot find ${file}`)
   return parseDocuments(file, content.toString('utf8')).map((written) => {
@@ -93,7 +93,7 @@ function documents(file: string, { readFile, environment, directory, warn }: Sur
 /**
  * Warns about commands with an unquoted shell operator such as `&&`. Compose silently drops everything from there on.
  */
-function warnOfCutCommands({ tree, positions }: Layer, warn: Surroundings['warn']): void {
+function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']): void {
   const services = mappingAt(tree, 'services')
   for (const name of Object.keys(services)) {
     for (const key of ['command', 'entrypoint']) {
@@ -137,9 +137,9 @@ function asMapping(value: Value): Mapping {
 }
 
 /** Resolves `extends` by merging each service over its base service. */
-function extendServices(layer: Layer, file: string, surroundings: Surroundings): Layer {
+function extendServices(layer: Layer, file: string, context: LoadContext): Layer {
   return Object.keys(mappingAt(layer.tree, 'services')).reduce(
-    (extended, name) => extendService(extended, name, file, surroundings, []),
+    (extended, name) => extendService(extended, name, file, context, []),
     layer,
   )
 }
@@ -148,7 +148,7 @@ function extendService(
   layer: Layer,
   name: string,
   file: string,
-  surroundings: Surroundings,
+  context: LoadContext,
   extending: readonly string[],
 ): Layer {
   const path = ['services', name]
@@ -164,7 +164,7 @@ function extendService(
       layer.positions.at(extendsPath),
     )
   }
-  const source = baseFile === file ? layer : extendedFile(baseFile, surroundings)
+  const source = baseFile === file ? layer : extendedFile(baseFile, context)
   if (!Object.hasOwn(mappingAt(source.tree, 'services'), baseName)) {
     throw new ComposeError(
       `${baseFile} has no service ${baseName}`,
@@ -172,7 +172,7 @@ function extendService(
       layer.positions.at(extendsPath),
     )
   }
-  const complete = extendService(source, baseName, baseFile, surroundings, [...extending, step])
+  const complete = extendService(source, baseName, baseFile, context, [...extending, step])
   const base = {
     tree: { services: { [name]: mappingAt(mappingAt(complete.tree, 'services'), baseName) } },
     positions: complete.positions.moved(['services', baseName], path),
@@ -185,35 +185,35 @@ function extendService(
 }
 
 /** Loads a file that `extends` refers to. Its relative paths are resolved against its own folder. */
-function extendedFile(file: string, surroundings: Surroundings): Layer {
-  return documents(file, { ...surroundings, directory: posix.dirname(file) }).reduce(mergeLayers, empty)
+function extendedFile(file: string, context: LoadContext): Layer {
+  return documents(file, { ...context, directory: posix.dirname(file) }).reduce(mergeLayers, empty)
 }
 
 /** Resolves `include`. The file's own definitions override the included ones. */
-function includeFiles(layer: Layer, file: string, surroundings: Surroundings): Layer {
+function includeFiles(layer: Layer, file: string, context: LoadContext): Layer {
   const { include = null, ...tree } = layer.tree
   const own = { ...layer, tree }
   const included = (isList(include) ? include : []).map((item, index) => {
     const path = ['include', String(index)]
-    return located(path, layer.positions, () => includedProject(item, file, surroundings))
+    return located(path, layer.positions, () => includedProject(item, file, context))
   })
   return [...included, own].reduce((below, above) => ({ ...mergeLayers(below, above), resets: layer.resets }))
 }
 
-function includedProject(item: Value, file: string, surroundings: Surroundings): Layer {
-  const { directory, readFile } = surroundings
+function includedProject(item: Value, file: string, context: LoadContext): Layer {
+  const { directory, readFile } = context
   const settings = isMapping(item) ? item : { path: item }
   const resolved = (key: string) => textsOf(settings[key]).map((path) => posix.resolve(directory, path))
   const files = resolved('path')
   const [main = ''] = files
-  const including = [...surroundings.including, file]
+  const including = [...context.including, file]
   if (including.includes(main)) throw new Error(`includes itself: ${[...including, main].join(' → ')}`)
   const [inner = posix.dirname(main)] = resolved('project_directory')
   const named = resolved('env_file')
   const standard = posix.join(inner, '.env')
   const envFiles = named.length > 0 || !hasFile(standard, readFile) ? named : [standard]
-  const environment = loadEnvironment(envFiles, surroundings.environment, readFile)
-  return loadFiles(files, { ...surroundings, directory: inner, environment, including })
+  const environment = loadEnvironment(envFiles, context.environment, readFile)
+  return loadFiles(files, { ...context, directory: inner, environment, including })
 }
 
 /** Reads env files, and returns their variables merged with `outer`, which takes precedence. */

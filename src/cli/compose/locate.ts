@@ -86,15 +86,15 @@ function standardFiles(start: string, readFile: ReadFile): readonly string[] {
 }
 
 export interface ProjectSource {
-  /** Compose files, each over those before. Paths are absolute. */
+  /** Absolute paths of the Compose files. Later files override earlier ones. */
   readonly files: readonly string[]
-  /** Instead of the `.env` of the project's directory. */
+  /** Env files to read instead of the `.env` in the project's directory. */
   readonly envFiles: readonly string[]
-  /** Where relative paths start; without it, at the folder of the first file. */
+  /** The base folder for relative paths. Default: the folder of the first file. */
   readonly directory?: string
-  /** Name of the project, above `COMPOSE_PROJECT_NAME` and what the files say. */
+  /** The project name. It overrides `COMPOSE_PROJECT_NAME` and the `name` in the files. */
   readonly name?: string
-  /** Empty: those of `COMPOSE_PROFILES`. */
+  /** The active profiles. If empty, `COMPOSE_PROFILES` applies. */
   readonly profiles: readonly string[]
   readonly environment: Environment
   readonly readFile: ReadFile

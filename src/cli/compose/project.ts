@@ -13,10 +13,10 @@ import { readServiceFiles } from './service-files.js'
 
 export interface Project {
   readonly model: ComposeModel
-  /** Where relative paths start. */
+  /** The base folder for relative paths. */
   readonly directory: string
   readonly positions: Positions
-  /** The variables that the files could name, with those of `.env`. */
+  /** The variables that were available for interpolation, including those from `.env`. */
   readonly environment: Environment
   readonly warnings: readonly string[]
   /** The services that `model` lacks because none of their profiles is active. */
@@ -25,7 +25,7 @@ export interface Project {
 
 /**
  * Reads a project as Docker Compose does.
- * @throws {ComposeError} with file, line and key of what is wrong.
+ * @throws {ComposeError} with the file, line and key of the invalid value.
  */
 export function loadProject(source: ProjectSource): Project {
   const { files, readFile } = source
@@ -38,7 +38,7 @@ export function loadProject(source: ProjectSource): Project {
       variables['COMPOSE_PROJECT_NAME'] || writtenName(source, variables) || posix.basename(directory),
     )
   const environment = { ...variables, COMPOSE_PROJECT_NAME: name }
-  // An empty name counts, so `profiles: ['', a]` runs a service unless other profiles are chosen.
+  // The empty name counts as a profile, so a service with `profiles: ['', a]` runs when no profile is selected.
   const listed = (variables['COMPOSE_PROFILES'] ?? '').split(',').map((one) => one.trim())
   const profiles = source.profiles.length > 0 ? source.profiles : listed
   const warn = (text: string) => void warnings.add(text)
@@ -59,7 +59,10 @@ export function loadProject(source: ProjectSource): Project {
   return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings], inactive }
 }
 
-/** The last `name` in the files. It is read first, because other values may name it as a variable. */
+/**
+ * Returns the last top-level `name` in the files. It is read first, because other values can use it as
+ * `COMPOSE_PROJECT_NAME`.
+ */
 function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
   const { tree, positions } =
     files
@@ -78,7 +81,7 @@ function projectName(text: string): string {
     .replace(/^[_-]+/, '')
 }
 
-/** A service without profiles always runs. */
+/** Whether the selected profiles enable the service. A service without profiles is always enabled. */
 function hasProfile({ profiles = [] }: ServiceModel, chosen: readonly string[]): boolean {
   return profiles.length === 0 || chosen.includes('*') || profiles.some((profile) => chosen.includes(profile))
 }

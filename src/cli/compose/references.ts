@@ -6,9 +6,9 @@ import type { Path } from './tree.js'
 type Kind = 'networks' | 'volumes' | 'configs' | 'secrets'
 
 /**
- * Checks that everything a service names is there.
- * @param all services, those of other profiles included.
- * @throws {ComposeError} for the first name that is not.
+ * Checks that every resource and service that a service refers to exists.
+ * @param all all services, including those of inactive profiles.
+ * @throws {ComposeError} for the first invalid reference.
  */
 export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, positions: Positions): void {
   const fail = (text: string, path: Path): never => {
@@ -36,7 +36,7 @@ export function checkReferences(model: ComposeModel, all: Named<ServiceModel>, p
   }
   for (const kind of ['configs', 'secrets'] as const) {
     for (const [key, { external, driver, file, environment, content }] of Object.entries(model[kind])) {
-      // The content of a variable stands beside its name.
+      // `environment` and `content` count as one source, because the loader copies the variable's value to `content`.
       const sources = [file, environment ?? content].filter((source) => source !== undefined)
       if (external !== true && driver === undefined && sources.length !== 1) {
         fail('needs one of file, environment and content', [kind, key])

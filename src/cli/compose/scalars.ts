@@ -2,9 +2,9 @@ import { formatDuration, parseDuration } from '../../model/duration.js'
 import { parseBytes } from '../../model/units.js'
 import type { Value } from './tree.js'
 
-/** Variables and quotes make text of everything: these give a value the type that its key has. */
+/** Interpolation and quoting turn values into strings. These functions convert a value to the type of its key. */
 
-/** @throws {Error} for what is neither true nor false. */
+/** @throws {Error} for a string that is not a boolean. */
 export function toBoolean(value: Value): Value {
   if (typeof value !== 'string') return value
   const text = value.toLowerCase()
@@ -13,7 +13,7 @@ export function toBoolean(value: Value): Value {
   throw new Error(`invalid boolean ${JSON.stringify(value)}`)
 }
 
-/** @throws {Error} for text that is no number. */
+/** @throws {Error} for a string that is not a number. */
 export function toNumber(value: Value): Value {
   if (typeof value !== 'string') return value
   const number = Number(value)
@@ -26,8 +26,8 @@ export function toText(value: Value): Value {
 }
 
 /**
- * `50M`, `1.5gb` and `1024` become bytes, as text: Compose writes them so.
- * @throws {Error} for what is no size.
+ * Converts a size such as `50M`, `1.5gb` or `1024` to bytes. The result is a string, as in Compose's output.
+ * @throws {Error} for an invalid size.
  */
 export function toBytes(value: Value): Value {
   if (typeof value !== 'string') return toText(value)
@@ -37,14 +37,14 @@ export function toBytes(value: Value): Value {
 }
 
 /**
- * `90s` becomes `1m30s`.
- * @throws {Error} for what is no duration.
+ * Normalizes a duration: `90s` becomes `1m30s`.
+ * @throws {Error} for an invalid duration.
  */
 export function toDuration(value: Value): Value {
   return typeof value === 'string' ? formatDuration(parseDuration(value)) : value
 }
 
-/** `0440`, or the number that it is, as octal text. */
+/** Converts a numeric file mode to an octal string such as `0440`. */
 export function toFileMode(value: Value): Value {
   return typeof value === 'number' ? `0${value.toString(8)}` : value
 }

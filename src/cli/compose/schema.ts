@@ -3,14 +3,14 @@ import schema from './compose-spec.json' with { type: 'json' }
 import type { Layer } from './document.js'
 import { ComposeError } from './positions.js'
 
-/** Compose takes an item that is written twice for one. */
+/** The schema without `uniqueItems`, because Compose accepts duplicate list items and merges them. */
 const lenientSchema = JSON.parse(
   JSON.stringify(schema, (key, value: unknown) => (key === 'uniqueItems' ? undefined : value)),
 ) as typeof schema
 
 /**
- * Checks a file against the schema of the Compose specification, which is that of compose-go 2.10.2.
- * @throws {ComposeError} for the innermost value that does not fit.
+ * Validates a file against the schema of the Compose specification, from compose-go 2.10.2.
+ * @throws {ComposeError} for the most deeply nested invalid value.
  */
 export function checkSchema({ tree, positions }: Layer): void {
   const [, errors] = Errors(lenientSchema, tree)
@@ -29,7 +29,7 @@ function reason(
   { keyword, message }: { readonly keyword: string; readonly message: string },
   types: readonly string[],
 ) {
-  // An unknown key is an error of the schema `false`, which nothing fits.
+  // The validator reports an unknown key as a violation of the boolean schema `false`.
   if (keyword === 'boolean') return 'unknown key'
   if (types.length === 0) return message
   const names = types.map((type) => (type === 'object' ? 'mapping' : type === 'array' ? 'list' : type))

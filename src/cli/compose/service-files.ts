@@ -2,9 +2,9 @@ import { lookupIn, parseEnvFile, parseRawEnvFile, type Environment } from './env
 import type { ServiceModel } from './model.js'
 
 /**
- * Puts what `env_file` and `label_file` name below the service's own variables and labels.
- * @param read gives the text of a file, if there is one.
- * @throws {Error} for a file that is missing, unless it may be.
+ * Loads a service's `env_file` and `label_file`. The service's own `environment` and `labels` take precedence.
+ * @param read returns the text of a file, or undefined if it does not exist.
+ * @throws {Error} if a required file is missing.
  */
 export function readServiceFiles(
   service: ServiceModel,

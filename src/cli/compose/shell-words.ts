@@ -1,14 +1,14 @@
 /** The words of a command. */
 export interface ShellWords {
   readonly words: readonly string[]
-  /** The `;`, `&`, `|`, `<` or `>` at which the words end. Absent if they are the whole command. */
+  /** The shell operator (`;`, `&`, `|`, `<` or `>`) at which parsing stopped. Absent if the whole command was parsed. */
   readonly operator?: string
 }
 
 /**
- * Splits a command as Compose does: at spaces that are neither quoted nor escaped, up to the first operator of a
- * shell. Nothing is expanded.
- * @throws {Error} for a quote without an end.
+ * Splits a command into words as Compose does: at unquoted, unescaped spaces, up to the first shell operator. Nothing
+ * is expanded.
+ * @throws {Error} for an unterminated quote.
  */
 export function shellWords(command: string): ShellWords {
   const words: string[] = []
@@ -19,7 +19,7 @@ export function shellWords(command: string): ShellWords {
   for (const [piece, single, double, escaped, open, operator] of pieces) {
     if (open !== undefined) throw new Error(`quote without an end in ${JSON.stringify(command)}`)
     if (operator !== undefined) {
-      // The number in `2>` belongs to the operator.
+      // The file descriptor in `2>` belongs to the operator, so it is not a word.
       const isDescriptor = operator === '>' && /^\d/.test(word ?? '')
       return { words: word === undefined || isDescriptor ? words : [...words, word], operator }
     }

@@ -5,7 +5,7 @@ export interface Mapping {
   readonly [key: string]: Value
 }
 
-/** Where a value stands: `['services', 'web', 'ports', '0']`. */
+/** The location of a value in the tree, such as `['services', 'web', 'ports', '0']`. */
 export type Path = readonly string[]
 
 export function isMapping(value: Value | undefined): value is Mapping {
@@ -16,7 +16,7 @@ export function isList(value: Value | undefined): value is readonly Value[] {
   return Array.isArray(value)
 }
 
-/** The mapping below `key`, or an empty one. */
+/** Returns the mapping at `key`, or an empty mapping if there is none. */
 export function mappingAt(mapping: Mapping, key: string): Mapping {
   const value = mapping[key]
   return isMapping(value) ? value : {}
@@ -26,7 +26,7 @@ export function mapValues(mapping: Mapping, change: (value: Value, key: string) 
   return Object.fromEntries(Object.entries(mapping).map(([key, value]) => [key, change(value, key)]))
 }
 
-/** Changes values by where they stand. `*` in a pattern is any one key: `services.*.ports`. */
+/** Looks up a rule by a value's path. In a pattern such as `services.*.ports`, `*` matches any single key. */
 export class PathRules<T> {
   readonly #rules: readonly (readonly [pattern: readonly string[], rule: T])[]
 
@@ -44,7 +44,7 @@ export class PathRules<T> {
 
 export type Rewrite = (value: Value, path: Path) => Value
 
-/** `tree` without what stands at `path`. */
+/** Returns `tree` without the value at the given path. */
 export function without(tree: Mapping, [key, ...rest]: Path): Mapping {
   if (key === undefined || !Object.hasOwn(tree, key)) return tree
   const { [key]: value, ...others } = tree
@@ -52,12 +52,12 @@ export function without(tree: Mapping, [key, ...rest]: Path): Mapping {
   return isMapping(value) ? { ...tree, [key]: without(value, rest) } : tree
 }
 
-/** A scalar as text; nothing for mappings, lists and null. */
+/** Returns a scalar as a string, and undefined for mappings, lists and null. */
 export function textOf(value: Value | undefined): string | undefined {
   return value === undefined || value === null || typeof value === 'object' ? undefined : String(value)
 }
 
-/** The scalars of a list as text. A scalar alone is a list of one. */
+/** Returns the scalars of a list as strings. A single scalar counts as a list of one. */
 export function textsOf(value: Value | undefined): readonly string[] {
   return (isList(value) ? value : [value]).flatMap((item) => textOf(item) ?? [])
 }

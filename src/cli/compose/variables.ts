@@ -1,7 +1,10 @@
 import { lookupIn, type Environment } from './env-file.js'
 import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
 
-/** Gives variables without a value, and secrets and configs named after one, the value that `environment` has. */
+/**
+ * Fills in values from `environment`: for variables and build arguments without a value, and for secrets and configs
+ * with an `environment` key.
+ */
 export function resolveVariables(tree: Mapping, environment: Environment): Mapping {
   const lookup = lookupIn(environment)
   const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)

@@ -4,12 +4,12 @@ import type { Mapping } from './tree.js'
 const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave']
 
 /**
- * `SOURCE:TARGET:OPTIONS`, `SOURCE:TARGET` or `TARGET`. A source that starts like a path is one; any other is the name
- * of a volume.
- * @throws {Error} for anything else.
+ * Parses `SOURCE:TARGET:OPTIONS`, `SOURCE:TARGET` or `TARGET`. A source that starts like a path is a bind mount. Any
+ * other source is a volume name.
+ * @throws {Error} for invalid syntax.
  */
 export function parseVolume(text: string): Mapping {
-  // The colon of `C:\` belongs to the path.
+  // Split at colons, except after a Windows drive letter such as `C:`.
   const parts = text.split(/(?<!(?:^|:)[a-z]):/i)
   if (parts.length > 3 || parts.includes('')) throw new Error(`invalid volume ${JSON.stringify(text)}`)
   const [source = '', target = source, options = ''] = parts
@@ -31,7 +31,7 @@ export function parseVolume(text: string): Mapping {
   }
 }
 
-/** The last flag among `known`, which is the one that counts. */
+/** Returns `{[key]: flag}` for the last of `flags` that is in `known`, because later flags override earlier ones. */
 function one(key: string, flags: readonly string[], known: readonly string[]): Mapping {
   const flag = flags.findLast((item) => known.includes(item))
   return flag === undefined ? {} : { [key]: flag }

@@ -3,8 +3,8 @@ import type { HostEngine } from './interface.js'
 import { swarmNetworkIdLabel } from './swarm-networks.js'
 
 /**
- * The name of the engine's own network that is called `nameOrId`, if there is one. Those that carry a network of
- * the swarm are not its own. An engine that cannot be asked has none.
+ * Returns the name of the engine's own network with this name or ID. Returns undefined if the engine responds with an
+ * error, or if Skep created the network for a swarm network.
  */
 export async function findLocalNetwork(engine: HostEngine, nameOrId: string): Promise<string | undefined> {
   const { status, body } = await engine.ask(`/networks/${encodeURIComponent(nameOrId)}`)

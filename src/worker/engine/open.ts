@@ -16,19 +16,18 @@ export interface OpenEngineOptions {
   /** `auto`, `simulated` or `unix:///path`. */
   readonly engine: string
   readonly hostname: string
-  /** `key=value` */
+  /** Labels of the simulated engine, as `key=value`. */
   readonly labels: readonly string[]
-  /** The engine that has this node's tasks: it may start later than skepd, and `auto` takes no other. */
+  /** The engine that already runs this node's tasks. `auto` always chooses it, even if it starts later than skepd. */
   readonly known?: KnownEngine | undefined
-  /** The simulated engine keeps its world here. */
+  /** The folder in which the simulated engine saves its state. */
   readonly dataRoot: string
   readonly simulated: { readonly cpus: number | undefined; readonly memoryBytes: number | undefined }
 }
 
 /**
- * Finds the container engine of this host. An engine that is named, or runs this node's tasks, may start later.
- * @throws {SwarmError} when the engine that was asked for cannot be used; when one that was found is in a
- *   swarm of its own.
+ * Finds this host's container engine. An engine that the user named, or that runs this node's tasks, may start later.
+ * @throws {SwarmError} if the requested engine cannot be used, or a detected engine is in Docker's swarm mode.
  */
 export async function openEngine(env: Env, options: OpenEngineOptions): Promise<HostEngine> {
   const { engine, known } = options
@@ -49,9 +48,9 @@ export async function openEngine(env: Env, options: OpenEngineOptions): Promise<
   throw new SwarmError('InvalidArgument', `unknown engine ${engine}: want auto, simulated or unix:///path`)
 }
 
-/** The engine may start later than skepd, especially when the host boots. */
+/** Opens a specific engine, and tolerates that it is not running yet, which is common during boot. */
 async function openNamed(env: Env, known: KnownEngine): Promise<HostEngine> {
-  // systemd accepts connections for dockerd, but starts it only once skepd is ready.
+  // Do not connect yet: systemd accepts connections for dockerd, but starts it only once skepd is ready.
   const isDocker = isDockerSocket(known.socketPath) || known.socketPath === movedDockerSocket
   if (isDocker && (await startingEngine()) === dockerSocket) return DockerEngine.expect(env, known)
   try {
@@ -76,7 +75,7 @@ async function findEngine(env: Env): Promise<HostEngine | undefined> {
   return undefined
 }
 
-/** Where engines listen, in the order in which they are tried. */
+/** The usual socket paths of engines, in the order in which they are tried. */
 export function usualSockets(runtimeDir: string | undefined): readonly string[] {
   return [
     dockerSocket,

@@ -3,7 +3,8 @@ import { SwarmError } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import type { Spec } from '../../model/spec/schema.js'
 
-// The parts of an engine's answers that Skep reads, in Docker's spelling. Go writes null for an empty list or map.
+// Schemas for the parts of an engine's responses that Skep reads, in Docker's spelling. Go writes null for an empty
+// list or map.
 
 const orNull = <S extends TSchema>(schema: S) => Type.Optional(Type.Union([schema, Type.Null()]))
 const text = Type.Optional(Type.String())
@@ -12,7 +13,7 @@ const flag = Type.Optional(Type.Boolean())
 const texts = orNull(Type.Array(Type.String()))
 const labels = orNull(Type.Record(Type.String(), Type.String()))
 const mounts = orNull(Type.Array(Type.Object({ Type: text, Name: text, Source: orNull(Type.String()) })))
-/** Keys matter, values do not. */
+/** A map of which only the keys are used. */
 const names = orNull(Type.Record(Type.String(), Type.Unknown()))
 
 /** `GET /info`. */
@@ -25,7 +26,7 @@ export const infoShape = new Shape(
     ServerVersion: text,
     Labels: texts,
     Plugins: orNull(Type.Record(Type.String(), Type.Union([Type.Array(Type.String()), Type.Null()]))),
-    /** `name=rootless` and the like. */
+    /** Entries such as `name=rootless`. */
     SecurityOptions: texts,
     DockerRootDir: text,
     CgroupDriver: text,
@@ -48,7 +49,7 @@ export const versionShape = new Shape(
 )
 export type EngineVersion = Spec<typeof versionShape.schema>
 
-/** One of `GET /networks`, and `GET /networks/{id}`. */
+/** An item of `GET /networks`, and the response of `GET /networks/{id}`. */
 const NetworkSchema = Type.Object({
   Id: Type.String(),
   Name: Type.String(),
@@ -73,13 +74,13 @@ export type NetworkSummary = Spec<typeof NetworkSchema>
 /** `GET /containers/json`. */
 const ContainerSummarySchema = Type.Object({
   Id: Type.String(),
-  /** Each with a leading slash. */
+  /** Each name has a leading slash. */
   Names: texts,
   Labels: labels,
   /** `created`, `running`, `exited` … */
   State: text,
   Mounts: mounts,
-  /** By the name of the network. */
+  /** `Networks` is keyed by network name. */
   NetworkSettings: orNull(Type.Object({ Networks: names })),
 })
 export type ContainerSummary = Spec<typeof ContainerSummarySchema>
@@ -100,7 +101,7 @@ export const connectBodyShape = new Shape(
   Type.Object({ Container: Type.String(), EndpointConfig: orNull(EndpointSchema) }),
 )
 
-/** By port and protocol of the container: `80/tcp`. */
+/** Host port bindings, keyed by container port and protocol, such as `80/tcp`. */
 export const PortBindingsSchema = Type.Record(
   Type.String(),
   Type.Union([Type.Array(Type.Object({ HostIp: text, HostPort: text })), Type.Null()]),
@@ -110,7 +111,7 @@ export const PortBindingsSchema = Type.Record(
 export const containerShape = new Shape(
   Type.Object({
     Id: Type.String(),
-    /** With a leading slash. */
+    /** The name has a leading slash. */
     Name: text,
     State: Type.Object({
       Status: Type.String(),
@@ -153,7 +154,7 @@ export const containerShape = new Shape(
       /** Path of the container's network namespace. */
       SandboxKey: text,
       Ports: orNull(PortBindingsSchema),
-      /** By the name of the network. */
+      /** `Networks` is keyed by network name. */
       Networks: orNull(
         Type.Record(Type.String(), Type.Object({ ...EndpointSchema.properties, NetworkID: text })),
       ),
@@ -200,9 +201,9 @@ export const imageShape = new Shape(Type.Object({ Config: orNull(Type.Object({ V
 export const pullProgressShape = new Shape(Type.Object({ error: text }))
 
 /**
- * Reads an answer that must have a certain shape.
- * @param call for the error: `GET /info`.
- * @throws {SwarmError} Unknown.
+ * Parses an engine's JSON response, and validates its shape.
+ * @param call names the request in the error, such as `GET /info`.
+ * @throws {SwarmError} Unknown if the response is malformed.
  */
 export function readResponse<S extends TSchema>(
   shape: Shape<S>,

@@ -1,6 +1,6 @@
 /**
- * Labels of an engine's network that carries one of the swarm's on this node. Its own name may be another one,
- * where the engine had a network of that name already.
+ * Labels that link an engine network to the swarm network that it implements. The two names differ if the engine
+ * already had a network with the swarm network's name.
  */
 export const swarmNetworkIdLabel = 'skep.network.id'
 export const swarmNetworkNameLabel = 'skep.network.name'

@@ -14,8 +14,8 @@ export function tarFile(name: string, content: string): TarFile {
 }
 
 /**
- * The regular files of a tar archive. Read each file to its end before you ask for the next one.
- * @throws {Error} if the archive is malformed or cut off, or `input` fails.
+ * Yields the regular files of a tar archive. Read each file to its end before you request the next one.
+ * @throws {Error} if the archive is malformed or truncated, or `input` fails.
  */
 export async function* readTar(input: AsyncIterable<Buffer>): AsyncGenerator<TarFile> {
   const entries = extract()
@@ -27,7 +27,7 @@ export async function* readTar(input: AsyncIterable<Buffer>): AsyncGenerator<Tar
   }
 }
 
-/** Packs files as the reader asks for bytes. An error of `files` fails the stream. */
+/** Packs files into a tar stream, with backpressure. An error from `files` fails the stream. */
 export function writeTar(files: AsyncIterable<TarFile> | Iterable<TarFile>): Readable {
   const archive = pack()
   async function fill(): Promise<void> {
@@ -43,10 +43,10 @@ export function writeTar(files: AsyncIterable<TarFile> | Iterable<TarFile>): Rea
   return Readable.from(archive, { objectMode: false })
 }
 
-/** The streams of tar-stream are not those of Node.js. */
+/** A writable stream of `tar-stream`, which does not use the stream classes of Node.js. */
 type Sink = ReturnType<typeof extract> | ReturnType<ReturnType<typeof pack>['entry']>
 
-/** Never rejects: an error of `chunks` destroys the sink. */
+/** Writes `chunks` to `sink`, with backpressure. Never rejects: an error from `chunks` destroys the sink. */
 async function feed(
   chunks: TarFile['content'],
   sink: Pick<Sink, 'write' | 'end' | 'destroy' | 'destroyed'> & {

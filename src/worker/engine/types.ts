@@ -1,5 +1,6 @@
 /**
- * The parts of Docker's JSON that Skep writes to an engine, in Docker's spelling. `answers.ts` has those that it reads.
+ * The parts of Docker's JSON that Skep sends to an engine, in Docker's spelling. `responses.ts` has the parts that it
+ * reads.
  * Shapes: Docker Engine API v1.41.
  */
 
@@ -30,13 +31,16 @@ export interface ContainerCreateBody {
   readonly NetworkingConfig?: NetworkingConfig | null
 }
 
-/** The same from a client. Only the engine validates it. */
+/** A client's body of `POST /containers/create`. Only the engine validates it, so any field may be missing. */
 export type CreateBody = Partial<ContainerCreateBody> & {
-  /** For the network of `NetworkMode`, before API 1.44. */
+  /** The MAC address in the network that `NetworkMode` names. Clients before API 1.44 set it here. */
   readonly MacAddress?: string
 }
 
-/** Times in nanoseconds; 0 = inherit. `Test: ["NONE"]` switches the image's check off. */
+/**
+ * A health check. Times are in nanoseconds, and 0 inherits the image's value. `Test: ["NONE"]` disables the image's
+ * check.
+ */
 export interface EngineHealthConfig {
   readonly Test?: readonly string[] | null
   readonly Interval?: number
@@ -107,14 +111,14 @@ export interface EngineMount {
   readonly ImageOptions?: object
 }
 
-/** `HostPort` "" or "0": the engine picks one. */
+/** A host port binding. If `HostPort` is "" or "0", the engine picks a port. */
 export interface PortBinding {
   readonly HostIp?: string
   readonly HostPort?: string
 }
 
 export interface NetworkingConfig {
-  /** By the name of the network. */
+  /** Endpoint settings by network name. */
   readonly EndpointsConfig?: Readonly<Record<string, EndpointSettings>> | null
 }
 
@@ -133,15 +137,15 @@ export interface EndpointSettings {
 /** Body of `POST /networks/create`. */
 export interface NetworkCreateBody {
   readonly Name: string
-  /** Older engines allow several networks of a name otherwise. */
+  /** Without this flag, older engines allow several networks with the same name. */
   readonly CheckDuplicate: true
   readonly Driver: string
   readonly Internal: boolean
-  /** Only shown to users. */
+  /** Has no effect in the engine. It is only shown to users. */
   readonly Attachable?: true
   readonly EnableIPv6: boolean
   readonly IPAM: {
-    /** `null`: the engine knows no addresses. */
+    /** With the driver `null`, the engine does not manage the network's addresses. */
     readonly Driver: 'default' | 'null'
     readonly Config: readonly SubnetConfig[]
   }

@@ -80,7 +80,7 @@ function* ofServices({ machines }: Cluster, view: View): Generator<string> {
   const containers = machines
     .flatMap(({ engine }) => engine.containers())
     .filter(({ state }) => state === 'running')
-  const taskIds = new Set(containers.map(({ make }) => make.labels[taskIdLabel]))
+  const taskIds = new Set(containers.map(({ spec }) => spec.labels[taskIdLabel]))
   if (containers.length !== running.length || running.some(({ id }) => !taskIds.has(id)))
     yield `${containers.length} containers run for ${running.length} running tasks`
 }

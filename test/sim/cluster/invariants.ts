@@ -48,8 +48,8 @@ export class Invariants {
   }
 
   watchEngine(machine: Machine): void {
-    machine.engine.onStart(({ make }) => {
-      if (!make.name.startsWith(databaseName)) return
+    machine.engine.onStart(({ spec }) => {
+      if (!spec.name.startsWith(databaseName)) return
       this.#cluster.observe()
       this.#cluster.world.count('starts of the database')
       this.#dataHost ??= machine.name
@@ -85,7 +85,7 @@ export class Invariants {
       const source = this.#cluster.machines.find(({ name }) => name === from.hostname)
       const users = source?.engine
         .containers()
-        .filter((one) => one.make.name.startsWith(databaseName) && one.state === 'running')
+        .filter((one) => one.spec.name.startsWith(databaseName) && one.state === 'running')
       assert.equal(users?.length, 0, `the database still runs on ${from.hostname} after its data has moved`)
       this.#dataHost = to.hostname
     }

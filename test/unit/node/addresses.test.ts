@@ -68,7 +68,7 @@ describe('addresses of a node', () => {
     assert.equal(local, '127.0.0.1')
   })
 
-  test('an interface stands for its address', () => {
+  test('an interface name resolves to its address', () => {
     assert.deepEqual(resolved({ advertiseAddr: 'eth1:99' }, [lo, eth0, eth1]).advertise, {
       host: '10.1.0.5',
       port: 99,
@@ -77,11 +77,11 @@ describe('addresses of a node', () => {
     assert.equal(resolved({ dataPathAddr: 'eth0' }, [lo, eth0]).dataPath, 'eth0')
   })
 
-  test("the daemon's default is used where the request says nothing", () => {
+  test("the daemon's default is used if the request has no advertise address", () => {
     assert.equal(resolved({ defaultAdvertiseAddr: 'eth1' }, [lo, eth0, eth1]).advertise.host, '10.1.0.5')
   })
 
-  test('bad addresses are refused in the words of Docker', () => {
+  test("invalid addresses are refused with Docker's error texts", () => {
     refused('listen address must be an IP address or network interface (with optional port number)', {
       listenAddr: 'nowhere:1',
     })
@@ -105,7 +105,7 @@ describe('addresses of a node', () => {
     )
   })
 
-  test('host and port are read', () => {
+  test('host and port are parsed', () => {
     assert.deepEqual(parseHostPort('[::1]:5', 1), { host: '::1', port: 5 })
     assert.deepEqual(parseHostPort('fe80::1', 7), { host: 'fe80::1', port: 7 })
     assert.deepEqual(parseHostPort('h', 7), { host: 'h', port: 7 })
@@ -113,7 +113,7 @@ describe('addresses of a node', () => {
     assert.equal(parseHostPort('a:b:c', 7), undefined)
   })
 
-  test('a DNS name that has an address is advertised as it is', () => {
+  test('a DNS name that resolves is advertised unchanged', () => {
     const names = new Map([['manager-1.example', '10.0.0.5']])
     const desired = {
       listenAddr: '0.0.0.0:2377',
@@ -133,7 +133,7 @@ describe('addresses of a node', () => {
       assert.equal(nameIn(text, [lo, eth0]), undefined, text)
   })
 
-  describe('addresses of a node that starts again', () => {
+  describe('addresses of a node that restarts', () => {
     const state = {
       listenAddr: '0.0.0.0:2377',
       advertiseAddr: '10.0.0.4:2377',
@@ -183,7 +183,7 @@ describe('addresses of a node', () => {
       assert.deepEqual(present('', unknown), unknown)
     })
 
-    test('the flag of the daemon wins, and the listen address moves with it', () => {
+    test("the daemon's flag takes precedence, and the listen address follows it", () => {
       assert.deepEqual(present('10.0.0.4', { listenAddr: '10.0.0.4:2377' }, 'eth1', [lo, eth0, eth1]), {
         listenAddr: '10.1.0.5:2377',
         advertiseAddr: '10.1.0.5:2377',

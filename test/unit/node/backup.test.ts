@@ -22,7 +22,7 @@ async function archive(): Promise<Buffer> {
   return collect(writeBackup(manifest, files, 0))
 }
 
-/** In pieces whose borders are nowhere in particular. */
+/** Yields the bytes in chunks that do not align with tar blocks. */
 async function* inPieces(bytes: Buffer, pieceBytes = 701): AsyncGenerator<Buffer> {
   for (let at = 0; at < bytes.length; at += pieceBytes) {
     yield await Promise.resolve(bytes.subarray(at, at + pieceBytes))
@@ -62,7 +62,7 @@ test('a truncated backup is refused', async () => {
   }
 })
 
-test('a changed byte is found, whatever it is in', async () => {
+test('a changed byte is detected in any part of the backup', async () => {
   const whole = await archive()
   for (const text of ['{}', 'kkkk', 'dddd', '2026-01-02']) {
     const changed = Buffer.from(whole)

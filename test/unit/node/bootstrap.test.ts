@@ -31,7 +31,7 @@ async function found(t: TestContext, CAConfig: CAConfig) {
   return { keys, cluster: newCluster.cluster }
 }
 
-test('a swarm can begin with the root of its user', async (t) => {
+test('a swarm can be created with a user-supplied root CA', async (t) => {
   for (const kind of ['ec', 'rsa'] as const) {
     const { certPem, keyPem } = newImportedRoot(kind, { nowMs })
     const { keys, cluster } = await found(t, {

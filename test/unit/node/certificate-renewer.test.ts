@@ -21,14 +21,14 @@ const hourMs = 60 * minuteMs
 const dayMs = 24 * hourMs
 const identity = { nodeId: 'node1', clusterId: 'cluster1' } as const
 
-/** A renewer whose managers answer as `answer` says; by default with a certificate for 90 days. */
+/** Creates a renewer with fake managers, which by default issue certificates for 90 days. */
 function newRenewer(t: TestContext, options: { readonly expiryMs?: number } = {}) {
   const env = new SimulatedEnv(3)
   const signer = newRoot(env)
   const state = {
     credentials: newNode(env, signer, { role: 'worker', ...options }),
     role: 'worker' as NodeRole,
-    /** Monotonic ms of each request. */
+    /** The monotonic time of each request, in milliseconds. */
     asked: [] as number[],
     renewed: 0,
     unlockKeys: [] as (Buffer | undefined)[],
@@ -77,7 +77,7 @@ function newRenewer(t: TestContext, options: { readonly expiryMs?: number } = {}
   return { env, state, renewer, managers, issue, keys }
 }
 
-test('a certificate is renewed with a new key in its later life', async (t) => {
+test('a certificate is renewed with a new key late in its validity period', async (t) => {
   const { env, state, keys } = newRenewer(t)
   const before = keys.certificate
   await env.advanceAsync(44 * dayMs)
@@ -88,7 +88,7 @@ test('a certificate is renewed with a new key in its later life', async (t) => {
   assert.ok(keys.certificate.notAfterMs > before.notAfterMs)
 })
 
-test('a wall clock that is set forward makes the renewal due, one that is set back does not put it off', async (t) => {
+test('a forward clock jump makes the renewal due, and a backward jump does not delay it', async (t) => {
   const forward = newRenewer(t)
   await forward.env.advanceAsync(dayMs)
   forward.env.stepClock(80 * dayMs)
@@ -107,7 +107,7 @@ test('a certificate that expired while the node was off is renewed at once', asy
   assert.equal(state.renewed, 1)
 })
 
-test('failures are tried again after growing, random waits of an hour at most', async (t) => {
+test('failed renewals are retried with randomized backoff of at most an hour', async (t) => {
   const { env, state, managers, issue } = newRenewer(t, { expiryMs: -dayMs })
   managers.answer = () => Promise.reject(new SwarmError('Unavailable', 'no manager is known'))
   await env.advanceAsync(12 * hourMs)
@@ -127,7 +127,7 @@ test('after a change of role, certificates are requested until one has the new r
   renewer.roleIs('worker')
   await env.advanceAsync(1000)
   assert.equal(state.asked.length, 0)
-  // The managers have not come round to it yet.
+  // The managers still issue certificates with the old role.
   renewer.roleIs('manager')
   await env.advanceAsync(0)
   assert.equal(state.renewed, 1)

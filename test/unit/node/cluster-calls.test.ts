@@ -15,7 +15,7 @@ import { realEnv as env } from '../../lib/real-env.js'
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
-test('a connection that is kept for further calls does not hold on to what was sent', async (t) => {
+test('a keep-alive connection does not retain the bodies that it sent', async (t) => {
   const manager = newNode(env, newRoot(env), aManager)
   const server = new ClusterServer(env, aManager.clusterId, manager, {
     sockets: new Map(),
@@ -37,11 +37,11 @@ test('a connection that is kept for further calls does not hold on to what was s
   await write()
   const before = heldBytes()
   for (let call = 0; call < 50; call++) await write()
-  // Sockets let go of what they have sent some turns later.
+  // Sockets release sent buffers a few event-loop turns later.
   await eventually('the memory of 50 writes of 300,000 bytes', () => heldBytes() - before < 3_000_000)
 })
 
-test('a port that does not speak TLS is named so, in the words of Go', async (t) => {
+test("a port without TLS is reported with Go's error text", async (t) => {
   const server = createServer().listen(0, '127.0.0.1')
   t.after(() => server.close())
   await new Promise((resolve) => server.once('listening', resolve))

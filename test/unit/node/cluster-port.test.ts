@@ -18,7 +18,7 @@ import { realEnv as env } from '../../lib/real-env.js'
 
 const lines = readFileSync('docs/security.md', 'utf8').split('\n')
 
-/** The table of `docs/security.md`: by route, then by role, whether it may. */
+/** Parses the access table of `docs/security.md`, by route and then by role. */
 function readTable(): ReadonlyMap<string, ReadonlyMap<string, string>> {
   const cellsOf = (line: string) => line.split('|').map((cell) => cell.trim().replaceAll('`', ''))
   const roles = cellsOf(lines.find((line) => line.startsWith('| Route |')) ?? '')
@@ -32,7 +32,7 @@ function readTable(): ReadonlyMap<string, ReadonlyMap<string, string>> {
   )
 }
 
-/** What happens on a route, in the words of the table. */
+/** Tries a route as `peer`, and returns the outcome in the wording of the access table. */
 async function outcome(peer: ClusterPeer, route: string): Promise<string> {
   return route.startsWith(callPrefix) ? called(peer, route.slice(callPrefix.length)) : opened(peer, route)
 }
@@ -44,7 +44,7 @@ async function called(peer: ClusterPeer, name: string): Promise<string> {
     if (!(error instanceof SwarmError)) throw error
     if (error.code === 'PermissionDenied') return 'no'
     if (/valid join token/.test(error.message)) return 'with a token'
-    // Nobody may be what makes a call fail that the table allows.
+    // An allowed call may fail because of its dummy arguments, but not because of the caller's role.
     assert.ok(['InvalidArgument', 'NotFound', 'Unimplemented'].includes(error.code), error.message)
   }
   return 'yes'
@@ -84,7 +84,7 @@ test('docs/security.md says what each message of a session can do', () => {
 describe('the cluster port', () => {
   let cluster: PortCluster
   let follower: ManagerServer
-  /** By the roles of the table: programs with the certificates of such nodes. */
+  /** Test clients with node certificates, by the role names in the access table. */
   const peers = new Map<string, readonly ClusterPeer[]>()
 
   before(async () => {
@@ -147,7 +147,7 @@ describe('the cluster port', () => {
     assert.deepEqual(wrong, [])
   })
 
-  test('a demoted manager gets a certificate of a worker for its old one', async () => {
+  test('a demoted manager exchanges its old certificate for a worker certificate', async () => {
     const response = await peerOf('demoted manager').call('certificate', {
       csrPem: createCsr(generateKey(env)),
     })
@@ -166,7 +166,7 @@ describe('the cluster port', () => {
     assert.ok(weightOf(follower) > weightOf(cluster.run))
   })
 
-  test('a removed node loses its connections to every manager, also idle ones', async () => {
+  test('a removed node loses its connections to every manager, including idle ones', async () => {
     const gone = await cluster.join('worker')
     const stays = await peerOf('worker').at(follower).open('/session')
     const sockets = await Promise.all(
@@ -181,7 +181,7 @@ describe('the cluster port', () => {
     stays.terminate()
   })
 
-  test('the certificate of a witness cannot be used to lead or to stop a manager', async () => {
+  test('a witness certificate cannot be used to lead or to stop a manager', async () => {
     const witness = peerOf('witness')
     const from = await cluster.enrol(witness)
     const { nodeId } = witness.identity

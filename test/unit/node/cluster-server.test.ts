@@ -34,7 +34,7 @@ const root = newRoot(env)
 const node = (fields: Partial<NodeIdentity> & { readonly expiryMs?: number }) => newNode(env, root, fields)
 const expired = { expiryMs: -60_000 }
 
-/** A cluster port with a path and a call of each kind, to which the node `gone` was removed. */
+/** Starts a cluster port with one route and one call of each kind. It treats the node `gone` as removed. */
 async function listen(
   t: TestContext,
   own: NodeCredentials = node(aManager),
@@ -84,7 +84,7 @@ test('a removed node is refused on all paths, and its calls are anonymous', asyn
   const gone = node({ nodeId: 'gone' })
   await assert.rejects(open('/plain', gone), refused)
   await assert.rejects(open('/raft', gone), refused)
-  // There it is told so in words.
+  // The session route accepts a removed node, so that it can notify the node of its removal.
   assert.equal(await open('/session', gone), 'open')
   assert.equal(await call('next', gone), 'nobody')
   assert.equal(await call('other', gone), 'nobody')
@@ -149,7 +149,7 @@ test('many nodes may get other roles at once, without a warning in the log', asy
 })
 
 test(
-  'the kernel watches both ends of a connection, so that a machine without power is noticed',
+  'both ends of a connection use TCP keep-alive, so that a power loss is detected',
   { skip: findProgram('ss') === undefined && 'skipped: needs ss' },
   async (t) => {
     const { address } = await listen(t)
@@ -214,13 +214,13 @@ test('a refused client cannot keep its connection', { timeout: 60_000 }, async (
   socket.write('GET /plain HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')
   const [response] = (await once(socket, 'data')) as [Buffer]
   assert.match(response.toString(), /403 Forbidden/)
-  // Only writing shows that nobody is there.
+  // The client only notices the closed connection when it writes.
   const writing = setInterval(() => socket.write('x'), 10)
   await closed
   clearInterval(writing)
 })
 
-test('when anonymous clients hold too many connections, the oldest are closed, and nodes notice nothing', async (t) => {
+test('when anonymous clients hold too many connections, the oldest are closed, and nodes are not affected', async (t) => {
   const { address, call } = await listen(t, node(aManager), { all: 100, anonymous: 5, perNode: 2 })
   const openSession = (nodeId: string) =>
     openSocket(env, address, '/session', {
@@ -239,7 +239,7 @@ test('when anonymous clients hold too many connections, the oldest are closed, a
     return socket
   }
   t.after(() => held.forEach((socket) => socket.destroy()))
-  // Joins slowly, from another address.
+  // Simulates a node that joins slowly, from another address.
   const joining = await hold('127.0.0.2')
   const first = await hold('127.0.0.3')
   for (let more = 0; more < 20; more++) await hold('127.0.0.3')
@@ -248,7 +248,7 @@ test('when anonymous clients hold too many connections, the oldest are closed, a
   assert.equal(session.readyState, session.OPEN)
   assert.equal(await call('other', node({ nodeId: 'worker2', role: 'worker' })), 'worker2')
 
-  // Its certificate opens a node two connections at one time, and others none the fewer.
+  // Each node may have two connections at a time, independently of other nodes.
   const second = await openSession('worker1')
   await assert.rejects(openSession('worker1'))
   second.terminate()
@@ -297,7 +297,7 @@ test('only managers may make heavy calls, and a worker waits after many calls', 
   const heavy = Array.from({ length: 2000 }, () => 0)
   await call('manager', heavy)
   await assert.rejects(call('worker', heavy), /too many values/)
-  // Each costs 12 ms. The burst has 500 ms, and 4 seconds of waiting are worth 200 ms.
+  // Each call costs 12 ms. The burst allows 500 ms, and the longest wait of 4 seconds adds 200 ms.
   const large = () => call('worker', 'x'.repeat(200_000))
   for (let made = 0; made < 40; made++) await large()
   assert.equal(waits.length, 0)

@@ -4,7 +4,7 @@ import { Socket } from 'node:net'
 import { test } from 'node:test'
 import { ConnectionCounter } from '../../../src/node/cluster-port/connection-limits.js'
 
-test('connections from one address and port do not use up the places of strangers forever', async () => {
+test('repeated connections from one address and port do not leak anonymous connection slots', async () => {
   const counter = new ConnectionCounter({ all: 100, anonymous: 2, perNode: 1 })
   const arrive = () => {
     const socket = new Socket()

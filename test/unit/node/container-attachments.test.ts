@@ -34,7 +34,7 @@ class FakeManagers implements AttachmentClient {
   readonly tasks = new Map<string, AssignedTask>()
   /** Addresses of containers on other nodes. */
   readonly taken: string[] = []
-  isAway = false
+  isDown = false
   #count = 1
 
   get addresses(): readonly string[] {
@@ -73,7 +73,7 @@ class FakeManagers implements AttachmentClient {
   }
 
   #reach(): Promise<void> {
-    return this.isAway ? Promise.reject(new SwarmError('Unavailable', 'no manager')) : Promise.resolve()
+    return this.isDown ? Promise.reject(new SwarmError('Unavailable', 'no manager')) : Promise.resolve()
   }
 }
 
@@ -85,7 +85,7 @@ async function aNode(t: TestContext, settings: EndpointSettings = {}, host: Host
   const managers = new FakeManagers()
   const attachments = new ContainerAttachments(env, { engine, managers, executor: new SimExecutor(world) })
   t.after(() => attachments.stop())
-  /** Lets `ms` of simulated time pass while `work` runs. */
+  /** Advances simulated time by `ms` while `work` runs. */
   const run = async (work?: Promise<unknown>, ms = 500) => {
     const outcome = Promise.allSettled([work])
     for (let step = 0; step < 20; step++) {
@@ -103,7 +103,7 @@ async function aNode(t: TestContext, settings: EndpointSettings = {}, host: Host
   }))
   const act = (action: string) => engine.call({ method: 'POST', path: `/containers/box/${action}` })
   const start = (action = 'start') => run(attachments.start('box', () => act(action)))
-  const address = () => box.make.body().NetworkingConfig?.EndpointsConfig?.['web']?.IPAMConfig?.IPv4Address
+  const address = () => box.spec.body().NetworkingConfig?.EndpointsConfig?.['web']?.IPAMConfig?.IPv4Address
   return { world, managers, attachments, box, run, act, start, address }
 }
 
@@ -120,7 +120,7 @@ test('a container that exits frees its address at once, and its network soon aft
   assert.deepEqual([address(), managers.addresses], ['10.0.1.3', ['10.0.1.3']])
 })
 
-test('two simultaneous starts take one address', async (t) => {
+test('two simultaneous starts reserve only one address', async (t) => {
   const { managers, start } = await aNode(t)
   await Promise.all([start(), start()])
   assert.deepEqual(managers.addresses, ['10.0.1.2'])
@@ -129,12 +129,12 @@ test('two simultaneous starts take one address', async (t) => {
 test('without managers, a container restarts and stops, and its address is freed later', async (t) => {
   const { managers, attachments, box, run, act, start } = await aNode(t)
   await start()
-  managers.isAway = true
+  managers.isDown = true
   await start('restart')
   assert.deepEqual([box.state, box.runs.length], ['running', 2])
   await run(attachments.update('box', () => act('stop')))
   await assert.rejects(start(), /no manager/)
-  managers.isAway = false
+  managers.isDown = false
   await run(undefined, 5000)
   assert.deepEqual([box.state, managers.addresses], ['exited', []])
 })

@@ -21,7 +21,7 @@ const state = {
 }
 let root: string
 
-/** The data of a manager, up to its first start. */
+/** Creates a manager's data as it is after its first start. */
 before(async () => {
   root = mkdtempSync(join(tmpdir(), 'skep-damage-'))
   const directory = new SwarmDirectory(realEnv.files, join(root, 'whole'))
@@ -55,7 +55,7 @@ const filesIn = ({ path }: SwarmDirectory): string[] =>
   readdirSync(path, { recursive: true, encoding: 'utf8' })
 
 for (const [what, path, content, text] of damages) {
-  test(`a node says that it has ${what}, and keeps the rest`, async (t) => {
+  test(`a node reports that it has ${what}, and keeps its other files`, async (t) => {
     const dataRoot = mkdtempSync(join(root, 'damaged-'))
     cpSync(join(root, 'whole'), dataRoot, { recursive: true })
     const directory = new SwarmDirectory(realEnv.files, dataRoot)

@@ -41,7 +41,7 @@ async function write(db: DatabaseThread, sealer: Sealer, kind: string, count: nu
   )
 }
 
-/** Opens every row, and says with which keys they are sealed. */
+/** Decrypts every row, and returns the IDs of the keys that encrypted them. */
 async function keyIds(db: DatabaseThread, sealer: Sealer): Promise<readonly number[]> {
   const rows = await db.read('SELECT * FROM notes WHERE data IS NOT NULL')
   const ids = rows.map((row) => {
@@ -69,7 +69,7 @@ const store = (db: DatabaseThread, sealer: Sealer) => ({
   reseal: (signal: AbortSignal) => reseal(db, sealer, notes, signal),
 })
 
-test('everything is encrypted again page by page, also later writes', async (t) => {
+test('all rows are re-encrypted page by page, including later writes', async (t) => {
   const { db, sealer } = await newFolder(t)
   await write(db, sealer, 'a', 450)
   await db.write([{ sql: 'INSERT INTO notes VALUES (?, ?, NULL)', params: ['a', 1000] }])
@@ -93,7 +93,7 @@ test('locking the key file for the first time replaces the data key', async (t) 
   assert.deepEqual(await keyIds(db, sealer), [2])
   assert.throws(() => Sealer.of(dataKey.key, dataKey.id).open(sealer.seal(Buffer.from('x'))))
 
-  // Another unlock key, and none, change nothing: the data key was never on disk in clear.
+  // Changing or removing the unlock key keeps the data key, because it was never on disk unencrypted.
   const second = keys.dataKey
   assert.equal(await keys.setUnlockKey(createUnlockKey(env), 8), 'changed')
   assert.equal(await keys.setUnlockKey(undefined, 9), 'changed')

@@ -6,20 +6,20 @@ import { addressedDataPath } from '../../../src/node/data-path.js'
 const dataPath = (description: DataPathDescription) => ({ description, setTables: () => Promise.resolve() })
 const eth1 = (...addresses: string[]) => [{ name: 'eth1', addresses, isLoopback: false, isDevice: true }]
 
-test('without a setting, the managers find out the address', () => {
+test('without a setting, the managers determine the address', () => {
   assert.deepEqual(addressedDataPath(dataPath({ addr: 'x' }), '', () => eth1('10.1.0.5')).description, {
     addr: '',
   })
 })
 
-test('an address, or none, needs no list of interfaces', () => {
+test('interfaces are not listed for an explicit address or an empty setting', () => {
   for (const desired of ['', '10.1.0.5']) {
     const path = addressedDataPath(dataPath({ addr: 'x' }), desired, () => assert.fail('listed'))
     assert.equal(path.description.addr, desired)
   }
 })
 
-test('an interface stands for its current address', () => {
+test('an interface name resolves to its current address', () => {
   let interfaces = eth1('10.1.0.5')
   const path = addressedDataPath(dataPath({ addr: '', warnings: ['one'] }), 'eth1', () => interfaces)
   assert.equal(path.description.addr, '10.1.0.5')

@@ -7,7 +7,7 @@ import { eventually } from '../../lib/eventually.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import { webSocketPair } from '../../lib/web-socket-pair.js'
 
-test('a node that sends without end is read more slowly, and loses nothing', async (t) => {
+test('a node that floods its manager is throttled, and loses no messages', async (t) => {
   const env = new SimulatedEnv()
   const { near, far } = await webSocketPair(t)
   new FairShares(env).of('n1', '/session').limit(far, () => 12)
@@ -47,7 +47,7 @@ test('all connections of a node use one share, which a new connection does not r
 
 const costOf = (text: string) => sessionCost(Buffer.from(text), false, false)
 
-test('a message costs by its structure, not only by its length', () => {
+test('the cost of a message depends on its structure, not only on its length', () => {
   assert.ok(costOf(`[${'{},'.repeat(10_000)}0]`) > 10 * costOf(`"${'x'.repeat(30_000)}"`))
   const ack = encodeMessage({ type: 'network-ack', revision: 7 })
   assert.ok(10 * costOf(ack) < costOf('{"type":"resync"}'))

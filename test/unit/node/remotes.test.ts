@@ -10,7 +10,7 @@ const three: readonly WeightedManager[] = [
   { nodeId: 'c', addr: '10.0.0.3:2377', weight: 1 },
 ]
 
-/** How often each is picked of `times`. */
+/** Picks a manager `times` times, and counts the picks by address. */
 function picks(remotes: Remotes, times: number, except?: string): Record<string, number> {
   const counts: Record<string, number> = {}
   for (let index = 0; index < times; index++) {
@@ -25,7 +25,7 @@ function between(count: number | undefined, low: number, high: number, what: str
   assert.ok(count !== undefined && count >= low && count <= high, `${what}: ${count}`)
 }
 
-test('managers are chosen by chance and weight', () => {
+test('managers are chosen at random, by weight', () => {
   const counts = picks(new Remotes(new SimulatedEnv(1), three), 2100)
   between(counts['10.0.0.1:2377'], 850, 1150, 'a')
   between(counts['10.0.0.2:2377'], 850, 1150, 'b')
@@ -47,7 +47,7 @@ test('a manager that failed is rarely chosen, unless all have failed', () => {
   between(picks(remotes, 1000)['10.0.0.2:2377'], 400, 600, 'b when its failure is long ago')
 })
 
-test('an excluded manager is never chosen, and nobody is chosen from an empty list', () => {
+test('an excluded manager is never chosen, and an empty list yields none', () => {
   const remotes = new Remotes(new SimulatedEnv(1), three)
   assert.equal(picks(remotes, 500, 'a')['10.0.0.1:2377'], undefined)
   assert.deepEqual(picks(new Remotes(new SimulatedEnv(1), []), 1), { nobody: 1 })
@@ -77,7 +77,7 @@ test('the managers that a session names replace the known ones, unless the list 
   assert.equal(remotes.learn(three), true)
   assert.equal(remotes.learn(three), false)
   assert.deepEqual(remotes.managers[2], { nodeId: 'c', addr: '10.0.0.3:2377' })
-  // Another leader is no news of the managers, but counts.
+  // New weights, as after a leader change, take effect although the list counts as unchanged.
   assert.equal(remotes.learn(three.map((manager) => ({ ...manager, weight: 10 }))), false)
   between(picks(remotes, 900)['10.0.0.3:2377'], 200, 400, 'c with the weight of the others')
   assert.equal(remotes.learn([{ nodeId: 'b', addr: '10.0.0.9:2377' }]), true)

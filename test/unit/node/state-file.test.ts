@@ -14,13 +14,13 @@ function directory(t: TestContext): SwarmDirectory {
   return new SwarmDirectory(realEnv.files, root)
 }
 
-test('a swarm directory counts only when it is complete', async (t) => {
+test('a swarm directory is valid only once it is marked as complete', async (t) => {
   const swarm = directory(t)
   await swarm.begin()
   writeFileSync(swarm.keyFile, 'key')
   await swarm.writeState(state)
   assert.ok(swarm.isIncomplete)
-  // The next attempt finds nothing of it.
+  // The next attempt deletes the files of the interrupted one.
   await swarm.begin()
   assert.ok(!existsSync(swarm.keyFile))
   assert.equal(swarm.readState(), undefined)
@@ -32,7 +32,7 @@ test('a swarm directory counts only when it is complete', async (t) => {
   assert.deepEqual(readdirSync(swarm.path), [])
 })
 
-test('a directory with data of a swarm is not taken for an unfinished attempt', async (t) => {
+test("a directory with a swarm's data is not mistaken for an unfinished attempt", async (t) => {
   const swarm = directory(t)
   mkdirSync(swarm.certificates, { recursive: true })
   writeFileSync(join(swarm.certificates, 'swarm-node.crt'), 'certificate')
@@ -40,7 +40,7 @@ test('a directory with data of a swarm is not taken for an unfinished attempt', 
   assert.ok(existsSync(join(swarm.certificates, 'swarm-node.crt')))
 })
 
-test('copies for backups are deleted after a crash', async (t) => {
+test('temporary backup copies are deleted after a crash', async (t) => {
   const swarm = directory(t)
   await swarm.removeLeftovers()
   swarm.create()

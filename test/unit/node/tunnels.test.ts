@@ -36,7 +36,7 @@ test('only the node that was asked can open the tunnel', async (context) => {
   }
   const { near: node } = await come(worker, greeting)
   const stream = await opened
-  // The end of the test cuts it off.
+  // Ignore the error that the test's cleanup causes.
   stream.on('error', () => undefined)
   stream.write('hello')
   const [data] = (await once(node, 'message')) as [Buffer]
@@ -55,7 +55,7 @@ test('a tunnel fails if its node cannot be asked or does not connect', async () 
   })
   const refused = assert.rejects(refusing.open('n2', ''), refusal)
   await runFor(env, 2900)
-  // Its session may just be on the way from one manager to another.
+  // The request is retried, because the node's session may be moving to another manager.
   assert.ok(asked > 10)
   await runFor(env, 200)
   await refused

@@ -153,9 +153,9 @@ function checkFiles(
     const { file, content, environment } = model.secrets[source] ?? {}
     if (file !== undefined) need(file, 'secrets')
     else if (content === undefined) {
-      const cure =
+      const remedy =
         environment === undefined ? 'give it a file or a variable' : `set the variable ${environment}`
-      fail(`secret ${source} has no value on this machine: ${cure}`, 'build', 'secrets')
+      fail(`secret ${source} has no value on this machine: ${remedy}`, 'build', 'secrets')
     }
   }
 }

@@ -23,7 +23,7 @@ export interface NodeBind extends ProjectBind {
 }
 
 /** The location of the files of a group of bind mounts. */
-export interface Whereabouts {
+export interface BindLocation {
   /**
    * The node to which the services must be constrained. Undefined if the scheduler already keeps their tasks with the
    * data.
@@ -49,7 +49,7 @@ export async function locate(
   group: readonly NodeBind[],
   deployed: readonly DeployedService[],
   compare: ComparePath,
-): Promise<Whereabouts> {
+): Promise<BindLocation> {
   const uses = ({ spec }: DeployedService, { nodePath }: NodeBind) =>
     mountsOf(spec).some(({ Source }) => Source === nodePath)
   const users = deployed.filter((service) => group.some((bind) => uses(service, bind)))

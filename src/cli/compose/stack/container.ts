@@ -13,7 +13,7 @@ import type {
 import { toMounts } from './mounts.js'
 import { filled, present } from './present.js'
 
-/** Writes the container spec of a service, member by member as Docker's CLI does. */
+/** Returns the container spec of a service, with the same fields as Docker's CLI would send. */
 export function toContainerSpec(service: ServiceModel, model: ComposeModel): ContainerSpec {
   const {
     environment = {},
@@ -28,7 +28,7 @@ export function toContainerSpec(service: ServiceModel, model: ComposeModel): Con
   return present<ContainerSpec>({
     Image: withTag(service.image ?? ''),
     Labels: { ...service.labels, [stackLabel]: model.name },
-    // An empty list would mean the image's entrypoint.
+    // An empty entrypoint is sent as `['']`, because an empty list would select the image's entrypoint.
     Command: service.entrypoint?.length === 0 ? [''] : (service.entrypoint ?? undefined),
     Args: filled(service.command ?? undefined),
     Hostname: service.hostname,
@@ -106,7 +106,10 @@ function toHealthConfig(check: HealthCheckModel): HealthConfig {
   })
 }
 
-/** Files of configs or secrets, in the order of their names, so that the order in the Compose file changes nothing. */
+/**
+ * Converts config or secret references. Sorts them by name, so that reordering the Compose file does not change the
+ * spec.
+ */
 function files(references: readonly FileReference[] = [], sources: Named<SourceModel>) {
   return references
     .map(({ source, target, uid = '0', gid = '0', mode = '0444' }) => ({

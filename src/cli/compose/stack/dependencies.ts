@@ -6,11 +6,11 @@ const conditions: Readonly<Record<string, Dependency['condition']>> = {
   service_completed_successfully: 'completed',
 }
 
-/** Services have their names in the swarm. */
+/** Converts `depends_on` to a list of dependencies, with the services' names in the swarm. */
 export function toDependencies({ name: stack, services }: ComposeModel): readonly Dependency[] {
   return Object.entries(services).flatMap(([key, { depends_on: dependencies = {} }]) =>
     Object.entries(dependencies)
-      // One that is not required may belong to another profile.
+      // Skip optional dependencies on services of inactive profiles.
       .filter(([other]) => Object.hasOwn(services, other))
       .map(([other, { condition, required, restart = false }]) => ({
         serviceName: `${stack}_${key}`,
@@ -22,7 +22,7 @@ export function toDependencies({ name: stack, services }: ComposeModel): readonl
   )
 }
 
-/** Whether another service waits for this one to end. */
+/** Whether another service depends on this one with `service_completed_successfully`. */
 export function mustComplete(key: string, { services }: ComposeModel): boolean {
   return Object.values(services).some(
     ({ depends_on: dependencies }) => dependencies?.[key]?.condition === 'service_completed_successfully',

@@ -3,11 +3,11 @@ import { isList, isMapping, PathRules, textsOf, type Path, type Value } from '..
 import type { KeyReport } from './report.js'
 
 /**
- * The effect that a key of the Compose schema has in a swarm.
- * - `honoured`: it has Compose's effect. The keys below it have their own verdicts.
- * - `harmless`: no container can tell the difference, so Skep says nothing.
- * - `ignored`: it only tunes how containers share a host, or describes them. Skep lists it.
- * - `refused`: the project would break or lose a protection. `values` limits that to some values.
+ * How Skep treats a key of the Compose schema.
+ * - `honoured`: it has the same effect as in Compose. Nested keys have their own verdicts.
+ * - `harmless`: ignoring it makes no difference to containers, so Skep does not report it.
+ * - `ignored`: it only tunes how containers share a host, or describes them. Skep reports it.
+ * - `refused`: the project would break or lose a protection. If `values` is set, only matching values are refused.
  */
 export type KeyVerdict =
   | { readonly kind: 'honoured' | 'harmless' | 'ignored' }
@@ -99,7 +99,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
   ...keys(honoured, 'secrets.*.', `${source} driver driver_opts`),
   ...keys(honoured, 'configs.*.', `${source} content`),
 
-  // `docker compose up` does not use them either, or only for its own output, or only on Windows and macOS.
+  // `docker compose up` ignores these keys too, or uses them only for its own output, or only on Windows and macOS.
   ...keys(
     harmless,
     service,
@@ -191,7 +191,7 @@ export const verdicts: Readonly<Record<string, KeyVerdict>> = {
 
 const rules = new PathRules(verdicts)
 
-/** Refuses or lists the keys of a project that a swarm does not honour. */
+/** Refuses or reports the keys of a project that a swarm does not honour. */
 export function checkKeys(model: ComposeModel, report: KeyReport): void {
   const visit = (value: Value, path: Path): void => {
     const verdict = rules.at(path)
@@ -206,7 +206,7 @@ export function checkKeys(model: ComposeModel, report: KeyReport): void {
     if (isList(value) || isMapping(value))
       for (const [key, inner] of Object.entries(value)) visit(inner, [...path, key])
   }
-  // The model is the tree of the files, with more keys than its type names.
+  // At runtime, the model has all keys of the Compose files, including those that its type omits.
   const tree: unknown = model
   visit(tree as Value, [])
 }

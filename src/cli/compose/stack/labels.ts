@@ -20,7 +20,7 @@ export function containerOptionLabels(service: ServiceModel): Environment {
   return Object.fromEntries(labels.filter((label): label is [string, string] => label[1] !== undefined))
 }
 
-/** As the flag `--gpus` of `docker run`. */
+/** Formats a GPU request in the syntax of `docker run --gpus`. */
 function gpus([request, ...others]: readonly ComposeDeviceRequest[]): string | undefined {
   if (others.length > 0) throw new Error('a service can request GPUs only once')
   if (request === undefined) return undefined

@@ -2,15 +2,16 @@ import { declaredDataMounts } from '../../../model/local-volumes.js'
 import type { ServiceSpec } from '../../../model/spec/index.js'
 
 /**
- * Adds the labels that give a service's local volumes their meaning in Compose: one set of files, which the service
- * never loses. The file's own labels win.
+ * Adds labels that make a service's local volumes behave as in Compose: there is one copy of the data, and tasks stay
+ * with it. Labels in the Compose file take precedence.
  */
 export function withLocalDataLabels(spec: ServiceSpec): ServiceSpec {
   const { Mode, TaskTemplate, Labels } = spec
   const isGlobal = Mode?.Global !== undefined || Mode?.GlobalJob !== undefined
   if (isGlobal || Labels?.['skep.sticky'] === 'off' || declaredDataMounts(TaskTemplate).length === 0)
     return spec
-  // With such a limit, the file itself asks for several nodes.
+  // If `max_replicas_per_node` is below the replica count, the service needs several nodes, so each node gets its own
+  // copy.
   const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
   return {
     ...spec,

@@ -43,7 +43,7 @@ function bindOptions({
   })
 }
 
-/** How a node makes the volume if it has none of that name. */
+/** Returns the options with which a node creates the volume if it does not exist there. */
 function volumeOptions(
   { source = '', volume = {} }: MountModel,
   model: ComposeModel,
@@ -61,14 +61,14 @@ function volumeOptions(
   })
 }
 
-/** `/run:size=64m,mode=1777`. */
+/** Parses a `tmpfs` entry such as `/run:size=64m,mode=1777`. */
 function toTmpfs(text: string): Mount {
   const [target = '', options = ''] = text.split(':', 2)
   const pairs = options
     .split(',')
     .filter((option) => option !== '')
     .map((option) => option.split('=', 2))
-  // Only the node can turn `size=50%` into bytes.
+  // A percentage such as `size=50%` stays a mount option, because only the node can convert it to bytes.
   const fields = pairs.filter(
     ([name, value = '']) => name === 'mode' || (name === 'size' && !value.endsWith('%')),
   )

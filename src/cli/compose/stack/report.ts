@@ -1,15 +1,20 @@
 import type { ComposeModel, ServiceModel } from '../model.js'
 import type { Path } from '../tree.js'
 
-/** Tells the user about the value at a path of the model. */
+/** Reports a Compose key, identified by its path, to the user. */
 export interface KeyReport {
-  /** The swarm does something else than Compose, and the project still works. Without a text: it ignores the key. */
+  /**
+   * Notes that the swarm handles the key differently, as `text` describes. Without `text`, the swarm ignores the key.
+   */
   readonly note: (path: Path, text?: string) => void
-  /** @throws {ComposeError} always. The text names the reason and the cure. */
+  /**
+   * Refuses the key. `text` gives the reason and a remedy.
+   * @throws {ComposeError} always.
+   */
   readonly refuse: (path: Path, text: string) => never
 }
 
-/** Rewrites a project so that a swarm does with it what Compose would do. */
+/** Rewrites a project so that it behaves in a swarm as it would in Compose. */
 export type Adaptation = (model: ComposeModel, report: KeyReport) => ComposeModel
 
 export function mapServices(
@@ -22,7 +27,7 @@ export function mapServices(
   return { ...model, services: Object.fromEntries(services) }
 }
 
-/** Sets a label of the swarm's service. */
+/** Sets a service label (`deploy.labels`), as opposed to a container label. */
 export function withLabel(service: ServiceModel, name: string, value: string): ServiceModel {
   return { ...service, deploy: { ...service.deploy, labels: { ...service.deploy?.labels, [name]: value } } }
 }

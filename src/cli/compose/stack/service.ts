@@ -22,7 +22,7 @@ import { mustComplete } from './dependencies.js'
 import { containerOptionLabels } from './labels.js'
 import { filled, present } from './present.js'
 
-/** The service that `docker stack deploy` makes, and what it leaves out: see the labels. */
+/** Returns the service spec that `docker stack deploy` would create, plus labels for the keys that it would drop. */
 export function toServiceSpec(key: string, service: ServiceModel, model: ComposeModel): ServiceSpec {
   const { deploy = {}, logging } = service
   const taskTemplate = present<TaskSpec>({
@@ -92,7 +92,7 @@ function toRestartPolicy({ restart = '', deploy }: ServiceModel): RestartPolicy 
   const policy = deploy?.restart_policy
   if (policy !== undefined) {
     return present<RestartPolicy>({
-      // Compose also accepts the words of `restart` here.
+      // Compose also accepts the values of `restart`, such as `always`, as the condition.
       Condition: conditions[policy.condition ?? ''] ?? policy.condition,
       Delay: nanos(policy.delay),
       MaxAttempts: policy.max_attempts,
@@ -115,7 +115,7 @@ function toPlacement(placement: NonNullable<DeployModel['placement']>, platform 
   })
 }
 
-/** Compose's older keys hold where `deploy.resources` says nothing. */
+/** Converts `deploy.resources`. Older keys such as `mem_limit` apply where it sets no value. */
 function toResources(service: ServiceModel): ResourceRequirements {
   const { limits, reservations } = service.deploy?.resources ?? {}
   const { cpu_quota: quota = 0, cpu_period: period, mem_swappiness: swappiness } = service
@@ -133,10 +133,10 @@ function toResources(service: ServiceModel): ResourceRequirements {
   })
 }
 
-/** The kernel's default, in microseconds. */
+/** The kernel's default CPU period, in microseconds. */
 const defaultCpuPeriod = 100_000
 
-/** Compose limits the sum of memory and swap. -1 means no limit. */
+/** Converts `memswap_limit`, which limits memory plus swap, to a limit for swap alone. -1 means no limit. */
 function swapBytes(sum: number, memory: number): number | undefined {
   if (sum === 0 || memory === 0) return undefined
   if (sum > 0 && sum < memory)
@@ -148,7 +148,7 @@ function resources({ cpus, memory, pids, generic_resources: generic }: Resources
   return present({
     NanoCPUs: cpus === undefined ? undefined : Math.round(cpus * 1e9),
     MemoryBytes: memory === undefined ? undefined : Number(memory),
-    // Compose writes -1 for no limit.
+    // In Compose, -1 means no limit.
     Pids: pids === undefined || pids < 0 ? undefined : pids,
     GenericResources: generic?.flatMap(({ discrete_resource_spec: resource }) =>
       resource === undefined
@@ -158,7 +158,7 @@ function resources({ cpus, memory, pids, generic_resources: generic }: Resources
   })
 }
 
-/** Networks of each node, in which services have no names. */
+/** Predefined node-local networks, which do not support aliases. */
 export const nodeNetworks = ['host', 'bridge', 'none']
 
 function toNetworks(key: string, { network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {

@@ -10,20 +10,20 @@ import { toDependencies } from './dependencies.js'
 import { filled, present } from './present.js'
 import { toServiceSpec } from './service.js'
 
-/** Turns a project into the objects of a stack. Leaves out `external` ones, which exist already. */
+/** The objects of a stack. It omits `external` objects, which already exist. */
 export interface Stack {
   readonly networks: readonly NetworkSpec[]
   readonly configs: readonly ConfigSpec[]
   readonly secrets: readonly SecretSpec[]
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
-  /** Keys that mean nothing in a swarm, or something else. */
+  /** Compose keys that a swarm ignores, or treats differently. */
   readonly unused: readonly Unused[]
 }
 
 /**
- * Turns a project into Docker's specs, as `docker stack deploy` does.
- * @throws {ComposeError} for what a swarm cannot do.
+ * Converts a project to Docker's specs, as `docker stack deploy` does.
+ * @throws {ComposeError} for features that a swarm cannot provide.
  */
 export function toStack(project: Project, readFile: ReadFile): Stack {
   const { positions } = project
@@ -104,7 +104,8 @@ function readSource(file: string, readFile: ReadFile): Buffer | undefined {
     return readFile(file)
   } catch (error) {
     if (!(error instanceof FolderError)) throw error
-    const cure = 'list the folder under the `volumes` of its services with :ro, and Skep ships it as a secret'
-    throw new Error(`${error.message}; ${cure}`, { cause: error })
+    const remedy =
+      'list the folder under the `volumes` of its services with :ro, and Skep ships it as a secret'
+    throw new Error(`${error.message}; ${remedy}`, { cause: error })
   }
 }

@@ -2,7 +2,7 @@ import { request as httpRequest, type ClientRequest, type IncomingMessage } from
 import type { EngineRequest } from '../interface.js'
 import { DialerAgent, unixDialer, type EngineDialer } from './dialer.js'
 
-/** An answer whose body has yet to be read. */
+/** An engine's response whose body has not been read yet. */
 export interface EngineStream {
   readonly status: number
   readonly headers: IncomingMessage['headers']
@@ -10,12 +10,12 @@ export interface EngineStream {
 }
 
 /**
- * Every request asks the engine to keep its connection open, and closes it when the answer is there: an
- * engine that closes first may do so between its answer and our last, empty write, which then fails.
+ * Asks the engine to keep the connection open, so that Skep closes it after the response. If the engine closed first,
+ * Skep's final, empty write could fail.
  */
 export const keepOpen = { Connection: 'keep-alive' } as const
 
-/** The engine's unix socket. */
+/** Sends requests to the engine's Unix socket. */
 export class EngineConnection {
   readonly socketPath: string
   readonly dialer: EngineDialer
@@ -25,16 +25,16 @@ export class EngineConnection {
     this.dialer = unixDialer(socketPath)
   }
 
-  /** As `sendThrough`. */
+  /** Sends a request to this socket. See `sendThrough`. */
   send(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
     return sendThrough(this.dialer, request, signal)
   }
 }
 
 /**
- * Sends a request, its path with version prefix, and resolves with the answer's head. With `signal` the connection
- * is cut, before and after the head.
- * @throws {SwarmError} Unavailable when the engine cannot be reached; the signal's reason.
+ * Sends a request, whose path must include the version prefix, and resolves when the response headers arrive. Aborting
+ * `signal` closes the connection, even after that.
+ * @throws {SwarmError} Unavailable if the engine cannot be reached; the signal's reason.
  */
 export function sendThrough(
   dialer: EngineDialer,
@@ -54,7 +54,7 @@ export function sendThrough(
       path: request.path,
       headers: {
         ...keepOpen,
-        // Docker refuses requests without, and no name would be true of a socket.
+        // Docker requires a Host header. A Unix socket has no host name, so this is a placeholder.
         Host: 'docker',
         ...request.headers,
         ...(body !== undefined && { 'Content-Type': 'application/json', 'Content-Length': body.length }),
@@ -68,7 +68,8 @@ export function sendThrough(
       reject(signal?.aborted === true ? (signal.reason as Error) : dialer.unreachable(error))
     })
     outgoing.once('response', (incoming) => {
-      // A body may break off after the head; whoever reads it sees that, whoever does not must not crash.
+      // The body may fail after the headers. A reader still sees the error, but an unread body must not crash the
+      // process.
       incoming.on('error', () => undefined)
       resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
     })
@@ -77,7 +78,7 @@ export function sendThrough(
   })
 }
 
-/** Reads an answer to its end. */
+/** Reads a whole response body. */
 export async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of body) chunks.push(chunk)

@@ -3,11 +3,14 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { errorText, SwarmError } from '../../../model/errors.js'
 
-/** The way to an engine. Each request has a connection of its own: the engine may restart at any time. */
+/** Opens connections to an engine. Each request has its own connection, because the engine may restart at any time. */
 export interface EngineDialer {
-  /** Both directions end by themselves. @throws {Error} whatever is in the way. */
+  /**
+   * Opens a connection that supports half-close.
+   * @throws {Error} if the connection fails.
+   */
   connect(): Promise<Duplex>
-  /** Error for clients if `connect` fails, or if the connection ends before any answer. */
+  /** Returns the error for clients if `connect` fails, or if the connection ends before a response. */
   unreachable(error: unknown): SwarmError
 }
 
@@ -33,7 +36,7 @@ export function unixDialer(socketPath: string): EngineDialer {
   }
 }
 
-/** For one request of Node's HTTP client; closes the connection behind it. */
+/** An HTTP agent that connects through a dialer, and closes the connection after one request. */
 export class DialerAgent extends Agent {
   readonly #dialer: EngineDialer
 
@@ -48,7 +51,7 @@ export class DialerAgent extends Agent {
   ): undefined {
     this.#dialer.connect().then(
       (stream) => callback?.(null, stream),
-      // Node ignores the stream where there is an error.
+      // Node.js ignores the stream argument if there is an error.
       (error: unknown) => (callback as ((error: unknown) => void) | undefined)?.(error),
     )
   }

@@ -23,19 +23,19 @@ import { passThrough, upgrade } from './proxy.js'
 /** Limits how long skepd waits for its engine when it starts. */
 const startMs = 3000
 
-/** A container engine behind a unix socket: Docker, or Podman's Docker-compatible service. */
+/** A container engine behind a Unix socket: Docker, or Podman's Docker-compatible service. */
 export class DockerEngine implements HostEngine {
   readonly #env: Env
   readonly #connection: EngineConnection
   readonly #closed = new AbortController()
   readonly #latest: LatestResponses
   #facts: EngineFacts
-  /** Another engine may answer by now: an upgraded one, say. Asked before the next request. */
+  /** True if the engine may have been replaced or upgraded. Its facts are then read again before the next request. */
   #isStale = true
   #asking: Promise<void> | undefined
-  /** It has not answered since this process began. */
+  /** True until the engine has responded for the first time in this process. */
   #isExpected = true
-  /** `GET /info` of skepd's last run, while `#resume` waits for a new response. */
+  /** The `GET /info` response from skepd's previous run. It is used while `#resume` waits for a new one. */
   #resumedInfo: EngineResponse | undefined
   #onIdentified: () => void = () => undefined
 
@@ -49,20 +49,20 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * Connects to an engine and asks for its version and abilities. A slow engine counts as away until it answers.
-   * @throws {SwarmError} Unavailable when it cannot be reached; FailedPrecondition when it is in a swarm of
-   *   its own, speaks no version of the API that Skep does, or is no engine.
+   * Connects to an engine, and reads its version and features. A slow engine counts as unavailable until it responds.
+   * @throws {SwarmError} Unavailable if it cannot be reached; FailedPrecondition if it is in Docker's swarm mode,
+   * shares no API version with Skep, or is not a container engine.
    */
   static async open(env: Env, socketPath: string, known = unknownEngine(socketPath)): Promise<DockerEngine> {
     const engine = new DockerEngine(env, known)
-    const answered = engine.#resume().then(
+    const responded = engine.#resume().then(
       () => true,
       (error: unknown) => {
         if (hasCode(error, 'DeadlineExceeded')) return false
         throw error
       },
     )
-    if ((await inTime(env, startMs, answered)) !== true)
+    if ((await inTime(env, startMs, responded)) !== true)
       env.log.warn(
         { engine: engine.description },
         'the container engine is slow to answer; skepd starts without it',
@@ -70,12 +70,12 @@ export class DockerEngine implements HostEngine {
     return engine
   }
 
-  /** An engine that has not started yet. It counts as away until it answers. */
+  /** Returns a client for an engine that has not started yet. The engine counts as unavailable until it responds. */
   static expect(env: Env, known: KnownEngine): DockerEngine {
     return new DockerEngine(env, known)
   }
 
-  /** Facts about this engine for the next start of skepd. */
+  /** The facts about this engine that skepd saves for its next start. */
   get known(): KnownEngine {
     const info = this.#latest.last('/info')
     return {
@@ -133,7 +133,9 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /** `GET /info` for callers that need only what rarely changes. The response may come from skepd's last run. */
+  /**
+   * `GET /info` for callers that only need fields that rarely change. The response may come from skepd's previous run.
+   */
   async lastingInfo(): Promise<EngineResponse> {
     return this.#resumedInfo ?? this.ask('/info')
   }
@@ -143,16 +145,17 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * The head of an answer, with its body still to come: logs, events, progress. The signal cuts it off.
-   * @throws {SwarmError} Unavailable when the engine cannot be reached.
+   * Sends a request with a streamed response, such as logs or events. Resolves when the headers arrive. `signal` ends
+   * the stream.
+   * @throws {SwarmError} Unavailable if the engine cannot be reached.
    */
   async stream(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
     if (signal === undefined) return this.#stream(request, this.#closed.signal)
     const until = anySignal([signal, this.#closed.signal])
     try {
-      const answer = await this.#stream(request, until.signal)
-      answer.body.once('close', until.release)
-      return answer
+      const response = await this.#stream(request, until.signal)
+      response.body.once('close', until.release)
+      return response
     } catch (error) {
       until.release()
       throw error
@@ -167,11 +170,11 @@ export class DockerEngine implements HostEngine {
         until,
       )
     try {
-      const answer = await send()
-      this.#onResponse(answer.headers)
-      // Of a version that this engine does not speak: nothing was done.
-      if (!this.#isStale || answer.status !== 400 || request.archive !== undefined) return answer
-      answer.body.resume()
+      const response = await send()
+      this.#onResponse(response.headers)
+      // A 400 from an engine that has changed means an unsupported API version. The request had no effect, so retry it.
+      if (!this.#isStale || response.status !== 400 || request.archive !== undefined) return response
+      response.body.resume()
       await this.#refresh()
       return await send()
     } catch (error) {
@@ -205,7 +208,10 @@ export class DockerEngine implements HostEngine {
     return `/v${clampApiVersion(apiVersion, this.minApiVersion, this.apiVersion)}${path}`
   }
 
-  /** Engines tell their newest API version with every answer. Undefined: it could not be reached. */
+  /**
+   * Detects a changed engine by the `Api-Version` header of each response. `headers` is undefined if the engine was
+   * unreachable.
+   */
   #onResponse(headers: IncomingHttpHeaders | undefined): void {
     const { headerVersion } = this.#facts
     if (headers === undefined || (headers['api-version'] ?? headerVersion) !== headerVersion) {
@@ -213,7 +219,10 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /** @throws {SwarmError} Unavailable when the engine is away, or is one that cannot be used. */
+  /**
+   * Reads the engine's facts again if they are stale.
+   * @throws {SwarmError} Unavailable if the engine is down or unusable.
+   */
   #refresh(): Promise<void> {
     if (!this.#isStale) return Promise.resolve()
     this.#asking ??= this.#askAgain().finally(() => {
@@ -228,7 +237,7 @@ export class DockerEngine implements HostEngine {
       await this.#ask()
     } catch (error) {
       if (this.#isExpected) throw new SwarmError('Unavailable', this.#expectedText(error), { cause: error })
-      // Tasks wait for an engine that is put right.
+      // Report every failure as Unavailable, so that tasks wait until the engine is fixed.
       throw isUnavailable(error) ? error : new SwarmError('Unavailable', errorText(error), { cause: error })
     }
     if (this.description !== before) {
@@ -240,8 +249,8 @@ export class DockerEngine implements HostEngine {
   }
 
   /**
-   * As `#ask`, but a known Podman only has to answer a ping. Podman runs the package manager for `/version` and `/info`,
-   * which can take longer than the managers wait for a node that restarts.
+   * Identifies the engine at startup. For a known Podman, waits only for a ping: its `/version` and `/info` run the
+   * package manager, which can take longer than managers wait for a restarting node.
    */
   async #resume(): Promise<void> {
     const info = this.#latest.last('/info')
@@ -256,12 +265,15 @@ export class DockerEngine implements HostEngine {
     this.#isStale = false
     this.#resumedInfo = info
     void this.#ask()
-      // The next request asks again, and reports the error.
+      // Mark the facts as stale, so that the next request retries and reports the error.
       .catch(() => (this.#isStale = true))
       .finally(() => (this.#resumedInfo = undefined))
   }
 
-  /** @throws {SwarmError} as `open`; DeadlineExceeded if the engine has never answered `/info`. */
+  /**
+   * Reads the engine's versions and `/info`.
+   * @throws {SwarmError} the errors of `open`; DeadlineExceeded if the engine has never responded to `/info`.
+   */
   async #ask(): Promise<void> {
     this.#facts = { ...this.#facts, ...(await askVersions(this.#connection, this.#closed.signal)) }
     this.#isStale = false

@@ -4,24 +4,24 @@ import { readResponse, versionShape, type EngineInfo, type EngineVersion } from 
 import { compareVersions } from '../../../model/api-version.js'
 import { readAll, type EngineConnection, type EngineStream } from './connection.js'
 
-/** The newest API that Skep's own calls were written for; newer engines are asked in this one. */
+/** The newest API version that Skep's own calls were written for. Skep also uses it with newer engines. */
 const newestKnownApi = '1.56'
-/** The first one whose containers have mounts, which secrets need: Docker 1.13. */
+/** The oldest API version that supports container mounts, which secrets need (Docker 1.13). */
 const oldestUsableApi = '1.25'
 
 const HostIdsSchema = Type.Object({ uid: Type.Integer(), gid: Type.Integer() })
-/** User and group on the host of the containers' root: 0 and 0 without dockerd's `--userns-remap`. */
+/** The host UID and GID that root in a container maps to. Both are 0 unless dockerd runs with `--userns-remap`. */
 export type HostIds = Readonly<Static<typeof HostIdsSchema>>
 
-/** Facts from the engine's `/info`. */
+/** Facts about an engine, from its `/version`, `/_ping` and `/info`. */
 export const EngineFactsSchema = Type.Object({
   kind: Type.Union([Type.Literal('docker'), Type.Literal('podman')]),
   description: Type.String(),
   apiVersion: Type.String(),
   minApiVersion: Type.String(),
-  /** The version of Skep's own calls. */
+  /** The API version that Skep uses for its own calls. */
   ownApi: Type.String(),
-  /** `Api-Version` of its answers, which changes with the engine. */
+  /** The `Api-Version` header of the engine's responses. A different value means that the engine has changed. */
   headerVersion: Type.Optional(Type.String()),
   /** `Builder-Version` of `/_ping`: 2 = BuildKit. */
   builderVersion: Type.String(),
@@ -29,16 +29,16 @@ export const EngineFactsSchema = Type.Object({
 })
 export type EngineFacts = Readonly<Static<typeof EngineFactsSchema>>
 
-/** An engine, and what it was when it answered last. */
+/** An engine's socket, and its facts from the last time that it responded. */
 export const KnownEngineSchema = Type.Object({
   socketPath: Type.String(),
   facts: EngineFactsSchema,
-  /** Its last answer to `GET /info`. */
+  /** The engine's last response to `GET /info`. */
   info: Type.Optional(Type.Record(Type.String(), Type.Unknown())),
 })
 export type KnownEngine = Readonly<Static<typeof KnownEngineSchema>>
 
-/** An engine that has never answered. Its facts are placeholders until the first request asks for the real ones. */
+/** Returns placeholder facts for an engine that has never responded. The first request replaces them. */
 export function unknownEngine(socketPath: string): KnownEngine {
   const facts: EngineFacts = {
     kind: 'docker',
@@ -66,7 +66,10 @@ export async function askVersions(
   return factsOf(version, connection.socketPath, ping.headers)
 }
 
-/** Nothing in the API says it but the name of dockerd's root folder: `/var/lib/docker/165536.165536`. */
+/**
+ * Reads the `--userns-remap` IDs from dockerd's root folder (`/var/lib/docker/165536.165536`), because no API field has
+ * them.
+ */
 export function containerRootOf(info: EngineInfo): HostIds {
   const isMapped = info.SecurityOptions?.includes('name=userns') === true
   const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []
@@ -74,19 +77,19 @@ export function containerRootOf(info: EngineInfo): HostIds {
 }
 
 function factsOf(
-  { ApiVersion: apiVersion, ...answer }: EngineVersion,
+  { ApiVersion: apiVersion, ...version }: EngineVersion,
   socketPath: string,
   headers: EngineStream['headers'],
 ): Omit<EngineFacts, 'containerRoot'> {
-  if (answer.Components?.some(({ Name }) => Name === 'Skep')) {
+  if (version.Components?.some(({ Name }) => Name === 'Skep')) {
     throw new SwarmError(
       'FailedPrecondition',
       `unix://${socketPath} is the socket of a skepd, not of a container engine: name the engine's own socket with --engine, or use --engine simulated`,
     )
   }
-  const isPodman = (answer.Components ?? []).some(({ Name = '' }) => /podman/i.test(Name))
-  const minApiVersion = answer.MinAPIVersion || '1.12'
-  const description = `${isPodman ? 'Podman' : 'Docker'} ${answer.Version ?? ''} at unix://${socketPath}`
+  const isPodman = (version.Components ?? []).some(({ Name = '' }) => /podman/i.test(Name))
+  const minApiVersion = version.MinAPIVersion || '1.12'
+  const description = `${isPodman ? 'Podman' : 'Docker'} ${version.Version ?? ''} at unix://${socketPath}`
   if (compareVersions(apiVersion, oldestUsableApi) < 0) {
     throw new SwarmError(
       'FailedPrecondition',
@@ -116,7 +119,7 @@ function factsOf(
 const textOf = (header: string | string[] | undefined): string | undefined =>
   typeof header === 'string' ? header : undefined
 
-/** @throws {SwarmError} FailedPrecondition for an engine in a swarm of its own. */
+/** @throws {SwarmError} FailedPrecondition if the engine is in Docker's own swarm mode. */
 export function refuseSwarm(info: EngineInfo, description: string): void {
   const state = info.Swarm?.LocalNodeState ?? ''
   if (state === '' || state === 'inactive') return
@@ -128,8 +131,8 @@ export function refuseSwarm(info: EngineInfo, description: string): void {
 }
 
 async function readVersion(connection: EngineConnection, signal: AbortSignal): Promise<EngineVersion> {
-  const answer = await connection.send({ method: 'GET', path: '/version' }, signal)
-  const body = await readAll(answer.body)
+  const response = await connection.send({ method: 'GET', path: '/version' }, signal)
+  const body = await readAll(response.body)
   try {
     return readResponse(versionShape, 'GET /version', body)
   } catch (error) {

@@ -3,17 +3,19 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { EngineResponse, LatestResponse } from '../interface.js'
 
-/** An engine under load needs about a second for a list. */
+/** How long to wait before a cached response is used. An engine under load needs about a second for a list. */
 const waitTimeoutMs = 2000
-/** Bounds the memory, because paths contain names. */
+/** Limits the cache, because paths contain object names and so are unbounded. */
 const maxRemembered = 32
 
-/** Questions with a deadline. If the engine is too slow, the caller gets its previous answer. */
+/**
+ * Makes GET requests with a deadline. If the engine is too slow, the caller gets the previous response for that path.
+ */
 export class LatestResponses {
   readonly #env: Env
   readonly #get: (path: string) => Promise<EngineResponse>
   readonly #last = new Map<string, EngineResponse>()
-  /** Paths with an overdue answer. The engine is not asked again before it answers. */
+  /** Paths with an overdue request. No new request is sent for a path until that one finishes. */
   readonly #late = new Set<string>()
 
   constructor(env: Env, get: (path: string) => Promise<EngineResponse>) {
@@ -21,7 +23,10 @@ export class LatestResponses {
     this.#get = get
   }
 
-  /** @throws {SwarmError} DeadlineExceeded if there is no previous answer; any error that `get` throws in time. */
+  /**
+   * @throws {SwarmError} DeadlineExceeded if there is no previous response; any error that `get` throws before the
+   * deadline.
+   */
   async ask(path: string): Promise<LatestResponse> {
     if (!this.#late.has(path)) {
       const asked = this.#get(path).then((response) => {
@@ -31,8 +36,8 @@ export class LatestResponses {
       const response = await inTime(this.#env, waitTimeoutMs, asked)
       if (response !== undefined) return { ...response, isOld: false }
       this.#late.add(path)
-      const answered = () => this.#late.delete(path)
-      asked.then(answered, answered)
+      const onSettled = () => this.#late.delete(path)
+      asked.then(onSettled, onSettled)
     }
     const last = this.#last.get(path)
     if (last !== undefined) return { ...last, isOld: true }

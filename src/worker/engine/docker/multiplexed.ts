@@ -1,4 +1,4 @@
-/** One frame of an attached or logged stream. */
+/** One frame of Docker's multiplexed stream format, which attach and logs use. */
 export interface StreamFrame {
   /** 0 stdin, 1 stdout, 2 stderr, 3 an error of the engine. */
   readonly stream: number
@@ -8,8 +8,8 @@ export interface StreamFrame {
 const headBytes = 8
 
 /**
- * Takes a multiplexed stream apart: 8 bytes of head (stream, three zeros, big-endian length), then the
- * payload. Gives what comes together at a time. A frame that the stream's end cuts off is dropped.
+ * Splits a multiplexed stream into frames, and yields those that arrive together as one batch. Each frame has an 8-byte
+ * header (stream, three zeros, big-endian length) and a payload. A truncated last frame is dropped.
  */
 export async function* readFrames(
   body: AsyncIterable<Buffer>,
@@ -20,7 +20,7 @@ export async function* readFrames(
   for await (const chunk of body) {
     chunks.push(chunk)
     size += chunk.length
-    // Joined only once a frame is complete: a large one comes in many chunks.
+    // Concatenate only once a frame is complete, because a large frame arrives in many chunks.
     if (size < desired) continue
     const frames: StreamFrame[] = []
     let buffer = Buffer.concat(chunks)
@@ -38,7 +38,7 @@ export async function* readFrames(
   }
 }
 
-/** Takes a raw stream apart into lines, each with its newline; the last one may have none. */
+/** Splits a byte stream into lines, including their newlines. The last line may have none. */
 export async function* readLines(body: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   let rest: Buffer[] = []
   for await (const chunk of body) {

@@ -12,11 +12,10 @@ import { DialerAgent, type EngineDialer } from './dialer.js'
 import { refusedUpgrade, requestForEngine } from './upgrade-request.js'
 
 /**
- * Hands a client's request to the engine and the engine's answer to the client, as it is.
+ * Proxies a client's request to the engine, and the engine's response to the client, unchanged.
  *
- * Plain requests go through Node's HTTP parser on both sides, since the client's connection may carry
- * requests for Skep before and after. Upgraded ones are a pipe of bytes: nothing of the answer is parsed
- * but its status.
+ * Plain requests go through Node's HTTP parser on both sides, because the client's connection may also carry requests
+ * for Skep. Upgraded connections are piped as raw bytes, and only the response status is parsed.
  */
 
 const hopByHop = new Set([
@@ -32,7 +31,7 @@ const hopByHop = new Set([
   'upgrade',
 ])
 
-/** Name and value in turns, as Node keeps them, without what belongs to one connection. */
+/** Converts Node's flat `rawHeaders` to name-value pairs, without the hop-by-hop headers. */
 function endToEnd(rawHeaders: readonly string[]): [name: string, value: string][] {
   const headers: [string, string][] = []
   for (let index = 0; index + 1 < rawHeaders.length; index += 2) {
@@ -42,7 +41,7 @@ function endToEnd(rawHeaders: readonly string[]): [name: string, value: string][
   return headers
 }
 
-/** As Node wants them: one entry per name, with all its values. */
+/** Groups header values by name, ignoring case, which is the form that Node's HTTP API expects. */
 function grouped(headers: readonly [name: string, value: string][]): Map<string, string[]> {
   const groups = new Map<string, string[]>()
   const names = new Map<string, string>()
@@ -58,8 +57,8 @@ const single = (values: readonly string[]): string | string[] =>
   values.length === 1 ? (values[0] ?? '') : [...values]
 
 /**
- * Answers `request` with the engine's answer to the same request at `path`.
- * @param onResponse gets the answer's headers; undefined when the engine cannot be reached.
+ * Forwards `request` to `path` on the engine, and streams the engine's response back.
+ * @param onResponse receives the response headers, or undefined if the engine cannot be reached.
  */
 export function passThrough(
   env: Env,
@@ -96,7 +95,7 @@ export function passThrough(
     response.writeHead(503, { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(body) })
     response.end(body)
   })
-  // A client that hangs up ends the engine's work too: builds, followed logs, waits.
+  // If the client disconnects, cancel the engine's work too, such as a build, followed logs or a wait.
   response.once('close', () => outgoing.destroy())
   request.once('error', () => outgoing.destroy())
   request.pipe(outgoing)
@@ -114,7 +113,7 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
     headers['transfer-encoding'] === undefined &&
     mayHaveBody(incoming)
   ) {
-    // The engine took the connection over (attach without upgrade): its end is the end of the body.
+    // The engine hijacked the connection (attach without upgrade), so the body ends when the connection closes.
     response.removeHeader('Transfer-Encoding')
     response.shouldKeepAlive = false
   }
@@ -122,7 +121,7 @@ function relayResponse(env: Env, incoming: IncomingMessage, response: ServerResp
     env.log.debug({ path, err: errorText(error) }, 'the engine did not finish its response')
     response.destroy()
   })
-  // At once: clients wait for the head of an answer whose body comes much later.
+  // Send the headers now, because clients wait for them even if the body comes much later.
   response.flushHeaders()
   incoming.pipe(response)
 }
@@ -131,7 +130,10 @@ function mayHaveBody({ statusCode = 0, req }: IncomingMessage & { req?: { method
   return statusCode >= 200 && statusCode !== 204 && statusCode !== 304 && req?.method !== 'HEAD'
 }
 
-/** Pipes an upgraded connection. `socket` is the client's, `head` what it has already sent behind the head. */
+/**
+ * Proxies an upgrade request to the engine. `socket` is the client's, and `head` has the bytes that followed the
+ * request headers.
+ */
 export function upgrade(
   env: Env,
   dialer: EngineDialer,
@@ -167,12 +169,12 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
     return
   }
   void requestForEngine(request, socket, head, path).then((whole) => {
-    // In one piece: a body that reaches dockerd later than its head ends up on the container's stdin.
+    // Write headers and body together, because dockerd passes a body that arrives late to the container's stdin.
     engine.write(whole)
     socket.pipe(engine)
     relayUpgrade(engine, socket)
   }, fail)
-  // One side gone for good: the other has nothing to wait for.
+  // When one side has closed completely, close the other too.
   socket.once('close', () => engine.destroy())
   engine.once('close', () => {
     if (!socket.writableEnded) socket.end()
@@ -180,8 +182,8 @@ function pipeUpgrade(env: Env, engine: Duplex, { request, socket, head, path }: 
 }
 
 /**
- * Hands the engine's bytes on. After a refusal nothing more of the client may reach the engine: its next
- * request on this connection would pass by Skep's routes.
+ * Pipes the engine's output to the client. If the engine refuses the upgrade, stops forwarding the client's bytes,
+ * because its next request would bypass Skep's routes.
  */
 function relayUpgrade(engine: Duplex, socket: Duplex): void {
   let seen = Buffer.alloc(0)

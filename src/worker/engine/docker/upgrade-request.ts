@@ -4,17 +4,16 @@ import type { Duplex } from 'node:stream'
 import { readAll } from './connection.js'
 
 /**
- * Requests that ask to take their connection over, as bytes for whoever is to read them instead. Some clients send a
- * body along, the options of an attach for one. Node.js 26 parses it; 24 and older ones leave it among what has come behind
- * the request's head: `head`, and the socket.
+ * Serializes HTTP upgrade requests, so that they can be passed on as bytes. Some clients include a body, such as the
+ * options of an attach. Node.js 26 parses that body. Node.js 24 and older leave it in `head` and on the socket.
  */
 
-/** Such a body holds a few options. */
+/** Size limit for the body of an upgrade request, which only holds a few options. */
 const maxBodyBytes = 1024 * 1024
 
 /**
- * The request for an engine, with its whole body and whatever came behind that.
- * @throws {Error} when the client hangs up in the middle, or announces a body that is too large.
+ * Serializes an upgrade request for the engine, with its whole body and any bytes that followed it.
+ * @throws {Error} if the client disconnects before the body ends, or announces a body that is too large.
  */
 export async function requestForEngine(
   request: IncomingMessage,
@@ -37,7 +36,7 @@ export async function requestForEngine(
 
 const offers = ['upgrade', 'connection', 'http2-settings']
 
-/** The request for the same server once more, as one that asks for nothing but an answer. */
+/** Serializes the request without its upgrade headers, so that the same server can handle it as a plain request. */
 export async function ordinaryRequest(request: IncomingMessage, head: Buffer): Promise<Buffer> {
   const parsed = await readAll(request)
   return Buffer.concat([headOf(request, request.url ?? '/', parsed, offers), parsed, head])

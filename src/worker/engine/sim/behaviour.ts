@@ -5,8 +5,8 @@ const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1)
 const sleepUnitMs: Readonly<Record<string, number>> = { '': 1e3, s: 1e3, m: 60e3, h: 3600e3, d: 86400e3 }
 
 /**
- * Behaviour of a plain command: `true`, `false`, `sleep N`, `sh -c "exit N"`. Undefined for all others, which run until
- * they are stopped.
+ * Returns how a simple command exits: `true`, `false`, `sleep N` or `sh -c "exit N"`. Returns undefined for all others,
+ * which run until they are stopped.
  */
 function plainCommandExit(argv: readonly string[]): SimBehaviour['exit'] {
   const [command = '', ...args] = argv
@@ -32,7 +32,7 @@ function plainCommandExit(argv: readonly string[]): SimBehaviour['exit'] {
       const match = /^exit(?:\s+(\d+))?$/.exec(script)
       if (match !== null) return { code: Number(match[1] ?? 0) & 255, afterMs: 0 }
       const words = script.replace(/^exec\s+/, '').split(/\s+/)
-      // Only words that a shell would leave alone: no quotes, lists, pipes or variables.
+      // Accept only plain words, without quotes, lists, pipes or variables.
       if (!words.every((word) => /^[\w./-]+$/.test(word)) || words[0] === 'sh') return undefined
       return plainCommandExit(words)
     }
@@ -42,8 +42,8 @@ function plainCommandExit(argv: readonly string[]): SimBehaviour['exit'] {
 }
 
 /**
- * How a container behaves: its labels first, then its command, then the defaults.
- * @throws {SwarmError} InvalidArgument for `skep.sim.*` labels that cannot be read.
+ * Determines a simulated container's behaviour from its labels, then its command, then the defaults.
+ * @throws {SwarmError} InvalidArgument for malformed `skep.sim.*` labels.
  */
 export function simBehaviour(
   labels: Readonly<Record<string, string>>,

@@ -8,7 +8,7 @@ import type { SimPorts } from './ports.js'
 
 export type SimContainerState = 'created' | 'running' | 'exited' | 'removed'
 
-/** The engine, as a simulated container uses it. */
+/** The parts of the simulated engine that a container uses. */
 export interface ContainerHost {
   readonly env: Env
   readonly events: SimEvents
@@ -18,27 +18,27 @@ export interface ContainerHost {
 }
 
 /** Settings of a container. Kept small, because a process may hold a hundred thousand containers. */
-export interface ContainerMake {
+export interface SimContainerSpec {
   readonly id: string
-  /** Without slash. */
+  /** The name has no leading slash. */
   readonly name: string
-  /** As written: `nginx:latest`. */
+  /** The image as the client wrote it, such as `nginx:latest`. */
   readonly image: string
   readonly imageId: string
   readonly labels: Readonly<Record<string, string>>
   readonly behaviour: SimBehaviour
   readonly hasHealthcheck: boolean
   readonly stopSignal: string
-  /** Seconds; undefined = the engine's 10. */
+  /** In seconds. Default: `defaultStopTimeoutSeconds`. */
   readonly stopTimeout: number | undefined
   readonly autoRemove: boolean
-  /** `port` 0 = any. */
+  /** The ports to publish. A `port` of 0 means any free host port. */
   readonly ports: readonly { readonly target: number; readonly protocol: string; readonly port: number }[]
-  /** Names of the volumes that it mounts. */
+  /** Names of the volumes that the container mounts. */
   readonly volumes: readonly string[]
-  /** Names of the networks that it is in. */
+  /** Names of the networks that the container is connected to. */
   readonly networks: readonly string[]
-  /** Built when it is asked for. */
+  /** Returns the full create request, which is built on demand to save memory. */
   readonly body: () => ContainerCreateBody
 }
 
@@ -63,19 +63,19 @@ export interface SavedContainer {
 }
 
 const defaultStopTimeoutSeconds = 10
-/** Runs that are kept of a container that is started again and again; older ones lose their log. */
+/** Number of runs that are saved for a restarted container. The logs of older runs are lost. */
 const savedRuns = 10
 
 /** One simulated container: Docker's states, driven by the timers of its `Env`. */
 export class SimContainer {
-  make: ContainerMake
+  spec: SimContainerSpec
   readonly createdAtMs: number
-  /** The runs of its process, oldest first; the last has no end while it runs. */
+  /** The start and end time of each run, oldest first. The current run has no end time. */
   readonly runs: { startMs: number; endMs?: number }[] = []
   state: SimContainerState = 'created'
   pid = 0
   exitCode = 0
-  /** Why a start failed. */
+  /** The error message of the last start, if it failed. */
   error = ''
   health: HealthStatus = 'none'
   publishedPorts: readonly SimulatedPort[] = []
@@ -84,28 +84,28 @@ export class SimContainer {
   #timers: (() => void)[] = []
   #starting: { promise: Promise<void>; cancel: () => void } | undefined
 
-  /** @param saved how an earlier run of the daemon left it; its process has gone on since. */
-  constructor(host: ContainerHost, make: ContainerMake, saved?: SavedContainer) {
+  /** @param saved the state that an earlier daemon saved. A running container is treated as if it had kept running. */
+  constructor(host: ContainerHost, spec: SimContainerSpec, saved?: SavedContainer) {
     this.#host = host
-    this.make = make
+    this.spec = spec
     this.createdAtMs = saved?.createdAtMs ?? host.env.nowMs()
     if (saved !== undefined) this.#restore(saved)
   }
 
-  /** Tells the world that it exists. */
+  /** Emits the `create` event. */
   announce(): void {
     this.#emit('create')
   }
 
-  /** Replaces its networks, by name. */
+  /** Replaces the container's endpoints, which are keyed by network name. */
   setEndpoints(EndpointsConfig: Readonly<Record<string, EndpointSettings>>): void {
-    const body = { ...this.make.body(), NetworkingConfig: { EndpointsConfig } }
-    this.make = { ...this.make, networks: Object.keys(EndpointsConfig), body: () => body }
+    const body = { ...this.spec.body(), NetworkingConfig: { EndpointsConfig } }
+    this.spec = { ...this.spec, networks: Object.keys(EndpointsConfig), body: () => body }
     this.#emit('update')
   }
 
   save(): SavedContainer {
-    const { id, name, volumes } = this.make
+    const { id, name, volumes } = this.spec
     const { createdAtMs, state, pid, exitCode, error, publishedPorts: ports } = this
     const runs = this.runs.slice(-savedRuns).map((run) => ({ ...run }))
     return { id, name, volumes, createdAtMs, state, runs, pid, exitCode, error, ports }
@@ -118,20 +118,20 @@ export class SimContainer {
     this.exitCode = saved.exitCode
     this.error = saved.error
     if (saved.state !== 'running') {
-      this.health = this.make.hasHealthcheck && saved.runs.length > 0 ? 'unhealthy' : 'none'
+      this.health = this.spec.hasHealthcheck && saved.runs.length > 0 ? 'unhealthy' : 'none'
       return
     }
     for (const { protocol, published } of saved.ports) this.#host.ports.take(protocol, published)
     this.publishedPorts = saved.ports
-    this.health = this.make.hasHealthcheck ? 'starting' : 'none'
+    this.health = this.spec.hasHealthcheck ? 'starting' : 'none'
     this.#schedule(Math.max(0, this.#host.env.nowMs() - (this.startedAtMs ?? 0)))
   }
 
-  /** Sets the timers of a process that has run for `elapsedMs`. */
+  /** Schedules the exit and the health changes of a container that has already run for `elapsedMs`. */
   #schedule(elapsedMs: number): void {
-    const { exit, health } = this.make.behaviour
+    const { exit, health } = this.spec.behaviour
     if (exit !== undefined) this.#after(Math.max(0, exit.afterMs - elapsedMs), () => this.#exited(exit.code))
-    if (!this.make.hasHealthcheck) return
+    if (!this.spec.hasHealthcheck) return
     for (const { status, afterMs } of health) {
       if (afterMs < elapsedMs) this.health = status
       else this.#after(afterMs - elapsedMs, () => this.#becomes(status))
@@ -145,7 +145,7 @@ export class SimContainer {
   }
 
   get id(): string {
-    return this.make.id
+    return this.spec.id
   }
 
   get startedAtMs(): number | undefined {
@@ -165,8 +165,8 @@ export class SimContainer {
   }
 
   /**
-   * Starts the process. Does nothing when it runs; a second call during a start waits for the first.
-   * @throws {SwarmError} Unknown when its labels say that the start fails, or a port is taken.
+   * Starts the container, unless it is running. A second call during a start waits for the first.
+   * @throws {SwarmError} Unknown if `skep.sim.start` makes the start fail; Internal if a port is taken.
    */
   start(): Promise<void> {
     if (this.state === 'running') return Promise.resolve()
@@ -175,7 +175,7 @@ export class SimContainer {
   }
 
   #beginStart(): { promise: Promise<void>; cancel: () => void } {
-    const { start } = this.make.behaviour
+    const { start } = this.spec.behaviour
     let cancel = (): void => undefined
     const promise = new Promise<void>((resolve, reject) => {
       const stopTimer = this.#host.env.after(start === 'fail' ? 0 : start.delayMs, () => {
@@ -202,7 +202,7 @@ export class SimContainer {
         reject(new SwarmError('Unknown', `container ${this.id} was stopped while it started`))
       }
     })
-    // Those who wait handle it; when nobody does, the failure stands in `error`.
+    // Avoid an unhandled rejection. Callers still see the failure, and `error` records it.
     promise.catch(() => undefined)
     return { promise, cancel }
   }
@@ -211,7 +211,7 @@ export class SimContainer {
     const { env, ports } = this.#host
     const published: SimulatedPort[] = []
     try {
-      for (const { target, protocol, port } of this.make.ports) {
+      for (const { target, protocol, port } of this.spec.ports) {
         published.push({ target, protocol, published: ports.take(protocol, port) })
       }
     } catch (error) {
@@ -223,7 +223,7 @@ export class SimContainer {
     this.pid = this.#host.nextPid()
     this.exitCode = 0
     this.error = ''
-    this.health = this.make.hasHealthcheck ? 'starting' : 'none'
+    this.health = this.spec.hasHealthcheck ? 'starting' : 'none'
     this.runs.push({ startMs: env.nowMs() })
     this.#schedule(0)
     this.#emit('start')
@@ -231,11 +231,8 @@ export class SimContainer {
     this.#changed()
   }
 
-  /**
-   * Sends the stop signal, and the kill after `timeoutSeconds` (-1: never).
-   * @returns a promise that resolves when the process has ended.
-   */
-  async stop(timeoutSeconds = this.make.stopTimeout ?? defaultStopTimeoutSeconds): Promise<void> {
+  /** Sends the stop signal, then SIGKILL after `timeoutSeconds` (-1: never). Resolves when the container has exited. */
+  async stop(timeoutSeconds = this.spec.stopTimeout ?? defaultStopTimeoutSeconds): Promise<void> {
     if (this.#starting !== undefined) {
       this.#starting.cancel()
       this.state = 'exited'
@@ -245,9 +242,9 @@ export class SimContainer {
     }
     if (this.state !== 'running') return
     const ended = this.ended()
-    // First the timer: the signal may end the container, and with it all its timers.
+    // Set the timer first, so that it is cancelled if the signal ends the container at once.
     if (timeoutSeconds >= 0) this.#after(timeoutSeconds * 1000, () => this.signal('SIGKILL'))
-    this.signal(this.make.stopSignal)
+    this.signal(this.spec.stopSignal)
     await ended
     this.#emit('stop')
   }
@@ -258,18 +255,18 @@ export class SimContainer {
     this.#emit('kill', { signal })
     if (signal === 'SIGKILL') this.#exited(137)
     else if (
-      signal === this.make.stopSignal ||
+      signal === this.spec.stopSignal ||
       signal === 'SIGTERM' ||
       signal === 'SIGINT' ||
       signal === 'SIGQUIT'
     ) {
-      const { stopMs } = this.make.behaviour
+      const { stopMs } = this.spec.behaviour
       if (stopMs === 0) this.#exited(0)
       else this.#after(stopMs, () => this.#exited(0))
     }
   }
 
-  /** Resolves when the container does not run (any more). */
+  /** Resolves once the container is not running. */
   ended(): Promise<void> {
     if (this.state !== 'running') return Promise.resolve()
     return new Promise((resolve) => {
@@ -281,7 +278,7 @@ export class SimContainer {
     })
   }
 
-  /** The engine's part of `docker rm`: ends what runs and tells those who wait. */
+  /** Marks the container as removed: kills it if it is running, and notifies listeners. */
   removed(): void {
     this.#starting?.cancel()
     if (this.state === 'running') this.#exited(137)
@@ -313,7 +310,7 @@ export class SimContainer {
 
   #emit(action: string, details: Readonly<Record<string, string>> = {}): void {
     const { events } = this.#host
-    const { labels, image, name } = this.make
+    const { labels, image, name } = this.spec
     if (events.isHeard) events.emit('container', action, this.id, { ...labels, image, name, ...details })
   }
 

@@ -11,29 +11,29 @@ import type {
   LatestResponse,
 } from '../interface.js'
 import { failure, json, type SimResponse } from './api/response.js'
-import { answerArchiveCall } from './api/image-archives.js'
-import { answer } from './api/router.js'
+import { handleArchiveCall } from './api/image-archives.js'
+import { handleRequest } from './api/router.js'
 import { simApiVersion, simMinApiVersion } from './api/system.js'
 import type { SimJournal } from './journal.js'
 import { simEngineVersion, type SimWorld } from './world.js'
 
-/** More than any body that the simulated engine understands. */
+/** Size limit for request bodies. It is larger than any request that the simulated engine supports. */
 const maxBodyBytes = 4 << 20
 
-/** Docker's API over a simulated world. */
+/** Serves Docker's API from a simulated world. */
 export class SimulatedEngine implements HostEngine {
   readonly kind = 'simulated'
   readonly description = 'simulated engine (containers are not real)'
   readonly apiVersion = simApiVersion
   readonly minApiVersion = simMinApiVersion
-  /** The one that is asked for by a plain call, and so gets a plain refusal. */
+  /** Selects the classic builder, because it uses a plain request that this engine can refuse with a clear error. */
   readonly builderVersion = '1'
   readonly world: SimWorld
   readonly #env: Env
   readonly #journal: SimJournal | undefined
   readonly #closed = new AbortController()
 
-  /** @param journal keeps the world; closed with the engine. */
+  /** @param journal persists the world. It is closed with the engine. */
   constructor(env: Env, world: SimWorld, journal?: SimJournal) {
     this.#env = env
     this.world = world
@@ -41,10 +41,10 @@ export class SimulatedEngine implements HostEngine {
   }
 
   async call(request: EngineRequest): Promise<EngineResponse> {
-    const answered = await this.#ask(request, this.#closed.signal)
-    const chunks = answered.body === undefined ? [] : [answered.body]
-    for await (const chunk of answered.stream ?? []) chunks.push(chunk)
-    return { status: answered.status, headers: headersOf(answered), body: Buffer.concat(chunks) }
+    const result = await this.#ask(request, this.#closed.signal)
+    const chunks = result.body === undefined ? [] : [result.body]
+    for await (const chunk of result.stream ?? []) chunks.push(chunk)
+    return { status: result.status, headers: headersOf(result), body: Buffer.concat(chunks) }
   }
 
   async ask(path: string): Promise<LatestResponse> {
@@ -54,11 +54,11 @@ export class SimulatedEngine implements HostEngine {
   async stream(request: EngineRequest, signal: AbortSignal): Promise<EngineStreamResponse> {
     const until = anySignal([signal, this.#closed.signal])
     try {
-      const answered = await (answerArchiveCall(this.world, request.path, request.archive) ??
+      const result = await (handleArchiveCall(this.world, request.path, request.archive) ??
         this.#ask(request, until.signal))
       return {
-        status: answered.status,
-        body: thenCall(answered.stream ?? wholeBody(answered), until.release),
+        status: result.status,
+        body: thenCall(result.stream ?? wholeBody(result), until.release),
       }
     } catch (error) {
       until.release()
@@ -68,7 +68,7 @@ export class SimulatedEngine implements HostEngine {
 
   #ask(request: EngineRequest, signal: AbortSignal): Promise<SimResponse> {
     const url = new URL(request.path, 'http://engine')
-    return answer(this.world, request.method, url.pathname, {
+    return handleRequest(this.world, request.method, url.pathname, {
       query: url.searchParams,
       body: request.body,
       signal,
@@ -88,24 +88,24 @@ export class SimulatedEngine implements HostEngine {
     const onClose = () => gone.abort(new Error('the client has gone'))
     response.once('close', onClose)
     const { signal } = anySignal([gone.signal, this.#closed.signal])
-    const answered = await this.#answer(request, url, signal)
-    response.writeHead(answered.status, headersOf(answered))
-    if (request.method === 'HEAD' || answered.stream === undefined) {
-      response.end(request.method === 'HEAD' ? undefined : answered.body)
+    const result = await this.#handle(request, url, signal)
+    response.writeHead(result.status, headersOf(result))
+    if (request.method === 'HEAD' || result.stream === undefined) {
+      response.end(request.method === 'HEAD' ? undefined : result.body)
       return
     }
     response.flushHeaders()
-    for await (const chunk of answered.stream) {
+    for await (const chunk of result.stream) {
       if (response.destroyed) break
       if (!response.write(chunk)) await drained(response)
     }
     response.end()
   }
 
-  async #answer(request: IncomingMessage, url: URL, signal: AbortSignal): Promise<SimResponse> {
+  async #handle(request: IncomingMessage, url: URL, signal: AbortSignal): Promise<SimResponse> {
     try {
       const body = await readJson(request)
-      return await answer(this.world, request.method ?? 'GET', url.pathname, {
+      return await handleRequest(this.world, request.method ?? 'GET', url.pathname, {
         query: url.searchParams,
         body,
         signal,
@@ -118,13 +118,13 @@ export class SimulatedEngine implements HostEngine {
   upgrade(request: IncomingMessage, socket: Duplex, _head: Buffer, path: string): void {
     const { pathname } = new URL(path, 'http://engine')
     const signal = this.#closed.signal
-    answer(this.world, request.method ?? 'POST', pathname, {
+    handleRequest(this.world, request.method ?? 'POST', pathname, {
       query: new URLSearchParams(),
       body: undefined,
       signal,
     })
       .then(({ status, body = Buffer.alloc(0) }) => {
-        // Nothing that upgrades exists here: the answer is the refusal of the plain request.
+        // The simulated engine supports no upgrades. Respond with the plain request's error, or else with 501.
         const refusal =
           status < 400
             ? json({ message: 'the simulated engine has no streams to take over' }, 501)

@@ -3,7 +3,7 @@ import type { EngineEvent } from '../types.js'
 
 export type EngineEventListener = (event: EngineEvent) => void
 
-/** The engine's events: the newest ones for those who ask later, all of them for who listens. */
+/** The simulated engine's events. Delivers each to current listeners, and buffers the newest for `since` queries. */
 export class SimEvents {
   readonly #env: Env
   readonly #limit: number
@@ -16,7 +16,7 @@ export class SimEvents {
     this.#limit = limit
   }
 
-  /** Whether anyone sees the next event, now or later. */
+  /** Whether the next event would be buffered or delivered to a listener. */
   get isHeard(): boolean {
     return this.#limit > 0 || this.#listeners.size > 0
   }
@@ -33,7 +33,7 @@ export class SimEvents {
       timeNano: Math.floor(ms * 1e6),
     }
     this.#recent.push(event)
-    // Cut in halves, so that an event costs nothing on average.
+    // Trim only at twice the limit, so that the amortized cost per event is constant.
     if (this.#recent.length >= 2 * this.#limit) {
       this.#recent = this.#limit === 0 ? [] : this.#recent.slice(-this.#limit)
     }

@@ -6,22 +6,25 @@ import { parseImageReference } from '../../../model/image-reference.js'
 import type { SimBehaviour } from '../../../model/sim-labels.js'
 import type { SimEvents } from './events.js'
 
-/** Every simulated image has this size; numbers that differ would pretend to mean something. */
+/** Every simulated image has this size, because different sizes would look meaningful. */
 export const simImageSizeBytes = 1_000_000
 
 export interface SimImage {
   /** `sha256:…` */
   readonly id: string
   readonly createdAtMs: number
-  /** `nginx:latest`, sorted. */
+  /** Sorted tags, such as `nginx:latest`. */
   readonly tags: readonly string[]
-  /** `nginx@sha256:…`, sorted. */
+  /** Sorted digest references, such as `nginx@sha256:…`. */
   readonly digests: readonly string[]
 }
 
-/** A reference as Docker's CLI shows it: `library/` and `docker.io` left out, `:latest` filled in. */
+/**
+ * An image reference as Docker's CLI shows it: without `docker.io` and `library/`, and with `latest` as the default
+ * tag.
+ */
 export interface FamiliarReference {
-  /** `nginx`, `ghcr.io/a/b` */
+  /** For example, `nginx` or `ghcr.io/a/b`. */
   readonly repository: string
   /** Absent when only a digest was given. */
   readonly tag?: string
@@ -41,7 +44,7 @@ export function familiarReference(text: string): FamiliarReference {
 
 const sha256 = memoize((text) => `sha256:${createHash('sha256').update(text).digest('hex')}`)
 
-/** The digest that the simulated registry gives for a tag: the same on each node and in each run. */
+/** Returns the digest of a tag in the simulated registry. It is the same on every node and in every run. */
 export function simDigest({ repository, tag, digest }: FamiliarReference): string {
   return digest ?? sha256(`${repository}:${tag ?? 'latest'}`)
 }
@@ -61,7 +64,7 @@ export class SimImages {
     return [...this.#byId.values()].sort((a, b) => b.createdAtMs - a.createdAtMs || (a.id < b.id ? -1 : 1))
   }
 
-  /** Puts back an image of an earlier run. */
+  /** Adds an image that an earlier run of the daemon saved. */
   restore(image: SimImage): void {
     this.#byId.set(image.id, image)
   }
@@ -70,7 +73,7 @@ export class SimImages {
     this.#byId.delete(id)
   }
 
-  /** By ID, ID prefix, tag or digest. */
+  /** Finds an image by ID, ID prefix, tag or digest. */
   find(text: string): SimImage | undefined {
     const hex = text.startsWith('sha256:') ? text.slice(7) : text
     if (/^[0-9a-f]{4,64}$/.test(hex)) {
@@ -88,8 +91,8 @@ export class SimImages {
   }
 
   /**
-   * Makes the image after the time that a pull takes.
-   * @throws {SwarmError} NotFound for `fail`.
+   * Simulates a pull: adds the image after the configured delay.
+   * @throws {SwarmError} NotFound if `behaviour` is `fail`.
    */
   async pull(text: string, behaviour: SimBehaviour['pull'], signal?: AbortSignal): Promise<SimImage> {
     const reference = familiarReference(text)
@@ -102,7 +105,10 @@ export class SimImages {
     return image
   }
 
-  /** @throws {SwarmError} NotFound when `image` does not have that name. */
+  /**
+   * Tags `image` as `text`, and removes that tag from any other image.
+   * @throws {SwarmError} InvalidArgument for an invalid reference.
+   */
   tag(image: SimImage, text: string): void {
     const { repository, tag = 'latest' } = familiarReference(text)
     const name = `${repository}:${tag}`
@@ -117,8 +123,8 @@ export class SimImages {
   }
 
   /**
-   * Takes a name away and, with its last name or by its ID, the image.
-   * @returns what went, in the words of `DELETE /images/{name}`.
+   * Removes the tag `text`. Removes the whole image if that is its last tag, or if `text` is not a tag.
+   * @returns the response body of `DELETE /images/{name}`.
    */
   remove(image: SimImage, text: string): { Untagged?: string; Deleted?: string }[] {
     const reference = parseImageReference(text) === undefined ? undefined : familiarReference(text)

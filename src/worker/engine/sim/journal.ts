@@ -13,7 +13,7 @@ import type { SimNetwork } from './networks.js'
 import type { SimVolume } from './volumes.js'
 import type { SimWorld } from './world.js'
 
-/** One line of the journal: the newest version of an object, or that it is gone. */
+/** One line of the journal: the newest version of an object, or its deletion. */
 type Line =
   | { readonly image: SimImage }
   | { readonly volume: SimVolume }
@@ -21,15 +21,14 @@ type Line =
   | { readonly container: SavedContainer; readonly body?: ContainerCreateBody }
   | { readonly gone: 'image' | 'volume' | 'network' | 'container'; readonly id: string }
 
-/** A journal below this size is not worth writing again. */
+/** The journal is not compacted below this size. */
 const compactFromBytes = 16 << 20
-/** Objects per slice when it is written again: the event loop has other things to do. */
+/** Number of objects that a compaction writes before it yields to the event loop. */
 const sliceLength = 100
 
 /**
- * Keeps a simulated world through restarts of the daemon, as a real engine keeps its containers: a file
- * of JSON lines, each with the newest version of one object. Written without fsync: what is lost is a
- * container that a task then misses, as after a crash of a real engine.
+ * Persists a simulated world across daemon restarts, in a file of JSON lines that each hold the newest version of one
+ * object. It does not fsync: a crash can only lose containers, which tasks must tolerate with a real engine too.
  */
 export class SimJournal {
   readonly #env: Env
@@ -38,7 +37,7 @@ export class SimJournal {
   #file: WriteStream | undefined
   #bytes = 0
   #compactAtBytes = compactFromBytes
-  /** Lines written while the file is made again. */
+  /** Lines that were appended during the current compaction. */
   #meanwhile: string[] | undefined
   #stopListening = (): void => undefined
 
@@ -48,7 +47,7 @@ export class SimJournal {
     this.#path = join(folder, 'simulated-engine.jsonl')
   }
 
-  /** Brings the world of an earlier run back into `world`, and writes down what happens from here on. */
+  /** Restores the saved state into `world`, and records all further changes. */
   static async open(env: Env, world: SimWorld, folder: string): Promise<SimJournal> {
     const journal = new SimJournal(env, world, folder)
     await journal.#load()
@@ -114,7 +113,7 @@ export class SimJournal {
         const container = world.find(id)
         if (container === undefined) return undefined
         const hasNewBody = action === 'create' || action === 'update'
-        return { container: container.save(), ...(hasNewBody && { body: container.make.body() }) }
+        return { container: container.save(), ...(hasNewBody && { body: container.spec.body() }) }
       }
       case 'image': {
         const image = world.images.find(id)
@@ -139,7 +138,10 @@ export class SimJournal {
     this.#file?.write(text)
   }
 
-  /** Writes the file again with what there is, then what happened meanwhile, and goes on with it. */
+  /**
+   * Rewrites the journal with the current objects, followed by the changes made meanwhile, and switches to the new
+   * file.
+   */
   async #compact(): Promise<void> {
     this.#meanwhile = []
     try {
@@ -160,7 +162,7 @@ export class SimJournal {
         if (isFull) await once(file, 'drain')
         else if (++count % sliceLength === 0) await ownTurn(this.#env)
       }
-      // From here to the change of files nothing is awaited but the rename: what comes goes to both.
+      // Do not await between this flush and the switch to the new file, or lines could be lost.
       for (const text of this.#meanwhile.splice(0)) file.write(text)
       const old = this.#file
       this.#file = file
@@ -180,12 +182,12 @@ export class SimJournal {
     for (const volume of world.volumes.list()) yield { volume }
     for (const network of world.networks.list()) if (!network.builtin) yield { network }
     for (const container of world.containers().toReversed()) {
-      yield { container: container.save(), body: container.make.body() }
+      yield { container: container.save(), body: container.spec.body() }
     }
   }
 }
 
-/** A line that a crash cut off ends the journal. */
+/** Yields the journal's lines. Stops at a line that a crash has truncated. */
 async function* readJournal(path: string): AsyncGenerator<Line, void, undefined> {
   const input = createReadStream(path, 'utf8')
   try {
@@ -194,13 +196,13 @@ async function* readJournal(path: string): AsyncGenerator<Line, void, undefined>
       try {
         line = JSON.parse(text) as Line
       } catch {
-        // Only the last line can be like that.
+        // Only the last line can be truncated.
         return
       }
       yield line
     }
   } catch (error) {
-    // The first run has none.
+    // The file does not exist at the first start.
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
   } finally {
     input.destroy()

@@ -7,13 +7,13 @@ const attrs: LogMessage['attrs'] = {}
 
 interface Lines {
   readonly count: number
-  /** When the line of this index was written. */
+  /** Returns the time at which the line with this index was written. */
   atMs(index: number): number
 }
 
 /**
- * The log of a simulated container. Nothing is stored: each line's time follows from the label's interval
- * and the times of the runs. All lines go to stdout.
+ * Yields the log of a simulated container. Nothing is stored: each line's time is computed from the label's interval
+ * and the container's run times. All lines go to stdout.
  */
 export async function* simLogs(
   env: Env,
@@ -21,7 +21,7 @@ export async function* simLogs(
   options: LogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<readonly LogMessage[], void, undefined> {
-  const { log } = container.make.behaviour
+  const { log } = container.spec.behaviour
   if (log === undefined || !options.stdout) {
     if (options.follow) await whileRunning(env, container, signal)
     return
@@ -39,7 +39,7 @@ export async function* simLogs(
   const skip = options.tail === undefined ? 0 : Math.max(0, past.count - options.tail)
   for (let index = skip; index < past.count && !signal.aborted; index += linesAtOnce) {
     yield messages(past, index)
-    // A long log must not keep the process from everything else.
+    // Yield to the event loop, so that a long log does not block the process.
     await new Promise<void>((resolve) => env.defer(resolve))
   }
   while (options.follow && !signal.aborted) {
@@ -55,13 +55,15 @@ export async function* simLogs(
   }
 }
 
-/** Whole milliseconds apart from the rest: as one number, nanoseconds would be rounded. */
+/**
+ * Converts milliseconds to nanoseconds. The fraction is converted separately, because a double would round the product.
+ */
 function toNs(ms: number): bigint {
   const whole = Math.floor(ms)
   return BigInt(whole) * 1_000_000n + BigInt(Math.round((ms - whole) * 1e6))
 }
 
-/** The lines in [fromMs, toMs], or after `fromMs` when `exclusive`, by index. */
+/** Returns the log lines from `fromMs` to `toMs` inclusive. With `exclusive`, a line at `fromMs` is omitted. */
 function linesBetween(
   container: SimContainer,
   intervalMs: number,

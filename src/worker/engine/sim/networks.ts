@@ -13,13 +13,13 @@ export interface SimNetwork {
   readonly options: Readonly<Record<string, string>>
   readonly ipam: {
     readonly Config: readonly { readonly Subnet?: string; readonly Gateway?: string }[]
-    readonly [member: string]: unknown
+    readonly [field: string]: unknown
   }
   readonly createdAtMs: number
   readonly builtin: boolean
 }
 
-/** The local networks of one simulated engine. They carry nothing. */
+/** The local networks of one simulated engine. They carry no traffic. */
 export class SimNetworks {
   readonly #env: Env
   readonly #events: SimEvents
@@ -54,7 +54,7 @@ export class SimNetworks {
     return [...this.#byId.values()]
   }
 
-  /** Puts back a network of an earlier run. */
+  /** Adds a network that an earlier run of the daemon saved. */
   restore(network: SimNetwork): void {
     this.#byId.set(network.id, network)
   }
@@ -63,7 +63,7 @@ export class SimNetworks {
     this.#byId.delete(id)
   }
 
-  /** By ID, name or ID prefix. */
+  /** Finds a network by ID, name or ID prefix. */
   find(text: string): SimNetwork | undefined {
     const all = this.list()
     const exact = this.#byId.get(text) ?? all.find(({ name }) => name === text)
@@ -72,22 +72,22 @@ export class SimNetworks {
     return matches.length === 1 ? matches[0] : undefined
   }
 
-  /** @throws {SwarmError} AlreadyExists for a taken name, NotFound for a driver that is not there. */
-  create(make: Omit<SimNetwork, 'id' | 'createdAtMs' | 'builtin'>): SimNetwork {
-    if (this.list().some(({ name }) => name === make.name)) {
-      throw new SwarmError('AlreadyExists', `network with name ${make.name} already exists`)
+  /** @throws {SwarmError} AlreadyExists if the name is taken; NotFound for an unknown driver. */
+  create(spec: Omit<SimNetwork, 'id' | 'createdAtMs' | 'builtin'>): SimNetwork {
+    if (this.list().some(({ name }) => name === spec.name)) {
+      throw new SwarmError('AlreadyExists', `network with name ${spec.name} already exists`)
     }
-    if (!['bridge', 'ipvlan', 'macvlan'].includes(make.driver)) {
-      throw new SwarmError('NotFound', `plugin "${make.driver}" not found`)
+    if (!['bridge', 'ipvlan', 'macvlan'].includes(spec.driver)) {
+      throw new SwarmError('NotFound', `plugin "${spec.driver}" not found`)
     }
     const id = this.#env.randomBytes(32).toString('hex')
-    const network = { ...make, id, createdAtMs: this.#env.nowMs(), builtin: false }
+    const network = { ...spec, id, createdAtMs: this.#env.nowMs(), builtin: false }
     this.#byId.set(id, network)
-    this.#events.emit('network', 'create', id, { name: make.name, type: make.driver })
+    this.#events.emit('network', 'create', id, { name: spec.name, type: spec.driver })
     return network
   }
 
-  /** @throws {SwarmError} PermissionDenied for the predefined ones. */
+  /** @throws {SwarmError} PermissionDenied for a predefined network. */
   remove(network: SimNetwork): void {
     if (network.builtin) {
       throw new SwarmError(

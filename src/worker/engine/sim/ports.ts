@@ -1,18 +1,18 @@
 import { SwarmError } from '../../../model/errors.js'
 
-/** Where Linux starts its ephemeral ports, and Docker those it picks itself. */
+/** The start of Linux's ephemeral port range, from which Docker picks host ports. */
 const firstEphemeral = 32768
 const lastEphemeral = 60999
 
-/** The host's published ports. Nothing listens on them; but each is given only once. */
+/** Tracks the simulated host's published ports. Nothing listens on them, but each is allocated only once. */
 export class SimPorts {
   readonly #taken = new Set<string>()
   #next = firstEphemeral
 
   /**
-   * Takes a port of the host.
-   * @param port 0 = any free one.
-   * @throws {SwarmError} Internal with Docker's text when it is taken.
+   * Allocates a host port, and returns it.
+   * @param port 0 means any free port.
+   * @throws {SwarmError} Internal, with Docker's text, if the port is taken.
    */
   take(protocol: string, port: number): number {
     if (port !== 0) {

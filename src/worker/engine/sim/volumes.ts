@@ -8,13 +8,13 @@ export interface SimVolume {
   readonly labels: Readonly<Record<string, string>>
   readonly options: Readonly<Record<string, string>>
   readonly createdAtMs: number
-  /** Made for a container without a name; goes with it. */
+  /** True if the volume was created without a name. `docker rm -v` removes it with its container. */
   readonly anonymous: boolean
 }
 
 const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/
 
-/** The volumes of one simulated engine. They hold nothing. */
+/** The volumes of one simulated engine. They hold no data. */
 export class SimVolumes {
   readonly #env: Env
   readonly #events: SimEvents
@@ -29,7 +29,7 @@ export class SimVolumes {
     return [...this.#byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Puts back a volume of an earlier run. */
+  /** Adds a volume that an earlier run of the daemon saved. */
   restore(volume: SimVolume): void {
     this.#byName.set(volume.name, volume)
   }
@@ -43,9 +43,9 @@ export class SimVolumes {
   }
 
   /**
-   * Makes a volume, or gives the one that has the name.
-   * @param name "" for an anonymous one.
-   * @throws {SwarmError} InvalidArgument for a name that Docker does not allow, or an unknown driver.
+   * Returns the volume with this name, and creates it if needed.
+   * @param name empty for an anonymous volume.
+   * @throws {SwarmError} InvalidArgument for a name that Docker does not allow.
    */
   ensure(
     name: string,

@@ -2,7 +2,7 @@ import type { Env } from '../../../env/env.js'
 import { SwarmError } from '../../../model/errors.js'
 import type { ContainerCreateBody } from '../types.js'
 import { simBehaviour } from './behaviour.js'
-import { SimContainer, type ContainerHost, type ContainerMake, type SavedContainer } from './container.js'
+import { SimContainer, type ContainerHost, type SimContainerSpec, type SavedContainer } from './container.js'
 import { SimEvents } from './events.js'
 import { SimImages } from './images.js'
 import { SimNetworks, type SimNetwork } from './networks.js'
@@ -16,16 +16,18 @@ export interface SimWorldOptions {
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
   readonly labels?: readonly string[]
-  /** How many events are kept for `since`; 0 for crowds of nodes in one process. */
+  /** Number of events that are buffered for `since` queries. Use 0 when one process simulates many nodes. */
   readonly eventLimit?: number
 }
 
-/** The version that simulated engines report: a version number for clients that compare, and honest. */
+/**
+ * The version that simulated engines report. Clients can compare the number, and the suffix shows that it is not real.
+ */
 export const simEngineVersion = '28.0.0-simulated'
 
 /**
- * The containers, images and volumes of one simulated engine. It waits for nothing but timers of its
- * `Env` and opens nothing, so that thousands fit into one process.
+ * The containers, images and volumes of one simulated engine. It does no I/O and uses only the timers of its `Env`, so
+ * thousands fit in one process.
  */
 export class SimWorld {
   /** The ID that `docker info` shows. */
@@ -64,18 +66,18 @@ export class SimWorld {
     return () => this.#startListeners.delete(listener)
   }
 
-  /** Made when someone asks: most nodes of a crowd are never asked. */
+  /** Created on first use, because most nodes of `skep sim` never need it. */
   get networks(): SimNetworks {
     this.#networks ??= new SimNetworks(this.env, this.events, this.options.hostname)
     return this.#networks
   }
 
-  /** Newest first. */
+  /** Returns all containers, newest first. */
   containers(): readonly SimContainer[] {
     return [...this.#byId.values()].reverse()
   }
 
-  /** By whole ID, name (with or without slash) or ID prefix. */
+  /** Finds a container by ID, name (with or without a leading slash) or ID prefix. */
   find(text: string): SimContainer | undefined {
     const name = text.startsWith('/') ? text.slice(1) : text
     const exact = this.#byId.get(text) ?? this.#byName.get(name)
@@ -85,12 +87,11 @@ export class SimWorld {
   }
 
   /**
-   * Makes a container, and the volumes that it names.
-   * @param name "" for a made-up one.
-   * @param body gives the container's configuration, the same at each call. It is called now and whenever
-   *   someone inspects the container.
-   * @throws {SwarmError} NotFound without the image, AlreadyExists for a taken name, InvalidArgument for
-   *   labels that cannot be read.
+   * Creates a container, and the volumes that it mounts.
+   * @param name empty to generate one.
+   * @param body returns the container's configuration, which must not change. It is called now, and on each inspect.
+   * @throws {SwarmError} NotFound if the image is missing; AlreadyExists if the name is taken; InvalidArgument for
+   * malformed labels.
    */
   create(name: string, body: () => ContainerCreateBody): SimContainer {
     const config = body()
@@ -106,28 +107,28 @@ export class SimWorld {
           'You have to remove (or rename) that container to be able to reuse that name.',
       )
     }
-    const volumes = this.#makeVolumes(config)
-    const make = this.#makeOf(config, { id, name: finalName, imageId: image.id, volumes, body })
-    return this.#add(new SimContainer(this.#host, make), true)
+    const volumes = this.#createVolumes(config)
+    const spec = this.#specOf(config, { id, name: finalName, imageId: image.id, volumes, body })
+    return this.#add(new SimContainer(this.#host, spec), true)
   }
 
   /**
-   * Puts back a container of an earlier run, which has gone on since.
-   * @throws {SwarmError} when its image is not there.
+   * Adds a container that an earlier run of the daemon saved, as if it had kept running.
+   * @throws {SwarmError} NotFound if its image is missing.
    */
   restore(saved: SavedContainer, config: ContainerCreateBody): SimContainer {
     const image = this.images.find(config.Image)
     if (image === undefined) throw new SwarmError('NotFound', `No such image: ${config.Image}`)
     const { id, name, volumes } = saved
-    const make = this.#makeOf(config, { id, name, imageId: image.id, volumes, body: () => config })
+    const spec = this.#specOf(config, { id, name, imageId: image.id, volumes, body: () => config })
     this.#pid = Math.max(this.#pid, saved.pid)
-    return this.#add(new SimContainer(this.#host, make, saved), false)
+    return this.#add(new SimContainer(this.#host, spec, saved), false)
   }
 
-  #makeOf(
+  #specOf(
     config: ContainerCreateBody,
-    given: Pick<ContainerMake, 'id' | 'name' | 'imageId' | 'volumes' | 'body'>,
-  ): ContainerMake {
+    given: Pick<SimContainerSpec, 'id' | 'name' | 'imageId' | 'volumes' | 'body'>,
+  ): SimContainerSpec {
     const labels = config.Labels ?? {}
     const argv = [...(config.Entrypoint ?? []), ...(config.Cmd ?? [])]
     const test = config.Healthcheck?.Test ?? []
@@ -147,8 +148,8 @@ export class SimWorld {
 
   #add(container: SimContainer, isNew: boolean): SimContainer {
     this.#byId.set(container.id, container)
-    this.#byName.set(container.make.name, container)
-    if (container.make.autoRemove) {
+    this.#byName.set(container.spec.name, container)
+    if (container.spec.autoRemove) {
       container.onChange(() => {
         if (container.state === 'exited') this.remove(container, { force: true, volumes: true })
       })
@@ -158,8 +159,8 @@ export class SimWorld {
   }
 
   /**
-   * @param options.volumes takes its anonymous volumes along.
-   * @throws {SwarmError} AlreadyExists (a conflict) when it runs and `force` is not given.
+   * Removes a container and, with `volumes`, its anonymous volumes.
+   * @throws {SwarmError} AlreadyExists (a conflict) if it is running and `force` is not set.
    */
   remove(container: SimContainer, options: { force: boolean; volumes: boolean }): void {
     if (container.state === 'removed' || !this.#byId.has(container.id)) return
@@ -170,35 +171,35 @@ export class SimWorld {
       )
     }
     this.#byId.delete(container.id)
-    this.#byName.delete(container.make.name)
+    this.#byName.delete(container.spec.name)
     container.removed()
     if (!options.volumes) return
-    for (const name of container.make.volumes) {
+    for (const name of container.spec.volumes) {
       const volume = this.volumes.get(name)
       if (volume?.anonymous === true) this.volumes.remove(volume)
     }
   }
 
-  /** The containers that mount a volume, by ID. */
+  /** Returns the IDs of the containers that mount a volume. */
   usersOfVolume(name: string): readonly string[] {
-    return [...this.#byId.values()].filter(({ make }) => make.volumes.includes(name)).map(({ id }) => id)
+    return [...this.#byId.values()].filter(({ spec }) => spec.volumes.includes(name)).map(({ id }) => id)
   }
 
-  /** The containers in a network that run, or are still to. */
+  /** Returns the running and not yet started containers in a network. */
   usersOfNetwork({ id, name }: SimNetwork): readonly SimContainer[] {
     return [...this.#byId.values()].filter(
-      ({ state, make }) =>
+      ({ state, spec }) =>
         (state === 'running' || state === 'created') &&
-        make.networks.some((network) => network === name || network === id),
+        spec.networks.some((network) => network === name || network === id),
     )
   }
 
-  /** The containers made from an image. */
+  /** Returns the containers that were created from an image. */
   usersOfImage(id: string): readonly SimContainer[] {
-    return [...this.#byId.values()].filter(({ make }) => make.imageId === id)
+    return [...this.#byId.values()].filter(({ spec }) => spec.imageId === id)
   }
 
-  #makeVolumes(config: ContainerCreateBody): readonly string[] {
+  #createVolumes(config: ContainerCreateBody): readonly string[] {
     const names: string[] = []
     for (const mount of config.HostConfig?.Mounts ?? []) {
       if (mount.Type !== 'volume') continue
@@ -229,7 +230,7 @@ const signalNumbers: Readonly<Record<string, string>> = {
   15: 'SIGTERM',
 }
 
-/** `TERM`, `sigterm` and `15` are all `SIGTERM`; empty too. */
+/** Normalizes a signal name: `TERM`, `sigterm`, `15` and the empty string all become `SIGTERM`. */
 export function signalName(text: string): string {
   if (text === '') return 'SIGTERM'
   const byNumber = signalNumbers[text]
@@ -238,7 +239,7 @@ export function signalName(text: string): string {
   return upper.startsWith('SIG') ? upper : `SIG${upper}`
 }
 
-/** Clients also ask for it as `default`; those that ask for none are in it, too. */
+/** The network of containers that name no network, or that name `default`. */
 const defaultNetwork = 'bridge'
 
 function networksIn({ HostConfig: host, NetworkingConfig: networking }: ContainerCreateBody) {
@@ -250,7 +251,7 @@ function networksIn({ HostConfig: host, NetworkingConfig: networking }: Containe
   return names.length === 0 ? [defaultNetwork] : [...new Set(names)]
 }
 
-function desiredPorts(config: ContainerCreateBody): ContainerMake['ports'] {
+function desiredPorts(config: ContainerCreateBody): SimContainerSpec['ports'] {
   return Object.entries(config.HostConfig?.PortBindings ?? {}).flatMap(([key, bindings]) => {
     const [target = '', protocol = 'tcp'] = key.split('/')
     return (bindings ?? []).map(({ HostPort }) => ({

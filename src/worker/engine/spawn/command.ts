@@ -3,37 +3,37 @@ import { join } from 'node:path'
 
 /** Settings for a dockerd that skepd starts, from flags and the configuration file. */
 export interface SpawnSettings {
-  /** Skep's folder for it: log, configuration, record of the process. Only root may look inside. */
+  /** Skep's folder for the engine's log, configuration and process record. Only root can access it. */
   readonly folder: string
-  /** For what does not outlive the machine, on a short path; unlike any other data root's. */
+  /** A folder for files that need not survive a reboot. Its path is short, and unique to this data root. */
   readonly runtimeFolder: string
   /** The engine's data root. */
   readonly engineRoot: string
   readonly execRoot: string | undefined
   /** Flags for dockerd, as the user wrote them. */
   readonly args: readonly string[]
-  /** dockerd's part of `daemon.json`. */
+  /** The settings in `daemon.json` that are passed to dockerd. */
   readonly directives: Readonly<Record<string, unknown>>
-  /** The engine serves its own metrics, to this host only. */
+  /** Whether the engine serves its own metrics, on the loopback interface. */
   readonly servesMetrics: boolean
 }
 
-/** How the engine is run. Two equal commands make the same engine. */
+/** The command that runs the engine. A running engine can be reused if its command is equal. */
 export interface EngineCommand {
   readonly binary: string
   readonly args: readonly string[]
-  /** Text of its configuration file. */
+  /** The content of the engine's configuration file. */
   readonly config: string
   readonly configPath: string
   readonly socketPath: string
 }
 
-/** `sun_path` holds 108 bytes, the ending zero included. */
+/** `sun_path` holds 108 bytes, including the terminating zero. */
 const longestSocketPath = 107
 
 /**
- * The command line of the engine. The private socket lies in Skep's folder, or in the runtime folder when
- * the data root is too deep for a socket. dockerd writes no pid file: that is the record's task.
+ * Returns the engine's command line. Its private socket is in Skep's folder, or in the runtime folder if that path is
+ * too long for a socket. dockerd writes no PID file, because Skep records the PID itself.
  */
 export function engineCommand(binary: string, settings: SpawnSettings): EngineCommand {
   const near = join(settings.folder, 'engine.sock')
@@ -56,7 +56,7 @@ export function engineCommand(binary: string, settings: SpawnSettings): EngineCo
   }
 }
 
-/** The folder below `/run`, or below a user's runtime folder, that belongs to one data root. */
+/** Returns a data root's own runtime folder below `base`, which is `/run` or a user's runtime folder. */
 export function runtimeFolderOf(dataRoot: string, base: string): string {
   return join(base, 'skep', createHash('sha256').update(dataRoot).digest('hex').slice(0, 12))
 }

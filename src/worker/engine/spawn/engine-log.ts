@@ -1,14 +1,14 @@
 import { closeSync, fstatSync, ftruncateSync, openSync, readSync, watch, type FSWatcher } from 'node:fs'
 import type { Logger } from '../../../env/log.js'
 
-/** The file starts again beyond this size, once all of it was passed on. */
+/** The log file is truncated when it exceeds this size, after all of it has been forwarded. */
 const longestBytes = 8 << 20
 /** Lines kept for `logTail`. */
 const keptLines = 20
 
 /**
- * The engine's log. The engine writes to a file and not to a pipe, so that it lives on when the daemon is
- * killed; the daemon reads along and passes each line on with its level.
+ * Follows the engine's log file, and forwards each line to skepd's log at the same level. The engine writes to a file
+ * instead of a pipe, so that it keeps running if skepd is killed.
  */
 export class EngineLog {
   readonly #log: Logger
@@ -26,18 +26,18 @@ export class EngineLog {
     this.#watcher.on('error', (error) => log.warn({ err: error.message }, "cannot follow the engine's log"))
   }
 
-  /** Where the engine writes: appends, also after the file was cut. */
+  /** The file descriptor for the engine's output. It is in append mode, so writes still work after truncation. */
   get fd(): number {
     return this.#fd
   }
 
-  /** Forgets what was written before: a new engine starts. */
+  /** Clears the remembered lines before a new engine starts. */
   reset(): void {
     this.read()
     this.#last.length = 0
   }
 
-  /** Passes on what is new in the file. */
+  /** Forwards the lines that were added to the file since the last call. */
   read(): void {
     const chunk = Buffer.alloc(64 << 10)
     for (;;) {
@@ -56,7 +56,7 @@ export class EngineLog {
     }
   }
 
-  /** Why the engine ended: what it wrote outside of its log's form at the end, or else its last line. */
+  /** Returns why the engine ended: its final lines that are not in log format, or else its last log line. */
   logTail(): string {
     this.read()
     const after = this.#last.findLastIndex((line) => parseLine(line) !== undefined)
@@ -98,7 +98,7 @@ const levels: Readonly<Record<string, LogLine['level']>> = {
   panic: 'error',
 }
 
-/** A line of logrus's text form: `time="…" level=info msg="…" key=value`. */
+/** Parses a line in logrus's text format: `time="…" level=info msg="…" key=value`. */
 export function parseLine(line: string): LogLine | undefined {
   const pairs: Record<string, string> = {}
   for (const [, key = '', value = ''] of line.matchAll(/([\w.-]+)=("(?:[^"\\]|\\.)*"|\S*)/g)) {
@@ -111,7 +111,7 @@ export function parseLine(line: string): LogLine | undefined {
   return { level: known, message: msg, fields }
 }
 
-/** Go's quoting is JSON's, but for rare escapes such as `\x1b`: these stay as they are. */
+/** Unquotes a Go string as JSON. If it has an escape that JSON lacks, such as `\x1b`, only the quotes are removed. */
 function unquote(text: string): string {
   try {
     return JSON.parse(text) as string

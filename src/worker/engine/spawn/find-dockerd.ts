@@ -2,9 +2,8 @@ import { accessSync, constants, realpathSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
 /**
- * The first `dockerd` in PATH, and then in the folders where it usually is, that is not this program
- * under that name.
- * @param self files that are this program.
+ * Finds `dockerd` in PATH, then in its usual folders. Skips skepd itself, which may be installed under that name.
+ * @param self the paths of this program.
  */
 export function findDockerd(path: string | undefined, self: readonly string[]): string | undefined {
   const own = new Set(self.map(resolved))

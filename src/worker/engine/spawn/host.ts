@@ -23,7 +23,9 @@ const Record = Type.Object({
 
 const metricsTimeoutMs = 2000
 
-/** Meant for the daemon itself: the socket it was given, whom it tells that it is up. */
+/**
+ * systemd variables for socket activation and readiness. They are meant for skepd, so the engine must not inherit them.
+ */
 const privateVariables = ['LISTEN_FDS', 'LISTEN_PID', 'LISTEN_FDNAMES', 'NOTIFY_SOCKET', 'WATCHDOG_USEC']
 
 /** Processes, files and the private socket of a spawned engine. */
@@ -35,13 +37,13 @@ export class SystemEngineHost implements EngineHost {
   readonly #freePort: number | undefined
 
   /**
-   * @param freePort for the metrics of an engine that is started. Its number must not be among the arguments, or each
-   *   start of the daemon would replace the engine that was left.
-   * @throws when the folders cannot be made.
+   * @param freePort the metrics port for a newly started engine. It is not part of `EngineCommand`, because a new port
+   * would make every start of skepd replace the running engine.
+   * @throws {Error} if the folders cannot be created.
    */
   constructor(env: Env, settings: SpawnSettings, socketPath: string, freePort: number | undefined) {
     mkdirSync(settings.folder, { recursive: true, mode: 0o700 })
-    // dockerd's containers with user namespaces pass through here, so others may enter but not list.
+    // Mode 0711, because containers with user namespaces must traverse this folder, but need not list it.
     mkdirSync(settings.runtimeFolder, { recursive: true, mode: 0o711 })
     mkdirSync(dirname(socketPath), { recursive: true, mode: 0o700 })
     chmodSync(dirname(socketPath), 0o700)
@@ -57,13 +59,13 @@ export class SystemEngineHost implements EngineHost {
     try {
       record = JSON.parse(readFileSync(this.#recordPath, 'utf8'))
     } catch {
-      // Never started here, or killed in the middle of the note: then nothing that runs is known.
+      // The record is missing or was only partly written, so no running engine is known.
       return undefined
     }
     return Check(Record, record) && this.isAlive(record.pid) ? record : undefined
   }
 
-  /** The metrics page of the engine that runs. Undefined if it has none, or does not answer. */
+  /** Returns the running engine's metrics page, or undefined if it has none or does not respond. */
   async metrics(): Promise<string | undefined> {
     const port = this.running()?.metricsPort
     if (port === undefined) return undefined
@@ -72,7 +74,7 @@ export class SystemEngineHost implements EngineHost {
       const response = await fetch(`http://127.0.0.1:${port}/metrics`, { signal })
       return response.ok ? await response.text() : undefined
     } catch {
-      // The engine is starting or stuck. The swarm's metrics are wanted then most of all.
+      // The engine is starting or stuck. Do not fail, because the swarm's metrics matter most at such times.
       return undefined
     }
   }
@@ -84,7 +86,7 @@ export class SystemEngineHost implements EngineHost {
     const environment = Object.fromEntries(
       Object.entries(process.env).filter(([name]) => !privateVariables.includes(name)),
     )
-    // A session of its own: what ends the daemon (Ctrl-C, the terminal's end) leaves the engine to it.
+    // The engine gets its own session (`detached`), so that Ctrl-C or a closed terminal signals only skepd.
     const port = this.#freePort
     const metrics = port === undefined ? [] : [`--metrics-addr=127.0.0.1:${port}`]
     const child = spawn(command.binary, [...command.args, ...metrics], {
@@ -107,7 +109,7 @@ export class SystemEngineHost implements EngineHost {
     this.#note(pid, command, this.running()?.metricsPort)
   }
 
-  /** Process IDs are given out again: only a process with the private socket on its command line is the engine. */
+  /** Whether `pid` is the engine. PIDs are reused, so this looks for the private socket on the command line. */
   isAlive(pid: number): boolean {
     try {
       const args = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
@@ -121,12 +123,12 @@ export class SystemEngineHost implements EngineHost {
     try {
       process.kill(pid, signal)
     } catch (error) {
-      // It ended in between.
+      // ESRCH means that the process has already exited.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
     }
   }
 
-  async answers(signal: AbortSignal): Promise<boolean> {
+  async responds(signal: AbortSignal): Promise<boolean> {
     try {
       const { status, body } = await this.#connection.send({ method: 'GET', path: '/_ping' }, signal)
       await readAll(body)

@@ -7,13 +7,13 @@ import { engineCommand, type SpawnSettings } from './command.js'
 import { SystemEngineHost } from './host.js'
 import { EngineSupervisor } from './supervisor.js'
 
-/** A dockerd that belongs to this daemon, started or taken over, and answering. */
+/** A running dockerd that this daemon has started or adopted. */
 export interface SpawnedEngine {
-  /** For `openEngine`. */
+  /** The URL of the engine's socket, for `openEngine`. */
   readonly url: string
-  /** Hands changed directives of `daemon.json` to the engine, which takes those over that it can. */
+  /** Passes changed `daemon.json` settings to the engine, which applies those that it can reload. */
   reload(settings: SpawnSettings): void
-  /** Whether its containers keep running after `stop`. */
+  /** Whether the engine's containers keep running after `stop`. */
   hasLiveRestore(): boolean
   /** The engine's own page of metrics, in Prometheus' text format. Undefined if there is none. */
   metrics(): Promise<string | undefined>
@@ -21,10 +21,10 @@ export interface SpawnedEngine {
 }
 
 /**
- * Starts the engine, or takes over the one that runs on this data root, and waits until it answers.
- * @param signal gives up waiting; an engine that was started is stopped again.
- * @throws {SwarmError} FailedPrecondition when the data root belongs to a Docker swarm; Unavailable, with
- *   the engine's last words, when it does not start; the signal's reason.
+ * Starts the engine, or adopts the one that already runs on this data root, and waits until it responds.
+ * @param signal aborts the wait, and stops the engine.
+ * @throws {SwarmError} FailedPrecondition if the data root belongs to a Docker swarm; Unavailable, with the end of the
+ * engine's log, if it does not start; the signal's reason.
  */
 export async function openSpawnedEngine(
   env: Env,
@@ -62,7 +62,10 @@ export async function openSpawnedEngine(
   }
 }
 
-/** dockerd would go on with its own swarm, and nobody could tell it to leave: its socket is private. */
+/**
+ * Refuses a data root that belongs to a Docker swarm. dockerd would rejoin it, and users could not make it leave
+ * through the private socket.
+ */
 function refuseDockerSwarm(engineRoot: string): void {
   const state = join(engineRoot, 'swarm/docker-state.json')
   if (!existsSync(state)) return
@@ -73,7 +76,7 @@ function refuseDockerSwarm(engineRoot: string): void {
   )
 }
 
-/** A port of the loopback interface that nobody uses now. */
+/** Returns a currently unused port on the loopback interface. */
 function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer()

@@ -3,23 +3,23 @@ import { sleep, type Env } from '../../../env/env.js'
 import { errorText, SwarmError } from '../../../model/errors.js'
 import type { EngineCommand } from './command.js'
 
-/** The machine, as far as the supervisor needs it. */
+/** The process and file operations that the supervisor needs. */
 export interface EngineHost {
   /** The engine of this data root that an earlier daemon has left running. */
   running(): { readonly pid: number; readonly command: EngineCommand } | undefined
   /**
-   * Starts the engine and notes it down for `running`.
+   * Starts the engine, and records it for `running`.
    * @returns its process ID.
-   * @throws when there is no such program.
+   * @throws {Error} if the program does not exist.
    */
   start(command: EngineCommand): number
-  /** Gives the running engine another configuration file, and notes that down. */
+  /** Rewrites the running engine's configuration file, and updates its record. */
   reconfigure(pid: number, command: EngineCommand): void
-  /** Whether the process is there, and is the engine. */
+  /** Whether the process exists and is the engine. */
   isAlive(pid: number): boolean
   signal(pid: number, signal: 'SIGTERM' | 'SIGHUP'): void
-  /** Whether the engine's API answers. */
-  answers(signal: AbortSignal): Promise<boolean>
+  /** Whether the engine's API responds. */
+  responds(signal: AbortSignal): Promise<boolean>
   /** The engine's last line of output. */
   logTail(): string
   close(): void
@@ -28,12 +28,12 @@ export interface EngineHost {
 const pollMs = 50
 const watchMs = 250
 const restartBackoff = { firstMs: 500, maxMs: 30_000 }
-/** An engine that ran this long did not die of its start. */
+/** An engine that ran this long counts as stable, which resets the restart backoff. */
 const steadyMs = 60_000
 
 /**
- * Keeps an engine running: takes over the one that a killed daemon left, starts it again when it dies,
- * stops it with the daemon.
+ * Keeps an engine running. Adopts the one that a killed daemon left behind, restarts it when it dies, and stops it with
+ * the daemon.
  */
 export class EngineSupervisor {
   readonly #env: Env
@@ -54,8 +54,8 @@ export class EngineSupervisor {
   }
 
   /**
-   * Resolves once the engine answers. From then on it is watched.
-   * @throws {SwarmError} Unavailable with the engine's last words when it ends before; the signal's reason.
+   * Starts or adopts the engine, and resolves once it responds. From then on, it is restarted if it dies.
+   * @throws {SwarmError} Unavailable, with the end of the engine's log, if it exits first; the signal's reason.
    */
   async start(signal: AbortSignal): Promise<void> {
     const left = this.#host.running()
@@ -69,11 +69,11 @@ export class EngineSupervisor {
       await this.#end(left.pid)
       this.#start()
     }
-    await this.#untilAnswers(signal)
+    await this.#untilResponds(signal)
     this.#supervision = this.#supervise()
   }
 
-  /** Other settings in the configuration file; the engine reads it again on SIGHUP, as dockerd does. */
+  /** Replaces the engine's configuration file, and sends SIGHUP so that dockerd reloads it. */
   reload(config: string): void {
     this.#command = { ...this.#command, config }
     if (this.#pid === undefined || !this.#host.isAlive(this.#pid)) return
@@ -81,7 +81,7 @@ export class EngineSupervisor {
     this.#host.signal(this.#pid, 'SIGHUP')
   }
 
-  /** Ends the engine and, unless it is told to restore them, its containers. How long that takes is dockerd's to say. */
+  /** Stops the engine, which also stops its containers unless live restore is on. Waits as long as dockerd needs. */
   async stop(): Promise<void> {
     this.#stopping.abort(new SwarmError('Unavailable', 'the engine is stopping'))
     await this.#supervision
@@ -101,8 +101,8 @@ export class EngineSupervisor {
     this.#env.log.info({ pid: this.#pid, binary }, 'the engine is starting')
   }
 
-  async #untilAnswers(signal: AbortSignal): Promise<void> {
-    while (!(await this.#host.answers(signal))) {
+  async #untilResponds(signal: AbortSignal): Promise<void> {
+    while (!(await this.#host.responds(signal))) {
       if (!this.#isUp()) {
         throw new SwarmError(
           'Unavailable',
@@ -137,7 +137,7 @@ export class EngineSupervisor {
   async #startAgain(signal: AbortSignal): Promise<void> {
     try {
       this.#start()
-      await this.#untilAnswers(signal)
+      await this.#untilResponds(signal)
       this.#env.log.info({ pid: this.#pid }, 'the engine runs again')
     } catch (error) {
       if (error === signal.reason) throw error

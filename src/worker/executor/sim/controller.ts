@@ -71,7 +71,7 @@ export class SimController implements Controller {
         throw startError(errorText(error), { cause: error })
       }
     }
-    if (!container.make.hasHealthcheck) return
+    if (!container.spec.hasHealthcheck) return
     await this.#until(
       container,
       signal,
@@ -106,7 +106,7 @@ export class SimController implements Controller {
     const container = this.#find()
     if (container === undefined || container.state === 'removed') return
     await abortable(signal, container.stop(stopTimeoutSeconds(this.#task)))
-    leaveNetworks(this.#world, container.make.networks)
+    leaveNetworks(this.#world, container.spec.networks)
   }
 
   async remove(signal: AbortSignal): Promise<void> {
@@ -114,7 +114,7 @@ export class SimController implements Controller {
     const container = this.#find()
     if (container === undefined) return
     this.#world.remove(container, { force: true, volumes: true })
-    leaveNetworks(this.#world, container.make.networks)
+    leaveNetworks(this.#world, container.spec.networks)
   }
 
   containerStatus(): Promise<ContainerStatus | undefined> {
@@ -164,7 +164,7 @@ export class SimController implements Controller {
     if (this.#container !== undefined)
       return this.#container.state === 'removed' ? undefined : this.#container
     const found = this.#world.find(taskName(this.#task))
-    if (found?.make.labels[taskIdLabel] === this.#task.id) this.#container = found
+    if (found?.spec.labels[taskIdLabel] === this.#task.id) this.#container = found
     return this.#container
   }
 

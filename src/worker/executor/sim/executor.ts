@@ -46,8 +46,8 @@ export class SimExecutor implements Executor {
     return Promise.resolve(
       this.#world
         .containers()
-        .filter(({ make }) => make.labels[nodeIdLabel] === nodeId && make.labels[taskIdLabel] !== undefined)
-        .map(({ id, make }) => ({ taskId: make.labels[taskIdLabel] ?? '', containerId: id })),
+        .filter(({ spec }) => spec.labels[nodeIdLabel] === nodeId && spec.labels[taskIdLabel] !== undefined)
+        .map(({ id, spec }) => ({ taskId: spec.labels[taskIdLabel] ?? '', containerId: id })),
     )
   }
 
@@ -55,14 +55,14 @@ export class SimExecutor implements Executor {
     const container = this.#world.find(containerId)
     if (container !== undefined) {
       this.#world.remove(container, { force: true, volumes: true })
-      leaveNetworks(this.#world, container.make.networks)
+      leaveNetworks(this.#world, container.spec.networks)
     }
     return Promise.resolve()
   }
 
   onRunning(listener: (taskId: string) => void): () => void {
-    return this.#world.onStart(({ make }) => {
-      const taskId = make.labels[taskIdLabel]
+    return this.#world.onStart(({ spec }) => {
+      const taskId = spec.labels[taskIdLabel]
       if (taskId !== undefined) listener(taskId)
     })
   }

@@ -46,11 +46,14 @@ interface Situation {
   readonly before?: PlacedBinds
   readonly directory?: string
   readonly disk?: typeof disk
-  /** The other keys of each service. */
+  /** More YAML keys for each service. */
   readonly keys?: string
 }
 
-/** @param mounts the `volumes` of the services s0, s1, …, one in each line of the file. */
+/**
+ * Runs `placeBinds` on a Compose file with one service per line.
+ * @param mounts the `volumes` of the services s0, s1, and so on.
+ */
 function place(mounts: readonly string[], situation: Situation = {}): Promise<PlacedBinds> {
   const { onManager = false, before, directory = '/project' } = situation
   const lines = mounts.map(
@@ -125,7 +128,7 @@ for (const [mount, ...expected] of cases) {
   })
 }
 
-test('a mount without :ro is not shipped if the service is seen to write to it', async () => {
+test('a mount without :ro is not shipped if the service appears to write to it', async () => {
   const shell = (script: string) => `image: a, command: [sh, -c, ${JSON.stringify(script)}]`
   const [conf, folder, templates] = [
     './nginx.conf:/c/a',
@@ -163,12 +166,12 @@ test('a mount without :ro is not shipped if the service is seen to write to it',
   }
 })
 
-test('services share one archive, and all archives of a stack have a limit', async () => {
+test("services share one archive, and a stack's archives have a total size limit", async () => {
   assert.equal((await place(['./half:/a:ro', './half:/b:ro'])).secrets.length, 1)
   await assert.rejects(place(['./half:/a:ro', './other:/b:ro']), /:3: .* and the other files are larger/)
 })
 
-test('an archive has the places of the mounts inside it', async () => {
+test('an archive contains the mount points of nested mounts', async () => {
   const { secrets } = await place(['./src:/app:ro, /app/node_modules, ./nginx.conf:/app/conf/a'])
   const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
   assert.deepEqual(
@@ -191,7 +194,7 @@ test('a second deployment does not spread a constraint to services that share an
   assert.deepEqual((await place(mounts, { before, onManager: true })).services, before.services)
 })
 
-test('data stays where it is when it grows, and when another laptop deploys', async () => {
+test('data stays on its node when it grows, and when another machine deploys', async () => {
   const mounts = ['./absent:/data', './touched:/a']
   const before = await place(mounts, { onManager: true })
   const grown = { absent: folder('rows'), touched: file('text') }
@@ -211,7 +214,7 @@ test('volumes of the image and anonymous volumes get a name for each replica, un
   assert.deepEqual(mountsOf(withKeptVolumes({ Labels: { 'skep.sticky': 'off' } }, ['/data'])), [])
 })
 
-test('a deployment takes no volume away from running tasks', async () => {
+test('a redeployment keeps the volumes that running tasks use', async () => {
   const spec = { Name: 'db', TaskTemplate: { ContainerSpec: { Image: 'a' } } }
   const kept = withKeptVolumes(spec, ['/data'])
   const keep = (

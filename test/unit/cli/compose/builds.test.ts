@@ -58,7 +58,7 @@ secrets: { token: { environment: TOKEN }, key: { file: key.pem } }
   assert.deepEqual(project.model.secrets, {}, 'the swarm gets no secrets of builds')
 })
 
-test('a URL is passed on, and so is the name of its Dockerfile', () => {
+test('a URL context and its Dockerfile name are passed on unchanged', () => {
   const { builds } = split(
     `services: { a: { build: { context: 'https://example.com/a.git#main', dockerfile: b } } }`,
   )

@@ -8,12 +8,12 @@ export interface ComposeCase {
   readonly projectDirectory?: string
 }
 
-/** Compose files, a folder each. What stands beside `compose.yaml` is read only if it is named there or below. */
+/** Test projects, one per folder. Other files in a folder are read only if its Compose files refer to them. */
 export const casesFolder = 'test/unit/cli/compose/files'
-/** What `docker compose config` made of them: `recordings/NAME.json`. */
+/** The output of `docker compose config` for each test project, in `NAME.json`. */
 export const recordingsFolder = 'test/unit/cli/compose/recordings'
 
-/** Where the folder of a case stands, for Compose and for us. */
+/** The path under which a test project appears, both in the recordings and in the tests. */
 export const projectFolder = '/project'
 export const environment = { HOME: '/home/me', TOKEN: 't0ken', FROM_SHELL: 'shell', SHELL_WINS: 'shell' }
 

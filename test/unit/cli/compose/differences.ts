@@ -1,33 +1,36 @@
 type Json = Readonly<Record<string, unknown>>
 
-/** What `docker compose config` shows in another way. Each says whether it explains `ours` and `theirs` at a place. */
+/**
+ * Accepted differences from `docker compose config`. Each function returns whether it explains the two values at a
+ * path.
+ */
 const accepted: Readonly<Record<string, (path: string, ours: unknown, theirs: unknown) => boolean>> = {
-  /** Compose leaves out values that are the same as none. */
+  /** Compose omits zero values. */
   'no-zero-values': (_, ours, theirs) =>
     theirs === undefined &&
     (ours === false || ours === 0 || ours === '' || ours === '0s' || ours === '0' || isEmpty(ours)),
-  /** Compose writes these even if no file does. */
+  /** Compose writes these keys even if no file sets them. */
   'always-written': (path, ours, theirs) =>
     ours === undefined &&
     /\.(command|entrypoint|ipam|resources|placement|volume)$/.test(path) &&
     (theirs === null || isEmpty(theirs)),
-  /** Compose says where a secret goes that has no target. */
+  /** Compose fills in the default target of a secret. */
   'target-of-secrets': (path, ours, theirs) =>
     ours === undefined && path.endsWith('.target') && String(theirs).startsWith('/run/secrets/'),
-  /** Compose shows extensions, which mean nothing to it, and to us neither. */
+  /** Compose prints `x-` extension keys, which neither Compose nor Skep uses. */
   extensions: (path) => /\.x-[^.]+$/.test(path),
-  /** Compose writes these keys with capitals, which no Compose file may have. They mean nothing in a swarm. */
+  /** Compose prints these keys capitalized, which is invalid in a Compose file. A swarm ignores them. */
   'capitals-of-blkio': (path) => /\.blkio_config\.device_/.test(path),
-  /** Compose sorts names of hosts. */
+  /** Compose sorts `extra_hosts`. */
   'order-of-hosts': (path, ours, theirs) =>
     path.endsWith('.extra_hosts') &&
     Array.isArray(ours) &&
     JSON.stringify(ours.map(String).sort((a, b) => (a < b ? -1 : 1))) === JSON.stringify(theirs),
-  /** Compose forgets them. */
+  /** Compose drops `ipam.options`. */
   'ipam-options': (path, _, theirs) => theirs === undefined && path.endsWith('.ipam.options'),
   /** Compose does not count a mount of type `cluster` as use of a volume. */
   'cluster-volumes': (path, _, theirs) => theirs === undefined && path === '.volumes.csi',
-  /** Compose names the variable that a secret or config comes from, and hides its value. */
+  /** Compose prints the variable that a secret or config comes from, but not its value. */
   'content-of-variables': (path, _, theirs) =>
     theirs === undefined && /^\.(configs|secrets)\.[^.]+\.content$/.test(path),
 }
@@ -36,7 +39,7 @@ function isEmpty(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.keys(value).length === 0
 }
 
-/** Where two resolved projects differ, without what is accepted. */
+/** Lists the differences between two resolved projects, except the accepted ones. */
 export function differences(ours: unknown, theirs: unknown, path = ''): readonly string[] {
   if (Object.values(accepted).some((explains) => explains(path, ours, theirs))) return []
   if (isObject(ours) && isObject(theirs) && Array.isArray(ours) === Array.isArray(theirs)) {

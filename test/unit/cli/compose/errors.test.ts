@@ -121,7 +121,7 @@ test('an error in another file names that file', () => {
   })
 })
 
-test('a variable named like a member of JavaScript objects has no value', () => {
+test('a variable named like a built-in JavaScript property is unset', () => {
   const { model } = load({ '/app/compose.yaml': `${service}    environment: [constructor, "A=$toString"]` })
   assert.deepEqual(model.services['web']?.environment, { constructor: null, A: '' })
 })
@@ -132,8 +132,8 @@ test('a variable that is not set is empty, with a warning', () => {
   assert.deepEqual(warnings, ['variable WHO is not set: /app/compose.yaml gets an empty text in its place'])
 })
 
-test('a command ends at the first operator of a shell, with a warning', () => {
-  // The words are those of Compose 2.40.
+test('a command ends at the first shell operator, with a warning', () => {
+  // The expected words come from Compose 2.40.
   const commands: readonly (readonly [text: string, words: readonly string[], isCut: boolean])[] = [
     ['bundle install && rails s', ['bundle', 'install'], true],
     ['x a; y', ['x', 'a'], true],

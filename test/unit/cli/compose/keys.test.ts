@@ -19,7 +19,7 @@ interface Schema {
 const untyped: unknown = schema
 const root = untyped as Schema
 
-/** `services.*.ports.*.target`. */
+/** Lists the keys of a schema as patterns, such as `services.*.ports.*.target`. */
 function keysIn(
   { $ref, oneOf = [], items, properties = {}, patternProperties = {} }: Schema,
   prefix: string,
@@ -36,7 +36,7 @@ function keysIn(
 }
 
 test('every key of the schema has a verdict, and every verdict a key', () => {
-  // These verdicts hold for all keys below theirs.
+  // These verdicts also apply to all nested keys.
   const wholes = Object.entries(verdicts).flatMap(([key, { kind }]) =>
     kind !== 'honoured' || key === 'services.*.build' ? [`${key}.`] : [],
   )
@@ -68,7 +68,7 @@ test('every honoured key changes the stack', () => {
     try {
       return !isDeepStrictEqual(stackOf(without(project.model, key.split('.'))), whole)
     } catch {
-      // The key is required.
+      // The project is invalid without this key, so the key has an effect.
       return true
     }
   }

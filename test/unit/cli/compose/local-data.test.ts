@@ -13,7 +13,7 @@ function service(more: ServiceSpec, mount: Mount = {}, MaxReplicas = 0): Service
   })
 }
 
-test('a deployment labels replicated services with local data, unless the file decides', () => {
+test('a deployment labels replicated services that have local data, unless the file sets the labels', () => {
   assert.deepEqual(service({}).Labels, { 'skep.sticky': 'require', 'skep.volume-copies': 'one' })
   assert.equal(service({ Labels: { 'skep.sticky': 'prefer' } }).Labels?.['skep.sticky'], 'prefer')
   assert.equal(service({ Mode: { Global: {} } }).Labels, undefined)
@@ -23,7 +23,7 @@ test('a deployment labels replicated services with local data, unless the file d
   )
 })
 
-test('the plan says what each volume means', () => {
+test('the plan explains how each volume is handled', () => {
   const services = [
     service({ Name: 'db' }),
     service({ Name: 'web', UpdateConfig: { Order: 'start-first' } }),

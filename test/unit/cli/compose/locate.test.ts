@@ -27,7 +27,7 @@ test('the nearest folder with a Compose file is the project, with its override',
   assert.throws(() => load({}), /no compose.yaml, .* here or above; name a file with --compose-file/)
 })
 
-test('COMPOSE_FILE names the files, and the .env beside them counts too', () => {
+test('COMPOSE_FILE selects the files, and the .env beside them is also read', () => {
   const files = {
     '/My.Shop/.env': 'COMPOSE_FILE=sub/a.yml;b.yml\nCOMPOSE_PATH_SEPARATOR=;\nONE=outer',
     '/My.Shop/sub/.env': 'ONE=inner\nTWO=inner',
@@ -42,7 +42,7 @@ test('COMPOSE_FILE names the files, and the .env beside them counts too', () => 
   assert.equal(servicesOf(files, { environment: { COMPOSE_DISABLE_ENV_FILE: '1' } }), 'standard')
 })
 
-test('profiles come from the flag, or else the environment, or else the variable files', () => {
+test('profiles come from the flag, or else the environment, or else the env files', () => {
   const files = {
     '/My.Shop/.env': 'COMPOSE_PROFILES=x, y',
     '/My.Shop/other.env': 'COMPOSE_PROFILES=z',

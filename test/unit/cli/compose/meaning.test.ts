@@ -5,7 +5,7 @@ import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
 import { dummyTemplateContext, expandContainerSpec } from '../../../../src/model/template.js'
 import { stackOfText } from './stack-of.js'
 
-/** The stack of the service `a` with these keys, in line 2. `rest` follows it. */
+/** Returns the stack for a file whose service `a`, on line 2, has these keys. `rest` is appended to the file. */
 const stackWith = (keys: string, rest = '') =>
   stackOfText(`services:\n  a: { image: busybox, ${keys} }\n${rest}`)
 const serviceWith = (keys: string, rest = '') => stackWith(keys, rest).services[0] ?? {}
@@ -32,7 +32,7 @@ for (const [written, published, addresses] of ports) {
   })
 }
 
-test("the file's own skep.publish-addr holds for the ports without an address", () => {
+test("the file's own skep.publish-addr applies to ports without an address", () => {
   const { Labels } = serviceWith('ports: ["127.0.0.1:80:80"], deploy: { labels: [skep.publish-addr=eth0] }')
   assert.equal(Labels?.['skep.publish-addr'], 'eth0,80/tcp=127.0.0.1')
 })
@@ -47,7 +47,7 @@ test('ports that Compose does not publish stay closed', () => {
   )
 })
 
-test('a bridge becomes an overlay, and its default address holds for the ports', () => {
+test('a bridge becomes an overlay, and its default address applies to the ports', () => {
   const { networks, services, unused } = stackWith(
     'ports: ["80:80"]',
     `networks:
@@ -102,7 +102,7 @@ test('long names are shortened, and stay different', () => {
   assert.deepEqual([new Set(names).size, ...names.map(({ length }) => length)], [4, 6, 63, 63, 63])
 })
 
-test('a single container that names itself with a port has that name as its host name', () => {
+test('a single-replica service whose settings contain its own NAME:PORT gets NAME as its host name', () => {
   const listens = 'environment: ["LISTENERS=PLAINTEXT://a:9092"]'
   const all = [listens, `${listens}, scale: 2`, `${listens}, hostname: own`, 'command: ping data:80']
   assert.deepEqual(
@@ -111,7 +111,7 @@ test('a single container that names itself with a port has that name as its host
   )
 })
 
-test('a service without a network gets an internal one for itself', () => {
+test('a service with network_mode none gets its own internal network', () => {
   const { networks, services } = stackWith('network_mode: none')
   assert.deepEqual(
     networks.map(({ Name, Internal }) => [Name, Internal]),
@@ -144,16 +144,16 @@ for (const [written, seen = written] of values) {
   })
 }
 
-test('the last of several values of a variable holds', () => {
+test('the last of several values of a variable wins', () => {
   assert.deepEqual(containerWith('environment: [A=1, A=1, A=2]').Env, ['A=2'])
 })
 
-test('an empty entrypoint clears that of the image', () => {
+test("an empty entrypoint clears the image's entrypoint", () => {
   const commands = ['[]', '""', 'null'].map((value) => containerWith(`entrypoint: ${value}`).Command)
   assert.deepEqual(commands, [[''], [''], undefined])
 })
 
-test('volumes_from mounts the volumes of the other service, also those without a name', () => {
+test("volumes_from mounts the other service's volumes, including anonymous ones", () => {
   const { services } = stackWith(
     'volumes_from: ["b:ro"], volumes: ["own:/own"]',
     `  b: { image: busybox, volumes: ["data:/data", /cache, "data:/own"] }\nvolumes: { data: , own: }`,
@@ -167,12 +167,12 @@ test('volumes_from mounts the volumes of the other service, also those without a
   ])
 })
 
-test('a restart policy can use the words of restart', () => {
+test('restart_policy.condition accepts the values of restart', () => {
   const { TaskTemplate: task } = serviceWith('deploy: { restart_policy: { condition: unless-stopped } }')
   assert.deepEqual(task?.RestartPolicy, { Condition: 'any' })
 })
 
-test('older limits and the platform take effect', () => {
+test('legacy limit keys and platform take effect', () => {
   const { TaskTemplate: task } = serviceWith(
     'cpu_quota: 50000, mem_limit: 64m, memswap_limit: 96m, mem_swappiness: 0, platform: linux/arm64/v8',
   )
@@ -217,17 +217,17 @@ const refusals: readonly (readonly [keys: string, rest: string, message: RegExp]
 ]
 
 for (const [keys, rest, message] of refusals) {
-  test(`${keys || rest} is refused with line and cure`, () =>
+  test(`${keys || rest} is refused with its line and a remedy`, () =>
     assert.throws(() => stackWith(keys, rest), message))
 }
 
-test('keys that can be refused pass with other values', () => {
+test('keys that are refused only for some values accept other values', () => {
   const keys =
     'runtime: runc, cgroup: private, external_links: [db, "x:x"], restart: "on-failure:3", post_start: []'
   assert.deepEqual(stackWith(keys).unused, [])
 })
 
-test('the size of a tmpfs may be a share of the memory', () => {
+test('the size of a tmpfs may be a percentage of memory', () => {
   const [mount] = containerWith('tmpfs: ["/run:size=50%,uid=1"]').Mounts ?? []
   assert.deepEqual(mount?.TmpfsOptions, {
     Options: [

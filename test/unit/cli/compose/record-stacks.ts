@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path'
 import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
 
 /**
- * Notes what `docker stack deploy` sends for every stack:
+ * Records the requests that `docker stack deploy` sends for each test stack:
  * `node dist/test/unit/cli/compose/record-stacks.js /usr/bin/docker`
  */
 const [, , program = 'docker'] = process.argv
@@ -47,7 +47,7 @@ async function record(name: string): Promise<Record<keyof StackRecording, readon
         response.end(JSON.stringify({ ID: body.Name, Id: body.Name }))
         return
       }
-      const found = answer(kind, id, recording)
+      const found = respond(kind, id, recording)
       response.statusCode = found === undefined ? 404 : 200
       response.end(JSON.stringify(found ?? { message: 'not found' }))
     })
@@ -69,13 +69,13 @@ async function record(name: string): Promise<Record<keyof StackRecording, readon
   return recording
 }
 
-/** What the CLI asks before it creates something: nothing is there but what `external` names. */
-function answer(kind: string, id: string, recording: Record<keyof StackRecording, unknown[]>): unknown {
+/** Responds to the CLI's lookups as a swarm that has only the `external` objects. */
+function respond(kind: string, id: string, recording: Record<keyof StackRecording, unknown[]>): unknown {
   if (kind === '_ping') return 'OK'
   if (kind === 'info') return info
   if (kind === 'networks' && id !== '') return networks.find(({ Name }) => Name === id)
   if (id !== '') return undefined
-  // The CLI looks up the IDs of secrets and configs that it has just made.
+  // The CLI looks up the IDs of secrets and configs that it has just created.
   if (kind === 'secrets' || kind === 'configs') {
     const names = [...recording[kind].map((body) => (body as { readonly Name: string }).Name), 'given']
     return names.map((name) => ({ ID: name, Spec: { Name: name } }))

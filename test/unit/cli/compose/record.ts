@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { cases, casesFolder, environment, projectFolder, recordingsFolder } from './cases.js'
 
 /**
- * Asks Docker Compose for the resolved form of every case:
+ * Records the output of `docker compose config` for each test project:
  * `node dist/test/unit/cli/compose/record.js /usr/libexec/docker/cli-plugins/docker-compose`
  */
 const [, , program = 'docker-compose'] = process.argv
@@ -28,7 +28,7 @@ for (const { name, files, envFiles, profiles, projectDirectory } of cases) {
   })
   rmSync(root, { recursive: true })
   if (done.status !== 0) throw new Error(`${name}: ${done.stderr}`)
-  // Compose writes `$` as it stands in a file. Paths are those of this run.
+  // Compose prints `$` escaped as in a file, and its paths are specific to this run. Normalize both.
   writeFileSync(
     join(recordingsFolder, `${name}.json`),
     done.stdout.replaceAll('$$', () => '$').replaceAll(root, ''),

@@ -3,7 +3,7 @@ import type { ReadFile } from '../../../../src/cli/compose/load.js'
 import { loadProject, type Project } from '../../../../src/cli/compose/project.js'
 import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
 
-/** The project `shop` in the file `compose.yaml` of a folder. */
+/** Loads `compose.yaml` in `directory` as the project `shop`. */
 function projectOf(readFile: ReadFile, environment: Environment = {}, directory = '/project'): Project {
   const files = [`${directory}/compose.yaml`]
   return loadProject({ files, envFiles: [], name: 'shop', profiles: [], environment, readFile })
@@ -17,7 +17,7 @@ function only(text: string): ReadFile {
   return (path) => (path.endsWith('/compose.yaml') ? Buffer.from(text) : undefined)
 }
 
-/** The project of one Compose file. */
+/** Loads a project from the text of one Compose file. */
 export function projectOfText(text: string, environment?: Environment, directory?: string): Project {
   return projectOf(only(text), environment, directory)
 }

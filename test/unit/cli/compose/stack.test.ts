@@ -20,7 +20,7 @@ import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stac
 for (const name of readdirSync(stacksFolder)) {
   test(`${name} becomes what docker stack deploy sends`, () => {
     const text = readFileSync(join(stackRecordingsFolder, `${name}.json`), 'utf8')
-    // To Docker, null is the same as nothing.
+    // Docker treats null like an absent field.
     const recording = JSON.parse(text, (_, value: unknown) => value ?? undefined) as StackRecording
     assert.deepEqual(
       comparable(deployed(join(stacksFolder, name))),
@@ -96,7 +96,7 @@ services:
   ])
 })
 
-test('keys that mean nothing in a swarm are listed with their lines', () => {
+test('keys that a swarm ignores are listed with their lines', () => {
   const { unused } = stackOfText(`services:
   a:
     image: busybox
@@ -146,7 +146,7 @@ for (const [what, text, message] of impossible) {
   })
 }
 
-/** As a manager stores it, sorted by name. */
+/** Normalizes a stack's specs as a manager stores them, and sorts them by name. */
 function comparable({ networks, configs, secrets, services }: Omit<Stack, 'unused'>) {
   return {
     networks: byName(networks.map((spec) => canonical(NetworkSpecSchema, spec))),
@@ -160,7 +160,7 @@ function byName<T extends { readonly Name?: string }>(specs: readonly T[]): read
   return specs.toSorted((a, b) => ((a.Name ?? '') < (b.Name ?? '') ? -1 : 1))
 }
 
-/** The manager finds configs and secrets by their names. */
+/** Clears the IDs of configs and secrets, because the manager finds them by name. */
 function withoutIds(spec: ServiceSpec): ServiceSpec {
   const container = spec.TaskTemplate?.ContainerSpec ?? {}
   const { Secrets = [], Configs = [] } = container
@@ -171,7 +171,7 @@ function withoutIds(spec: ServiceSpec): ServiceSpec {
       ContainerSpec: {
         ...container,
         Secrets: Secrets.map((reference) => ({ ...reference, SecretID: '' })),
-        // The CLI writes files of the same config in any order.
+        // The CLI sends several references to the same config in any order.
         Configs: Configs.map((reference) => ({ ...reference, ConfigID: '' })).sort((a, b) =>
           fileName(a) < fileName(b) ? -1 : 1,
         ),

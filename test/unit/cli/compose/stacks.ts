@@ -1,8 +1,8 @@
 import type { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../../src/model/spec/index.js'
 
-/** Compose files that `docker stack deploy` can read, too, a folder each. */
+/** Test projects that `docker stack deploy` can also read, one per folder. */
 export const stacksFolder = 'test/unit/cli/compose/stacks'
-/** What it sends for them: `recordings/stacks/NAME.json`. */
+/** The requests that `docker stack deploy` sends for each test stack, in `NAME.json`. */
 export const stackRecordingsFolder = 'test/unit/cli/compose/recordings/stacks'
 
 /** Bodies of the requests that create something. */

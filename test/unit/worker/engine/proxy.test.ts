@@ -21,7 +21,7 @@ import { eventually } from '../../../lib/eventually.js'
 
 type Listener = Parameters<Server['on']>[1]
 
-/** An engine whose answers a test makes itself, with Skep's pass-through in front of it. */
+/** A fake engine whose responses the test controls, with Skep's proxy in front of it. */
 class Rig {
   readonly dir = mkdtempSync(join(tmpdir(), 'skep-proxy-'))
   readonly server: Server
@@ -122,7 +122,7 @@ describe('pass-through', () => {
     assert.equal(seen?.url, '/v1.41/images/load?quiet=1')
     assert.equal(seen?.headers['x-registry-auth'], 'e30=')
     assert.equal(seen?.headers['content-type'], 'application/x-tar')
-    // An engine told to close does so between its answer and the request's last write.
+    // With `Connection: close`, the engine could close between its response and the request's last write.
     assert.equal(seen?.headers['connection'], 'keep-alive')
   })
 
@@ -150,7 +150,7 @@ describe('pass-through', () => {
     assert.equal((await read(response)).toString(), 'late')
   })
 
-  it('lets the engine wait for a slow client', async () => {
+  it("applies a slow client's backpressure to the engine", async () => {
     await open()
     let written = 0
     let full = false
@@ -198,7 +198,7 @@ describe('pass-through', () => {
     await eventually('the engine to see it', () => gone)
   })
 
-  it('closes the connection when the engine breaks off its answer', async () => {
+  it('closes the connection when the engine aborts its response', async () => {
     await open()
     rig.handler = (_request, response) => {
       response.write('first')
@@ -208,7 +208,7 @@ describe('pass-through', () => {
     await assert.rejects(read(response), /aborted/)
   })
 
-  it('returns an error when the engine is away', async () => {
+  it('returns an error when the engine is down', async () => {
     await open()
     await rig.stopEngine()
     const request = httpRequest({ socketPath, path: '/build', method: 'POST', agent: false })
@@ -220,7 +220,7 @@ describe('pass-through', () => {
     assert.match(message, /^the container engine at unix:\/\/.* cannot be reached: /)
   })
 
-  it('adds no chunks to an answer that ends with its connection', async () => {
+  it('adds no chunked encoding to a response that ends with its connection', async () => {
     await open()
     rig.handler = (request) => {
       request.socket.end(
@@ -253,11 +253,11 @@ describe('pass-through', () => {
       socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n')
       const chunks: Buffer[] = [first]
       socket.on('data', (chunk) => chunks.push(chunk))
-      // Answers only when the client has nothing more to say: as `wc` does.
+      // Like `wc`, this engine responds only after the client has closed its side.
       socket.once('end', () => socket.end(`got ${Buffer.concat(chunks).toString()}`))
     })
     const socket = connect({ path: socketPath, allowHalfOpen: true })
-    // The first bytes come along with the head.
+    // The first payload bytes arrive together with the request headers.
     socket.write(`${upgradeHead('/v1.51/exec/a/start')}one `)
     await until(socket, '101 UPGRADED')
     socket.end('two')
@@ -266,11 +266,11 @@ describe('pass-through', () => {
     assert.ok(head?.rawHeaders.includes('X-Odd-Case'))
   })
 
-  it('sends the body of an upgrade together with its head, as dockerd needs it', async () => {
+  it('sends the body of an upgrade together with its headers, as dockerd requires', async () => {
     await open()
     const firsts: string[] = []
     onUpgrade((request, socket, first) => {
-      // Newer versions of Node.js parse the body, older ones leave it in front of what follows.
+      // Newer versions of Node.js parse the body. Older ones leave it at the start of the upgraded stream.
       firsts.push(String((request.read() as Buffer | null) ?? first))
       socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n')
       socket.pipe(socket)
@@ -279,7 +279,7 @@ describe('pass-through', () => {
     const socket = connect({ path: socketPath, allowHalfOpen: true })
     socket.write(head)
     socket.write('{"a')
-    // The rest comes when Skep has read the first part.
+    // Send the rest only after Skep has read the first part.
     await new Promise((resolve) => setImmediate(resolve))
     await new Promise((resolve) => setImmediate(resolve))
     socket.write('":1} ')
@@ -289,7 +289,7 @@ describe('pass-through', () => {
     assert.deepEqual(firsts, ['{"a":1} '])
   })
 
-  it('pipes an answer of 200 that takes the connection over', async () => {
+  it('pipes a 200 response that hijacks the connection', async () => {
     await open()
     onUpgrade((_request, socket) => {
       socket.write('HTTP/1.1 200 OK\r\nContent-Type: application/vnd.docker.raw-stream\r\n\r\n')
@@ -312,7 +312,7 @@ describe('pass-through', () => {
     onUpgrade((request, socket) => {
       paths.push(request.url)
       socket.write('HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\nno')
-      // As a server that keeps the connection for the next request.
+      // Acts like a server that keeps the connection open for the next request.
       socket.once('end', () => socket.end())
       socket.resume()
     })
@@ -347,7 +347,7 @@ describe('pass-through', () => {
     await eventually('the engine to see it', () => gone)
   })
 
-  it('refuses an upgrade when the engine is away', async () => {
+  it('refuses an upgrade when the engine is down', async () => {
     await open()
     await rig.stopEngine()
     const socket = connect(socketPath)

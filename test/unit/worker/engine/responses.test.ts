@@ -7,12 +7,12 @@ import {
   readResponse,
 } from '../../../../src/worker/engine/responses.js'
 
-test("an engine's answer may lack members, have null for empty ones, and have more than Skep reads", () => {
+test("an engine's response may omit fields, use null for empty ones, and have extra fields", () => {
   const response = [{ Id: 'a', Labels: null, NetworkSettings: null, Ports: [{ Type: 'tcp' }] }, { Id: 'b' }]
   assert.deepEqual(readResponse(containersShape, 'GET /containers/json', JSON.stringify(response)), response)
 })
 
-test('an unexpected answer of an engine names the call and the member', () => {
+test('the error for an unexpected engine response names the call and the field', () => {
   const read = (json: string) => () => readResponse(infoShape, 'GET /info', json)
   assert.throws(read('{"NCPU":"4"}'), {
     code: 'Unknown',

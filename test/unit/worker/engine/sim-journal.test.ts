@@ -14,7 +14,7 @@ describe('journal of a simulated engine', () => {
   })
   afterEach(() => rmSync(folder, { recursive: true, force: true }))
 
-  /** A run of the daemon that begins at `startMs`. */
+  /** Simulates a daemon start at the time `startMs`. */
   const open = async (startMs: number) => {
     const env = new SimulatedEnv(startMs % 1000, { startMs })
     const world = new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1 })
@@ -65,7 +65,7 @@ describe('journal of a simulated engine', () => {
     const second = await open(t0 + 10_000)
     const again = (name: string) => second.world.find(name)
     assert.deepEqual(
-      second.world.containers().map(({ make }) => make.name),
+      second.world.containers().map(({ spec }) => spec.name),
       ['unstarted', 'stopped', 'ends-later', 'ends', 'runs'],
     )
     assert.equal(again('runs')?.id, runs.id)
@@ -130,7 +130,7 @@ describe('journal of a simulated engine', () => {
     for (let index = 0; index < 40; index++) {
       const volume = world.volumes.ensure(`v${index}`, { labels: { padding } })
       world.volumes.remove(volume)
-      // The journal writes behind the world.
+      // Let the journal catch up, because it writes asynchronously.
       await new Promise((resolve) => setImmediate(resolve))
     }
     await journal.close()

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test'
 import { parseSimLabels } from '../../../../src/model/sim-labels.js'
 
 describe('labels of the simulated engine', () => {
-  it('are read', () => {
+  it('are parsed', () => {
     assert.deepEqual(
       parseSimLabels({
         'skep.sim.pull': '1500ms',
@@ -48,7 +48,7 @@ describe('labels of the simulated engine', () => {
     })
   }
 
-  it('are refused when unknown, with those that are known', () => {
+  it('are refused when unknown, with a list of the known ones', () => {
     assert.throws(
       () => parseSimLabels({ 'skep.sim.speed': '1' }),
       /unknown label skep\.sim\.speed.*skep\.sim\.exit, /,

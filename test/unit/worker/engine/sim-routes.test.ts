@@ -4,7 +4,7 @@ import { SimulatedEngine, SimWorld } from '../../../../src/worker/engine/index.j
 import type { EngineRequest } from '../../../../src/worker/engine/interface.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-/** What the stock CLI calls of an engine, apart from its swarm. `c` is a container, `i` an image. */
+/** Engine requests of the stock CLI, other than swarm requests. `c` is a container, and `i` an image. */
 const simulated = [
   'GET /_ping',
   'HEAD /_ping',
@@ -83,7 +83,7 @@ function open() {
   return call
 }
 
-test('the simulated engine answers the requests that it simulates', async () => {
+test('the simulated engine responds to the requests that it simulates', async () => {
   const call = open()
   await call('POST /images/create?fromImage=i&tag=latest')
   assert.equal((await call('POST /containers/create?name=c', { Image: 'i' })).status, 201)
@@ -93,7 +93,7 @@ test('the simulated engine answers the requests that it simulates', async () => 
   }
 })
 
-test('a container with an unreadable configuration is refused with the reason', async () => {
+test('a container with a malformed configuration is refused with the reason', async () => {
   const call = open()
   await call('POST /images/create?fromImage=i&tag=latest')
   for (const [body, where] of [
@@ -118,7 +118,7 @@ test('a simulated container starts only in existing networks', async () => {
   const IPAM = { Config: [{ Subnet: '10.9.0.0/24', Gateway: '10.9.0.1' }] }
   await call('POST /networks/create', { Name: 'n', IPAM })
   assert.equal((await call('POST /containers/c/start')).status, 204)
-  // As the CLI asks for the one that every container is in.
+  // This is how the CLI requests the default network.
   const inDefault = {
     HostConfig: { NetworkMode: 'default' },
     NetworkingConfig: { EndpointsConfig: { default: {} } },
@@ -185,7 +185,7 @@ test('no plugin is ever found', async () => {
   assert.deepEqual([status, text.trim()], [404, '{"message":"plugin \\"vendor/p:1\\" not found"}'])
 })
 
-test('the simulated engine refuses all other requests, and says what to do instead', async () => {
+test('the simulated engine refuses all other requests, and suggests an alternative', async () => {
   const call = open()
   for (const line of refused) {
     const { status, text } = await call(line)

@@ -42,7 +42,7 @@ describe('simulated container', () => {
     assert.equal(env.nextDueMs(), undefined, 'no timer is left behind')
   })
 
-  it('exits with the code and at the time that its label says', async () => {
+  it('exits with the code and at the time set in its label', async () => {
     const { env, run } = await aWorld()
     const container = await run({ Labels: { 'skep.sim.exit': '3@2s' } })
     env.advance(1999)
@@ -62,7 +62,7 @@ describe('simulated container', () => {
     assert.equal(container.exitCode, 137)
   })
 
-  it('takes as long to stop as its label says', async () => {
+  it('takes the time set in its label to stop', async () => {
     const { env, run } = await aWorld()
     const container = await run({ Labels: { 'skep.sim.stop': '1500ms' } })
     const stopped = container.stop()
@@ -86,7 +86,7 @@ describe('simulated container', () => {
     make()
   })
 
-  it('fails to start where its label says so, and where its port is taken', async () => {
+  it('fails to start if its label requests that, or if its port is taken', async () => {
     const { env, make } = await aWorld()
     const failing = make({ Labels: { 'skep.sim.start': 'fail' } }).start()
     env.advance(0)

@@ -8,7 +8,7 @@ import { DockerEngine, openEngine } from '../../../../src/worker/engine/index.js
 import { eventually } from '../../../lib/eventually.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-/** An engine that keeps `GET /info` waiting as long as it is told to. */
+/** A fake engine that delays `GET /info` until the test releases it. */
 class SlowEngine {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-slow-'))
   readonly socketPath = join(this.#dir, 'engine.sock')
@@ -47,7 +47,7 @@ function slowEngine(t: TestContext) {
   const host = new SlowEngine()
   t.after(() => host.stop())
   const env = new SimulatedEnv()
-  /** Lets time pass once the engine has been asked. */
+  /** Waits until the engine has received a request, then advances time past the deadline. */
   const late = async <T>(question: Promise<T>): Promise<T> => {
     await eventually('the question', () => host.waiting.length > 0)
     env.advance(5000)
@@ -67,14 +67,14 @@ const options = {
   simulated: { cpus: undefined, memoryBytes: undefined },
 }
 
-test('the previous answer is used while the engine is slow', async (t) => {
+test('the previous response is used while the engine is slow', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
   await host.start()
   const engine = await DockerEngine.open(env, host.socketPath)
   host.isSlow = true
   host.cpus = 3
   assert.deepEqual(await late(cpusOf(engine)), { cpus: 2, isOld: true })
-  // The next one does not wait, nor does the engine get another question.
+  // The next call returns at once, without sending another request to the engine.
   assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: true })
   assert.equal(host.waiting.length, 1)
   host.isSlow = false
@@ -83,7 +83,7 @@ test('the previous answer is used while the engine is slow', async (t) => {
   assert.deepEqual(await cpusOf(engine), { cpus: 3, isOld: false })
 })
 
-test('a restart beside a slow engine uses the answers of the last run', async (t) => {
+test('a restart with a slow engine uses the responses from the previous run', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
   await host.start()
   const { known } = await DockerEngine.open(env, host.socketPath)
@@ -93,7 +93,7 @@ test('a restart beside a slow engine uses the answers of the last run', async (t
   assert.equal((await engine.call({ method: 'GET', path: '/containers/json' })).status, 200)
 })
 
-test('skepd waits for an engine that has never described itself', async (t) => {
+test('skepd waits for an engine that has never responded to /info', async (t) => {
   const { host, env, late, cpusOf } = slowEngine(t)
   await host.start()
   host.isSlow = true

@@ -14,11 +14,11 @@ const command: EngineCommand = {
   socketPath: '/s',
 }
 
-/** A machine of one engine that lives until it is told otherwise. */
+/** A fake host with one engine process, which runs until the test ends it. */
 class FakeHost implements EngineHost {
   left: { pid: number; command: EngineCommand } | undefined
   alive: number | undefined
-  /** Processes die at once. */
+  /** If true, started processes exit immediately. */
   isBroken = false
   readonly calls: string[] = []
   #lastPid = 100
@@ -42,7 +42,7 @@ class FakeHost implements EngineHost {
     this.calls.push(`${signal} ${pid}`)
     if (signal === 'SIGTERM') this.alive = undefined
   }
-  answers(): Promise<boolean> {
+  responds(): Promise<boolean> {
     return Promise.resolve(this.alive !== undefined)
   }
   logTail(): string {
@@ -85,7 +85,7 @@ describe('the supervisor of a spawned engine', () => {
     assert.deepEqual(host.calls, ['SIGTERM 7', 'start --mtu=1400'])
   })
 
-  test('says why it did not start', async () => {
+  test('reports why it did not start', async () => {
     const { host, supervisor } = setUp()
     host.isBroken = true
     await assert.rejects(
@@ -99,7 +99,7 @@ describe('the supervisor of a spawned engine', () => {
     await supervisor.start(never)
     host.isBroken = true
     host.alive = undefined
-    // Noticed after at most 0.25 s; then 0.5, 1, 2, 4 s.
+    // The supervisor notices an exit within 0.25 s, then waits 0.5, 1, 2 and 4 s between restarts.
     await runFor(env, 8_000)
     assert.equal(host.calls.length, 1 + 4)
     await runFor(env, 8_000)
@@ -121,7 +121,7 @@ describe('the supervisor of a spawned engine', () => {
   })
 })
 
-test("dockerd's lines are read with level, message and fields", () => {
+test("dockerd's log lines are parsed into level, message and fields", () => {
   assert.deepEqual(parseLine('time="2026-01-01T00:00:00Z" level=warning msg="a \\"b\\"" error="x y" id=7'), {
     level: 'warn',
     message: 'a "b"',

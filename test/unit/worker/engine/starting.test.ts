@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { startingEngine } from '../../../../src/worker/engine/starting.js'
 
-/** Puts a `systemctl` into PATH that answers `answer` for `unit`, and that all other units are inactive. */
+/** Puts a fake `systemctl` into PATH. It prints `response` for `unit`, and reports all other units as inactive. */
 function fakeSystemctl(t: TestContext, unit: string, response: string): void {
   const dir = mkdtempSync(join(tmpdir(), 'skep-systemctl-'))
   const path = join(dir, 'systemctl')

@@ -18,11 +18,11 @@ interface Versions {
   readonly max: string
 }
 
-/** An engine that answers in its versions only, and tells which one it was asked in. */
+/** A fake engine that accepts only a range of API versions, and echoes the version of each request. */
 class VersionedEngine {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-versions-'))
   readonly socketPath = join(this.#dir, 'engine.sock')
-  /** Paths of the requests that reached it, `/version` and `/_ping` left out. */
+  /** Paths of the requests that the engine received, except `/version` and `/_ping`. */
   readonly asked: string[] = []
   #server: Server | undefined
 
@@ -72,12 +72,12 @@ async function engineOf(t: TestContext, versions: Versions) {
     await engine.close()
     await host.dispose()
   })
-  /** The version in which a client's request reaches the engine. */
+  /** Returns the API version with which a client's request reaches the engine. */
   const through = async (path: string) => {
     const reply = await request({ socketPath: front.socketPath }, 'GET', path)
     return (reply.json() as { version: string }).version
   }
-  /** The version in which Skep's own call reaches the engine. */
+  /** Returns the API version with which Skep's own call reaches the engine. */
   const own = async () => {
     const { body } = await engine.call({ method: 'GET', path: '/containers/json' })
     return (JSON.parse(body.toString('utf8')) as { version: string }).version
@@ -85,7 +85,7 @@ async function engineOf(t: TestContext, versions: Versions) {
   return { host, engine, through, own }
 }
 
-test('an older engine is asked in its newest version', async (t) => {
+test("Skep calls an older engine with that engine's newest version", async (t) => {
   const { own, through } = await engineOf(t, old)
   assert.equal(await own(), '1.30')
   assert.equal(await through('/v1.51/images/json'), '1.30')
@@ -93,7 +93,7 @@ test('an older engine is asked in its newest version', async (t) => {
   assert.equal(await through('/images/json'), '1.30')
 })
 
-test('a newer engine is asked in the newest version that Skep knows', async (t) => {
+test('Skep calls a newer engine with the newest version that Skep knows', async (t) => {
   const { engine, own, through } = await engineOf(t, coming)
   assert.equal(await own(), '1.56')
   assert.equal(await through('/v1.24/images/json'), '1.44')
@@ -107,7 +107,7 @@ test('the version is negotiated again if the engine comes back older or newer', 
   for (const next of [old, coming, today]) {
     await host.stop()
     await host.start(next)
-    // No request has met the engine while it was away.
+    // No request was made while the engine was down, so this call is the first to notice the change.
     assert.equal(await own(), next === coming ? '1.56' : next.max)
     assert.equal(engine.apiVersion, next.max)
     assert.equal(await through('/v1.44/images/json'), next === old ? '1.30' : '1.44')
@@ -118,7 +118,7 @@ test('the version is negotiated again if the engine comes back older or newer', 
   ])
 })
 
-test('an engine that was away is asked again for the next client', async (t) => {
+test('after an outage, the next client request negotiates the version again', async (t) => {
   const { host, engine, through } = await engineOf(t, today)
   await host.stop()
   await assert.rejects(engine.call({ method: 'GET', path: '/info' }), { code: 'Unavailable' })
@@ -163,7 +163,7 @@ for (const [what, versions, text] of [
   })
 }
 
-test('an engine with user namespaces names the user that is root in its containers', () => {
+test('the host user of container root is read from an engine with user namespaces', () => {
   const DockerRootDir = '/var/lib/docker/165536.165537'
   const SecurityOptions = ['name=seccomp,profile=default', 'name=userns']
   assert.deepEqual(containerRootOf({ DockerRootDir, SecurityOptions }), { uid: 165536, gid: 165537 })

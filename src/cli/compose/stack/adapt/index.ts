@@ -11,16 +11,19 @@ import { adaptSwarmNames } from './swarm-names.js'
 import { escapeTemplates } from './templates.js'
 import { adaptVolumesFrom } from './volumes-from.js'
 
-/** A key that a swarm ignores, or treats differently. */
+/** A Compose key that a swarm ignores, or treats differently. */
 export interface Unused {
-  /** `web.cpu_shares`. */
+  /** The key's path, such as `web.cpu_shares`. */
   readonly key: string
-  /** Describes the swarm's substitute for the key. Absent: it has none. */
+  /** Describes what the swarm does instead. Absent if it ignores the key. */
   readonly text?: string
   readonly position?: Position
 }
 
-/** Ports come first, because they depend on the networks as the file has them. Keys of services change last. */
+/**
+ * Order matters: ports come first because they need the networks as written in the file, and service renaming comes
+ * last.
+ */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
   adaptNetworks,
@@ -32,8 +35,8 @@ const adaptations: readonly Adaptation[] = [
 ]
 
 /**
- * Rewrites what has another meaning in a swarm than in Compose, or none.
- * @throws {ComposeError} for what a swarm cannot do.
+ * Rewrites the keys that have a different meaning in a swarm than in Compose, or no meaning.
+ * @throws {ComposeError} for features that a swarm cannot provide.
  */
 export function adaptToSwarm({ model, positions }: Project): {
   readonly model: ComposeModel

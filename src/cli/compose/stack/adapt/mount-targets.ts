@@ -1,6 +1,6 @@
 import type { Adaptation } from '../report.js'
 
-/** The swarm accepts any target, and only the nodes would reject the tasks. */
+/** Refuses relative mount targets. Managers would accept them, and the tasks would then fail on the nodes. */
 export const checkMountTargets: Adaptation = (model, report) => {
   for (const [key, { volumes = [], tmpfs = [] }] of Object.entries(model.services)) {
     const targets = { volumes: volumes.map(({ target }) => target), tmpfs }
@@ -8,12 +8,12 @@ export const checkMountTargets: Adaptation = (model, report) => {
       for (const [at, path] of paths.entries()) {
         // A template may expand to an absolute path.
         if (/^(\/|\{\{)/.test(path)) continue
-        const cure = /^[a-z]:\//i.test(path)
+        const remedy = /^[a-z]:\//i.test(path)
           ? 'one letter and a colon mean a Windows drive, so give the volume a longer name'
           : 'start it with /'
         report.refuse(
           ['services', key, list, String(at)],
-          `${path} is not an absolute path in the container; ${cure}`,
+          `${path} is not an absolute path in the container; ${remedy}`,
         )
       }
     }

@@ -1,7 +1,7 @@
 import type { ComposeModel, ServiceModel } from '../../model.js'
 import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
-/** A name that `links` gives to a service, in the networks of the service that asks for it. */
+/** An alias that service `from` gives to service `to` through `links`, in the networks that both share. */
 interface Link {
   readonly from: string
   readonly to: string
@@ -9,13 +9,14 @@ interface Link {
   readonly networks: readonly string[]
 }
 
-/** Every name by which Compose's containers find each other becomes an alias of the service. */
+/** Adds a network alias for every name under which Compose would make a service's container reachable. */
 export const adaptNames: Adaptation = (model, report) => {
   const links = linksIn(model)
   for (const link of links) checkLink(link, links, model, report)
   const text = JSON.stringify(model.services)
   return mapServices(model, (service, key) => {
-    // `docker stack deploy` lacks this alias. Adding it everywhere would restart the tasks of a stack that it created.
+    // Compose's generated container name becomes an alias only if the file mentions it. `docker stack deploy` does not
+    // add it, so always adding it would restart the tasks of existing stacks.
     const generated = `${model.name}-${key}-1`
     const own = [
       service.container_name ?? (text.includes(generated) ? generated : key),
@@ -43,7 +44,10 @@ function linksIn({ services }: ComposeModel): readonly Link[] {
   )
 }
 
-/** An alias holds for a whole network, while a link holds for one service. */
+/**
+ * Refuses links that cannot become network aliases. An alias applies to a whole network, but a link only to one
+ * service.
+ */
 function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
   const { from, to, alias, networks } = link
   const path = ['services', from, 'links']
@@ -73,7 +77,7 @@ function checkLink(link: Link, links: readonly Link[], { services }: ComposeMode
     report.refuse(path, `${alias} would name both ${to} and ${rival[0]} in one network; choose another alias`)
 }
 
-/** A service's spec has only a host name. */
+/** Folds `domainname` and `uts` into the host name, because a service spec has no fields for them. */
 function withHostname(service: ServiceModel, key: string, report: KeyReport): ServiceModel {
   const { hostname, domainname: domain = '', uts } = service
   if (uts === 'host') return { ...service, hostname: '{{.Node.Hostname}}' }
@@ -84,8 +88,8 @@ function withHostname(service: ServiceModel, key: string, report: KeyReport): Se
 }
 
 /**
- * A program that is told to listen at `kafka:9092` cannot bind the service's virtual IP. As a host name, the name
- * leads to the container's own address.
+ * Uses the service's name as its host name if its settings contain `NAME:PORT`. A program that listens at `kafka:9092`
+ * cannot bind the service's virtual IP, but its host name resolves to its own address.
  */
 function ownAddress(service: ServiceModel, key: string): Pick<ServiceModel, 'hostname'> {
   const { hostname, container_name: name = key, command, environment, scale, deploy = {} } = service

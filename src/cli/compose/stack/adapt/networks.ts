@@ -3,20 +3,20 @@ import { mapServices, type Adaptation, type KeyReport } from '../report.js'
 
 export const bridgeOptionPrefix = 'com.docker.network.bridge.'
 
-/** Options of a bridge that keep containers apart when they are off, with the cure. */
+/** Bridge options that isolate containers when they are off, each with the alternative that the error suggests. */
 const isolatingOptions: Readonly<Record<string, string>> = {
   enable_icc: 'put the services into different networks',
   enable_ip_masquerade: 'use `internal: true`',
 }
 
-/** Whether Compose would create a bridge. */
+/** Whether Compose would create this network as a bridge network. */
 export function isBridge({ driver = 'bridge', external }: NetworkModel): boolean {
   return driver === 'bridge' && external !== true
 }
 
 /**
- * A bridge reaches no other node, so it becomes an overlay. A swarm lacks the network `none`, so a service with that
- * mode gets an internal network for itself.
+ * Converts bridge networks to overlay networks, because a bridge does not span nodes. A swarm has no `none` network, so
+ * a service with that mode gets its own internal network.
  */
 export const adaptNetworks: Adaptation = (model, report) => {
   const networks = Object.fromEntries(
@@ -43,11 +43,11 @@ function toOverlay(
     if (!name.startsWith(bridgeOptionPrefix)) return true
     const option = name.slice(bridgeOptionPrefix.length)
     const path = ['networks', key, 'driver_opts', name]
-    const cure = isolatingOptions[option]
-    if (cure !== undefined && /^(0|f|false)$/i.test(value))
-      report.refuse(path, `a network between nodes lacks this option; remove it, and ${cure}`)
-    // `adaptPorts` has used the address.
-    if (cure === undefined && option !== 'host_binding_ipv4') report.note(path)
+    const remedy = isolatingOptions[option]
+    if (remedy !== undefined && /^(0|f|false)$/i.test(value))
+      report.refuse(path, `a network between nodes lacks this option; remove it, and ${remedy}`)
+    // `host_binding_ipv4` is not reported as ignored, because `adaptPorts` has applied it.
+    if (remedy === undefined && option !== 'host_binding_ipv4') report.note(path)
     return false
   })
   return { ...network, driver: 'overlay', ...(kept.length > 0 && { driver_opts: Object.fromEntries(kept) }) }

@@ -7,7 +7,7 @@ import { mapServices, withLabel, type Adaptation, type KeyReport } from '../repo
 
 type Refuse = (text: string) => never
 
-/** Publishes each port where Compose would: at its address only, with a number of its range, or not at all. */
+/** Publishes ports as Compose would: only at the given host address, with one port from a range, or not at all. */
 export const adaptPorts: Adaptation = (model, report) => {
   const owners = new Map<string, string>()
   const taken = new Set(Object.values(model.services).flatMap(({ ports = [] }) => ports.map(portName)))
@@ -40,7 +40,8 @@ export const adaptPorts: Adaptation = (model, report) => {
 
 function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
   if (mode !== undefined) return ['host', 'none'].includes(mode) ? `network_mode is ${mode}` : undefined
-  // A file that says `driver: overlay` was written for a swarm, which publishes such ports.
+  // Only internal bridge networks hide ports. A file with `driver: overlay` was written for a swarm, which publishes
+  // them.
   const isClosed = Object.keys(networks)
     .flatMap((key) => model.networks[key] ?? [])
     .every((network) => network.internal === true && isBridge(network))
@@ -55,12 +56,12 @@ function defaultAddress({ networks = {} }: ServiceModel, model: ComposeModel): s
 
 const isNumbered = ({ published = '' }: PortModel): boolean => published !== '' && published !== '0'
 
-/** `8080/tcp`, or `:80/tcp` with the container's port if the swarm chooses the number. */
+/** Identifies a port: `8080/tcp`, or `:80/tcp` (the container port) if the swarm chooses the published port. */
 function portName(port: PortModel): string {
   return `${isNumbered(port) ? port.published : `:${port.target}`}/${port.protocol}`
 }
 
-/** Takes the first port of a range that the project does not use otherwise, and adds it to `taken`. */
+/** Replaces a published port range with its first port that is not in `taken`, and adds that port to `taken`. */
 function withOneNumber(port: PortModel, taken: Set<string>, refuse: Refuse): PortModel {
   const [first = 0, last] = (port.published ?? '').split('-').map(Number)
   if (last === undefined) return port
@@ -82,7 +83,10 @@ function noteAddresses(ports: readonly PortModel[], path: readonly string[], rep
   }
 }
 
-/** The service's spec has each port once, and a label says at which addresses. */
+/**
+ * Merges ports that differ only in host address, and moves the addresses into a label, because the spec has no field
+ * for them.
+ */
 function withAddresses(service: ServiceModel, ports: readonly PortModel[], refuse: Refuse): ServiceModel {
   const hostMode = ports.filter(({ mode }) => mode === 'host')
   if (hostMode.some(({ host_ip: address = '0.0.0.0' }) => address !== '0.0.0.0'))
@@ -107,7 +111,7 @@ function withAddresses(service: ServiceModel, ports: readonly PortModel[], refus
   const own = service.deploy?.labels?.[publishAddrLabel]
   const lists = new Set(places.map(({ addresses }) => addresses.join()))
   if (own === undefined && lists.size === 1) return withLabel(merged, publishAddrLabel, [...lists].join())
-  // An entry that names a port of the container also holds for numbered ports without their own entry.
+  // A label entry for a container port also applies to its published ports that have no entry of their own.
   const limited = new Set(places.flatMap(({ name, addresses }) => (addresses.length > 0 ? [name] : [])))
   const entries = places.flatMap(({ name, same, addresses }) => {
     const isCovered = same.some(({ target, protocol }) => limited.has(`:${target}/${protocol}`))

@@ -5,7 +5,7 @@ import { mapServices, type Adaptation } from '../report.js'
 const longestName = 63
 const hashLength = 6
 
-/** A name without dots that has at most `longest` characters. A shortened one ends with a hash. */
+/** Replaces dots in a name, and limits it to `longest` characters. A shortened name ends with a hash. */
 function validName(name: string, longest: number): string {
   const plain = name.replaceAll('.', '-').replace(/[-_]+$/, '')
   if (plain.length <= longest) return plain
@@ -13,7 +13,7 @@ function validName(name: string, longest: number): string {
   return `${plain.slice(0, Math.max(0, longest - hashLength - 1))}-${hash}`
 }
 
-/** The name in the swarm of the service that has this key in the file. */
+/** Returns the swarm's name for the service that is called `key` in the Compose file. */
 export function serviceNameOf(stack: string, key: string): string {
   return `${stack}_${validKey(stack, key)}`
 }
@@ -22,7 +22,10 @@ function validKey(stack: string, key: string): string {
   return validName(key, longestName - `${stack}_`.length)
 }
 
-/** A swarm allows fewer names than Compose. A renamed service keeps its name in the file as an alias. */
+/**
+ * Renames services and networks whose names Compose allows but a swarm does not. A service keeps its original name as
+ * an alias.
+ */
 export const adaptSwarmNames: Adaptation = (model, report) => {
   const valid = (key: string) => validKey(model.name, key)
   const withValidKeys = <T>(named: Named<T>): Named<T> =>

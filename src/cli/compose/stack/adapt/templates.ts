@@ -1,12 +1,15 @@
 import { dummyTemplateContext, expandContainerSpec, TemplateError } from '../../../../model/template.js'
 import { mapServices, type Adaptation } from '../report.js'
 
-/** The start of an action that names a value of Swarm, or that escapes braces as files for Swarm must. */
+/** Matches the start of a template action that uses `.Service`, `.Node` or `.Task`, or that already escapes `{{`. */
 const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node|Task)\b|\s*["\x60]\{\{)`
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 
-/** A swarm expands `{{ }}` in variables, and Compose does not. Only Swarm's own templates stay templates. */
+/**
+ * Escapes `{{` in environment variables, because a swarm expands templates and Compose does not. Swarm's own templates
+ * are kept.
+ */
 export const escapeTemplates: Adaptation = (model) =>
   mapServices(model, ({ environment = {}, ...service }) => ({
     ...service,
@@ -16,7 +19,7 @@ export const escapeTemplates: Adaptation = (model) =>
   }))
 
 function escaped(text: string): string {
-  // Actions such as `{{end}}` name nothing, but belong to the template around them.
+  // Keep a valid Swarm template whole, because actions such as `{{end}}` belong to it although they use no Swarm value.
   if (anySwarmAction.test(text) && isTemplate(text)) return text
   return text.replace(actionStart, (_, own: string | undefined) => own ?? '{{"{{"}}')
 }

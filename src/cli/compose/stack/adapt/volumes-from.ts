@@ -1,7 +1,10 @@
 import type { MountModel, VolumeModel } from '../../model.js'
 import { mapServices, type Adaptation } from '../report.js'
 
-/** `volumes_from` becomes the mounts themselves. Volumes without a name get one, so that services can share them. */
+/**
+ * Replaces `volumes_from` with copies of the other service's mounts. Anonymous volumes get a name, so that they can be
+ * shared.
+ */
 export const adaptVolumesFrom: Adaptation = (model, report) => {
   const lenders = new Set(
     Object.values(model.services).flatMap(({ volumes_from: from = [] }) =>
@@ -15,7 +18,7 @@ export const adaptVolumesFrom: Adaptation = (model, report) => {
     volumes[source] = { name: `${model.name}_${source}` }
     return { ...mount, source }
   }
-  // `checkReferences` has refused cycles.
+  // The recursion ends, because `checkReferences` has refused cycles.
   const mountsOf = (key: string): readonly MountModel[] => {
     const { volumes: own = [], volumes_from: from = [] } = model.services[key] ?? {}
     const borrowed = from.flatMap((text) => {

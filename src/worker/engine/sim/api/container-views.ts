@@ -5,7 +5,7 @@ import type { SimWorld } from '../world.js'
 import { endpointsOf } from './endpoint-views.js'
 import { humanDuration } from './human.js'
 
-/** A simulated container as Docker's API shows it. */
+/** Renders simulated containers in the JSON formats of Docker's API. */
 
 export function containerStatus(container: SimContainer, nowMs: number): string {
   switch (container.state) {
@@ -33,7 +33,7 @@ function mountsOf(world: SimWorld, container: SimContainer, body: ContainerCreat
   const mounts = (body.HostConfig?.Mounts ?? []).filter(({ Type }) => Type !== 'tmpfs')
   let volumeIndex = 0
   return mounts.map(({ Type, Source = '', Target, ReadOnly = false }) => {
-    const name = Type === 'volume' ? (container.make.volumes[volumeIndex++] ?? Source) : undefined
+    const name = Type === 'volume' ? (container.spec.volumes[volumeIndex++] ?? Source) : undefined
     return {
       Type,
       ...(name !== undefined && { Name: name }),
@@ -51,16 +51,16 @@ export function volumeMountpoint(name: string): string {
   return `/var/lib/docker/volumes/${name}/_data`
 }
 
-/** One object of `GET /containers/json`. */
+/** Returns one item of `GET /containers/json`. */
 export function containerSummary(world: SimWorld, container: SimContainer, nowMs: number): object {
-  const { make } = container
-  const body = make.body()
+  const { spec } = container
+  const body = spec.body()
   const command = [...(body.Entrypoint ?? []), ...(body.Cmd ?? [])]
   return {
     Id: container.id,
-    Names: [`/${make.name}`],
-    Image: make.image,
-    ImageID: make.imageId,
+    Names: [`/${spec.name}`],
+    Image: spec.image,
+    ImageID: spec.imageId,
     Command: command.map((word) => (word.includes(' ') ? `'${word}'` : word)).join(' '),
     Created: Math.floor(container.createdAtMs / 1000),
     Ports: container.publishedPorts.map(({ target, protocol, published }) => ({
@@ -69,7 +69,7 @@ export function containerSummary(world: SimWorld, container: SimContainer, nowMs
       PublicPort: published,
       Type: protocol,
     })),
-    Labels: make.labels,
+    Labels: spec.labels,
     State: container.state,
     Status: containerStatus(container, nowMs),
     HostConfig: { NetworkMode: networkModeOf(body) },
@@ -86,10 +86,10 @@ function portMap(ports: readonly SimulatedPort[]): Record<string, object[]> {
   return map
 }
 
-/** The answer of `GET /containers/{id}/json`. */
+/** Returns the response of `GET /containers/{id}/json`. */
 export function containerInspect(world: SimWorld, container: SimContainer): object {
-  const { make, state } = container
-  const body = make.body()
+  const { spec, state } = container
+  const body = spec.body()
   const { HostConfig: host, NetworkingConfig: _networking, ...config } = body
   const argv = [...(body.Entrypoint ?? []), ...(body.Cmd ?? [])]
   const running = state === 'running'
@@ -118,12 +118,12 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
         },
       }),
     },
-    Image: make.imageId,
+    Image: spec.imageId,
     ResolvConfPath: '',
     HostnamePath: '',
     HostsPath: '',
     LogPath: '',
-    Name: `/${make.name}`,
+    Name: `/${spec.name}`,
     RestartCount: 0,
     Driver: 'simulated',
     Platform: 'linux',
@@ -144,7 +144,7 @@ export function containerInspect(world: SimWorld, container: SimContainer): obje
       Hostname:
         config.Hostname === undefined || config.Hostname === '' ? container.id.slice(0, 12) : config.Hostname,
       Env: config.Env ?? [],
-      Labels: make.labels,
+      Labels: spec.labels,
       Tty: config.Tty ?? false,
       Cmd: config.Cmd ?? null,
       Entrypoint: config.Entrypoint ?? null,

@@ -45,7 +45,7 @@ export function mustFind(world: SimWorld, id: string): SimContainer {
 /** `GET /containers/json` */
 export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, listFilters)
-  // To an engine outside a swarm no container is a task.
+  // The engine is not in swarm mode, so it considers no container a task.
   if (filters.flag('is-task') === true) return json([])
   const limit = Number(query.get('limit') ?? 0)
   const all = flag(query, 'all') || limit > 0 || filters.has('status') || filters.has('exited')
@@ -57,7 +57,7 @@ export function list(world: SimWorld, { query }: SimRequest): SimResponse {
   return json(shown.map((container) => containerSummary(world, container, nowMs)))
 }
 
-/** Containers that were made before one and since another, the newest first. */
+/** Applies the `before` and `since` filters. Returns the newest container first. */
 function between(world: SimWorld, filters: EngineFilters): readonly SimContainer[] {
   const containers = world.containers()
   const [before, since] = ['before', 'since'].map((key) =>
@@ -67,22 +67,22 @@ function between(world: SimWorld, filters: EngineFilters): readonly SimContainer
 }
 
 function matchesList(filters: EngineFilters, container: SimContainer): boolean {
-  const { make } = container
+  const { spec } = container
   return (
     filters.any('id', (id) => container.id.startsWith(id)) &&
-    filters.any('name', (name) => nameMatches(`/${make.name}`, name)) &&
+    filters.any('name', (name) => nameMatches(`/${spec.name}`, name)) &&
     filters.any('status', (status) => container.state === status) &&
     filters.any('health', (health) => container.health === health) &&
     filters.any('exited', (code) => container.state === 'exited' && container.exitCode === Number(code)) &&
-    filters.any('volume', (volume) => make.volumes.includes(volume)) &&
+    filters.any('volume', (volume) => spec.volumes.includes(volume)) &&
     filters.any('ancestor', (image) => isMadeFrom(container, image)) &&
-    filters.any('network', (network) => make.networks.includes(network)) &&
+    filters.any('network', (network) => spec.networks.includes(network)) &&
     matchesPorts(filters, container) &&
-    filters.labels(make.labels)
+    filters.labels(spec.labels)
   )
 }
 
-/** One port is enough, be it on the host (`publish`) or of the container (`expose`). */
+/** Applies the `publish` (host port) and `expose` (container port) filters. One matching port is enough. */
 function matchesPorts(filters: EngineFilters, { publishedPorts }: SimContainer): boolean {
   if (!filters.has('publish') && !filters.has('expose')) return true
   const includes = (key: string, port: number, protocol: string) =>
@@ -100,11 +100,11 @@ function isInRange(range: string, port: number, desired: string): boolean {
   return protocol === desired && first !== undefined && last !== undefined && first <= port && port <= last
 }
 
-function isMadeFrom({ make }: SimContainer, image: string): boolean {
-  if (make.image === image || make.imageId === image || make.imageId.startsWith(`sha256:${image}`))
+function isMadeFrom({ spec }: SimContainer, image: string): boolean {
+  if (spec.image === image || spec.imageId === image || spec.imageId.startsWith(`sha256:${image}`))
     return true
   const { repository, tag = '' } = familiarReference(image)
-  return make.image === `${repository}:${tag}` || make.image.startsWith(`${repository}:${tag}@`)
+  return spec.image === `${repository}:${tag}` || spec.image.startsWith(`${repository}:${tag}@`)
 }
 
 /** `POST /containers/create` */
@@ -129,9 +129,9 @@ export async function start(world: SimWorld, { params }: SimRequest): Promise<Si
   return noContent
 }
 
-/** @throws {SwarmError} NotFound, as a real engine does at the start and not before. */
-function checkNetworks({ networks }: SimWorld, { make }: SimContainer): void {
-  const missing = make.networks.find((name) => !name.startsWith('container:') && !networks.find(name))
+/** @throws {SwarmError} NotFound for a missing network. A real engine also checks this only at the start. */
+function checkNetworks({ networks }: SimWorld, { spec }: SimContainer): void {
+  const missing = spec.networks.find((name) => !name.startsWith('container:') && !networks.find(name))
   if (missing !== undefined) throw new SwarmError('NotFound', `network ${missing} not found`)
 }
 
@@ -178,7 +178,7 @@ export function inspect(world: SimWorld, { params }: SimRequest): SimResponse {
   return json(containerInspect(world, mustFind(world, params['id'] ?? '')))
 }
 
-/** `POST /containers/{id}/wait`: the head goes out at once, so that clients know that the wait has begun. */
+/** `POST /containers/{id}/wait`. The headers are sent at once, so that clients know that the wait has begun. */
 export function wait(world: SimWorld, { params, query, signal }: SimRequest): SimResponse {
   const container = mustFind(world, params['id'] ?? '')
   const condition = query.get('condition') ?? ''
@@ -208,11 +208,11 @@ export function wait(world: SimWorld, { params, query, signal }: SimRequest): Si
       { once: true },
     )
   })
-  async function* answer(): AsyncGenerator<Buffer> {
+  async function* chunks(): AsyncGenerator<Buffer> {
     await ended
     yield jsonLine({ StatusCode: container.exitCode })
   }
-  return { status: 200, contentType: 'application/json', stream: answer() }
+  return { status: 200, contentType: 'application/json', stream: chunks() }
 }
 
 /** `GET /containers/{id}/logs` */
@@ -235,8 +235,8 @@ export function logs(world: SimWorld, { params, query, signal }: SimRequest): Si
   }
   const timestamps = flag(query, 'timestamps')
   const details = flag(query, 'details')
-  const framed = container.make.body().Tty !== true
-  async function* answer(): AsyncGenerator<Buffer> {
+  const framed = container.spec.body().Tty !== true
+  async function* chunks(): AsyncGenerator<Buffer> {
     for await (const messages of simLogs(world.env, container, options, signal)) {
       for (const message of messages) {
         if (untilMs !== undefined && Number(message.timestampNs / 1_000_000n) > untilMs) return
@@ -247,16 +247,16 @@ export function logs(world: SimWorld, { params, query, signal }: SimRequest): Si
   const contentType = framed
     ? 'application/vnd.docker.multiplexed-stream'
     : 'application/vnd.docker.raw-stream'
-  return { status: 200, contentType, stream: answer() }
+  return { status: 200, contentType, stream: chunks() }
 }
 
-/** A message of a log as it goes over the wire: with its 8-byte head unless the container has a TTY. */
+/** Encodes a log message for the response, with an 8-byte frame header unless the container has a TTY. */
 function logFrame(
   message: LogMessage,
   options: { timestamps: boolean; details: boolean; framed: boolean },
 ): Buffer {
   const time = options.timestamps ? `${rfc3339Nano(message.timestampNs)} ` : ''
-  // Simulated messages have no details, of which Docker leaves the space behind them.
+  // Simulated messages have no details, but Docker still writes the space that follows them.
   const payload = Buffer.concat([Buffer.from(time + (options.details ? ' ' : '')), message.data])
   if (!options.framed) return payload
   const head = Buffer.alloc(8)
@@ -265,14 +265,14 @@ function logFrame(
   return Buffer.concat([head, payload])
 }
 
-/** With all nine digits, as in logs. */
+/** Formats a timestamp with all nine fractional digits, as Docker's logs do. */
 function rfc3339Nano(timestampNs: bigint): string {
   // oxlint-disable-next-line no-restricted-globals -- turns a given time into text, reads no clock
   const seconds = new Date(Number(timestampNs / 1_000_000n)).toISOString().slice(0, 19)
   return `${seconds}.${String(timestampNs % 1_000_000_000n).padStart(9, '0')}Z`
 }
 
-/** Unix seconds with a fraction, or RFC 3339. Undefined for none and for `0`. */
+/** Parses Unix seconds (with an optional fraction) or RFC 3339. Returns undefined for an empty string and for `0`. */
 export function timestampMs(text: string): number | undefined {
   if (text === '' || text === '0') return undefined
   const seconds = Number(text)
@@ -286,8 +286,8 @@ export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   const gone = world
     .containers()
     .filter(
-      ({ state, make, createdAtMs }) =>
-        state !== 'running' && createdAtMs <= untilMs && filters.labels(make.labels),
+      ({ state, spec, createdAtMs }) =>
+        state !== 'running' && createdAtMs <= untilMs && filters.labels(spec.labels),
     )
   for (const container of gone) world.remove(container, { force: false, volumes: false })
   return json({ ContainersDeleted: gone.length === 0 ? null : gone.map(({ id }) => id), SpaceReclaimed: 0 })

@@ -9,7 +9,7 @@ const text = Type.Optional(Type.String())
 const flag = Type.Optional(Type.Boolean())
 const texts = optional(Type.Array(Type.String()))
 
-/** Settings that the simulation uses. It only stores and returns the others. */
+/** The container settings that the simulation uses. It only stores and returns the others. */
 const CreateBodySchema = Type.Object({
   Image: Type.String({ minLength: 1 }),
   Hostname: text,
@@ -59,7 +59,7 @@ const CreateBodySchema = Type.Object({
   ),
 })
 
-/** @throws {SwarmError} InvalidArgument that names the member. */
+/** @throws {SwarmError} InvalidArgument that names the invalid field. */
 export function readCreateBody(body: unknown): ContainerCreateBody {
   if (isCreateBody(body)) return body
   const [first] = Value.Errors(CreateBodySchema, body)

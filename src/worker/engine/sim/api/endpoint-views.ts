@@ -5,7 +5,7 @@ import type { SimContainer } from '../container.js'
 import type { SimNetwork } from '../networks.js'
 import type { SimWorld } from '../world.js'
 
-const nowhere = {
+const noAddress = {
   NetworkID: '',
   EndpointID: '',
   Gateway: '',
@@ -15,16 +15,16 @@ const nowhere = {
 }
 
 /**
- * A container's entry for one of its networks. The simulation carries no traffic, so there is an address only if a
- * client gave one, as the managers do for tasks.
+ * Returns a container's addressing in one network. The simulation carries no traffic, so a container has an address
+ * only if the client set one, as Skep does for tasks.
  */
-function place(
+function addressing(
   network: SimNetwork | undefined,
   { id, state }: SimContainer,
   { IPAMConfig }: EndpointSettings,
-): typeof nowhere {
+): typeof noAddress {
   const address = IPAMConfig?.IPv4Address ?? ''
-  if (network === undefined || address === '' || state !== 'running') return nowhere
+  if (network === undefined || address === '' || state !== 'running') return noAddress
   const { Subnet = '', Gateway = '' } = network.ipam.Config[0] ?? {}
   const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'))
   return {
@@ -44,13 +44,13 @@ export function endpointsOf(
   { NetworkingConfig: networking }: ContainerCreateBody,
 ): Readonly<Record<string, object>> {
   return Object.fromEntries(
-    container.make.networks.map((name) => {
+    container.spec.networks.map((name) => {
       const settings = networking?.EndpointsConfig?.[name] ?? {}
       const endpoint = {
         IPAMConfig: settings.IPAMConfig ?? null,
         Links: null,
         Aliases: settings.Aliases ?? null,
-        ...place(world.networks.find(name), container, settings),
+        ...addressing(world.networks.find(name), container, settings),
         IPv6Gateway: '',
         GlobalIPv6Address: '',
         GlobalIPv6PrefixLen: 0,
@@ -61,12 +61,12 @@ export function endpointsOf(
   )
 }
 
-/** One of `Containers` in `GET /networks/{id}`. */
+/** Returns one entry of `Containers` in `GET /networks/{id}`. */
 export function memberOf(network: SimNetwork, container: SimContainer): object {
-  const settings = container.make.body().NetworkingConfig?.EndpointsConfig?.[network.name] ?? {}
-  const { EndpointID, MacAddress, IPAddress, IPPrefixLen } = place(network, container, settings)
+  const settings = container.spec.body().NetworkingConfig?.EndpointsConfig?.[network.name] ?? {}
+  const { EndpointID, MacAddress, IPAddress, IPPrefixLen } = addressing(network, container, settings)
   return {
-    Name: container.make.name,
+    Name: container.spec.name,
     EndpointID,
     MacAddress,
     IPv4Address: IPAddress === '' ? '' : `${IPAddress}/${IPPrefixLen}`,

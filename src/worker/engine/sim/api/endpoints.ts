@@ -11,7 +11,7 @@ export function connect(world: SimWorld, request: SimRequest): SimResponse {
   else if (container.state === 'running')
     throw new SwarmError(
       'PermissionDenied',
-      `endpoint with name ${container.make.name} already exists in network ${name}`,
+      `endpoint with name ${container.spec.name} already exists in network ${name}`,
     )
   return { ...noContent, status: 200 }
 }
@@ -25,7 +25,7 @@ export function disconnect(world: SimWorld, request: SimRequest): SimResponse {
   return { ...noContent, status: 200 }
 }
 
-/** As in Docker, the networks of a stopped container need not exist. */
+/** Parses a connect or disconnect request. As in Docker, the network need not exist if the container is stopped. */
 function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
   if (!connectBodyShape.validate(body))
     throw new SwarmError('InvalidArgument', `invalid request${connectBodyShape.errors(body)}`)
@@ -33,7 +33,7 @@ function read(world: SimWorld, { params: { id: ref = '' }, body }: SimRequest) {
   const network = world.networks.find(ref)
   if (network === undefined && container.state === 'running')
     throw new SwarmError('NotFound', `network ${ref} not found`)
-  const configured = container.make.body().NetworkingConfig?.EndpointsConfig
-  const endpoints = new Map(container.make.networks.map((name) => [name, configured?.[name] ?? {}]))
+  const configured = container.spec.body().NetworkingConfig?.EndpointsConfig
+  const endpoints = new Map(container.spec.networks.map((name) => [name, configured?.[name] ?? {}]))
   return { container, ref, name: network?.name ?? ref, endpoints, settings: body.EndpointConfig ?? {} }
 }

@@ -5,7 +5,7 @@ import { record } from './response.js'
 
 const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
-/** The `filters` of a query. Several values of a key: any may match; several keys: all must. */
+/** The `filters` query parameter. An object must match all keys, and at least one value of each key. */
 export class EngineFilters {
   readonly #values: ReadonlyMap<string, readonly string[]>
 
@@ -42,12 +42,12 @@ export class EngineFilters {
     return this.values(key).length > 0
   }
 
-  /** True without such a filter, or when one of its values passes. */
+  /** True if the filter `key` is absent, or one of its values passes. */
   any(key: string, passes: (value: string) => boolean): boolean {
     return !this.has(key) || this.values(key).some(passes)
   }
 
-  /** Labels, as `k` or `k=v`: all of `label` must match, and not all of `label!`. */
+  /** Applies label filters (`k` or `k=v`). All of `label` must match, and at least one of `label!` must not. */
   labels(labels: Readonly<Record<string, string>>): boolean {
     const matches = (desired: string) => {
       const at = desired.indexOf('=')
@@ -58,7 +58,7 @@ export class EngineFilters {
   }
 
   /**
-   * The time of `until`, which can also be an age such as `24h`. Infinity without it.
+   * Parses the `until` filter, which is a time or an age such as `24h`. Returns Infinity if it is absent.
    * @throws {SwarmError} InvalidArgument.
    */
   untilMs(nowMs: number): number {
@@ -73,7 +73,10 @@ export class EngineFilters {
     }
   }
 
-  /** @throws {SwarmError} InvalidArgument, unless there is one boolean or none. */
+  /**
+   * Parses a boolean filter. Returns undefined if it is absent.
+   * @throws {SwarmError} InvalidArgument unless it has a single boolean value.
+   */
   flag(key: string): boolean | undefined {
     const [value, another] = this.values(key)
     if (value === undefined) return undefined
@@ -82,12 +85,12 @@ export class EngineFilters {
   }
 }
 
-/** A filter value of a name: a regular expression, or a part where it is none. */
+/** Matches a name against a filter value: as a regular expression or, if that is invalid, as a substring. */
 export function nameMatches(name: string, desired: string): boolean {
   try {
     return new RegExp(desired).test(name)
   } catch {
-    // Searches for the plain text if it is not a regular expression.
+    // The value is not a valid regular expression.
     return name.includes(desired)
   }
 }

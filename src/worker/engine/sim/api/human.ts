@@ -1,4 +1,7 @@
-/** A duration as `docker ps` says it: `About a minute`. Behaviour: docker/go-units duration.go. */
+/**
+ * Formats a duration as `docker ps` does, such as `About a minute`.
+ * Behaviour: docker/go-units duration.go.
+ */
 export function humanDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000)
   if (seconds < 1) return 'Less than a second'

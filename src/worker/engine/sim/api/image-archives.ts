@@ -14,11 +14,11 @@ const manifestShape = new Shape(
 const configShape = new Shape(Type.Object({ simulatedId: Type.String() }))
 
 /**
- * `docker save` and `docker load`, for skepd's own copies between simulated nodes. Clients cannot call these: the
- * archives have the right form, but no content.
+ * Handles `docker save` and `docker load` when skepd copies images between simulated nodes. Clients cannot call these,
+ * because the archives are well-formed but have no real content.
  * @returns undefined for any other call.
  */
-export function answerArchiveCall(
+export function handleArchiveCall(
   world: SimWorld,
   path: string,
   archive: Readable | undefined,
@@ -43,7 +43,7 @@ function save(world: SimWorld, name: string): SimResponse {
 async function load(world: SimWorld, archive: Readable): Promise<SimResponse> {
   const files = new Map<string, string>()
   for await (const { name, size, content } of readTar(archive)) {
-    // A real image could fill the memory.
+    // Refuse large files, because a real image could exhaust memory.
     if (size > 1 << 20) throw realImage()
     files.set(name, await text(Readable.from(content)))
   }

@@ -76,14 +76,14 @@ export function pull(world: SimWorld, { query, signal }: SimRequest): SimRespons
   const tag = query.get('tag') ?? ''
   const name = tag === '' ? from : `${from}${tag.includes(':') ? '@' : ':'}${tag}`
   const reference = familiarReference(name)
-  async function* answer(): AsyncGenerator<Buffer> {
+  async function* chunks(): AsyncGenerator<Buffer> {
     const { repository, tag: id = reference.digest ?? '' } = reference
     yield jsonLine({ status: `Pulling from ${repository}`, id })
     const image = await world.images.pull(name, { delayMs: 0 }, signal)
     yield jsonLine({ status: `Digest: ${simDigest(reference)}` })
     yield jsonLine({ status: `Status: Downloaded newer image for ${image.tags[0] ?? name}` })
   }
-  return { status: 200, contentType: 'application/json', stream: answer() }
+  return { status: 200, contentType: 'application/json', stream: chunks() }
 }
 
 /** `POST /images/{name}/tag` */
@@ -121,7 +121,7 @@ export function prune(world: SimWorld, { query }: SimRequest): SimResponse {
   return json({ ImagesDeleted: gone.length === 0 ? null : gone, SpaceReclaimed: 0 })
 }
 
-/** `GET /distribution/{name}/json`: every tag exists, with the digest that a pull gives. */
+/** `GET /distribution/{name}/json`. Every tag exists, and has the same digest as after a pull. */
 export function distribution(_world: SimWorld, { params }: SimRequest): SimResponse {
   const reference = familiarReference(params['name'] ?? '')
   return json({

@@ -4,14 +4,14 @@ import { errorText, SwarmError, type ErrorCode } from '../../../../model/errors.
 export interface SimRequest {
   readonly method: string
   readonly query: URLSearchParams
-  /** Parts of the path that the route's pattern names, decoded. */
+  /** The URL-decoded path parameters of the route. */
   readonly params: Readonly<Record<string, string>>
   /** The parsed JSON body; undefined without one. */
   readonly body: unknown
   readonly signal: AbortSignal
 }
 
-/** The answer of a route: nothing, JSON, text, or a stream whose head is sent before its first chunk. */
+/** The response of a route: empty, JSON, text, or a stream whose headers are sent before its first chunk. */
 export interface SimResponse {
   readonly status: number
   readonly contentType?: string
@@ -40,13 +40,13 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   Unavailable: 503,
 }
 
-/** An engine's error answer: `{"message": …}`. */
+/** Converts an error to an engine's error response, `{"message": …}`. */
 export function failure(error: unknown): SimResponse {
   const status = error instanceof SwarmError ? (statuses[error.code] ?? 500) : 500
   return json({ message: errorText(error) }, status)
 }
 
-/** Docker's lenient booleans of the query. */
+/** Parses a boolean query parameter as leniently as Docker does. */
 export function flag(query: URLSearchParams, name: string): boolean {
   return !['', '0', 'no', 'false', 'none'].includes((query.get(name) ?? '').trim().toLowerCase())
 }
@@ -60,7 +60,7 @@ export function record(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
 }
 
-/** A JSON object of strings; other members are left out. */
+/** Returns the fields of a JSON object whose values are strings. */
 export function stringRecord(value: unknown): Record<string, string> {
   return Object.fromEntries(
     Object.entries(record(value)).filter((entry): entry is [string, string] => typeof entry[1] === 'string'),

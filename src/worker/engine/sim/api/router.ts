@@ -16,7 +16,7 @@ interface Route {
   readonly handle: Handler
 }
 
-/** `{id}` is one segment of the path, `{name...}` may have slashes. */
+/** Defines a route. In `path`, `{id}` matches one segment, and `{name...}` may contain slashes. */
 function route(method: string, path: string, handle: Handler): Route {
   const pattern = path.replaceAll(/\{(\w+)(\.\.\.)?\}/g, (_all, name: string, many?: string) =>
     many === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
@@ -77,7 +77,8 @@ const routes: readonly Route[] = [
   route('GET', '/networks/{id}', networks.inspect),
   route('DELETE', '/networks/{id}', networks.remove),
 
-  // That there is none is the truth here; `docker inspect` asks for one as well when it finds nothing else.
+  // Report that there are no plugins instead of failing, because `docker inspect` also looks up unknown names as
+  // plugins.
   route('GET', '/plugins', () => json([])),
   route('GET', '/plugins/{name...}/json', (_world, { params }) => {
     throw new SwarmError('NotFound', `plugin "${params['name'] ?? ''}" not found`)
@@ -107,10 +108,10 @@ const routes: readonly Route[] = [
 ]
 
 /**
- * Answers one request of Docker's API.
+ * Handles one request of Docker's API.
  * @param path without version prefix and query.
  */
-export async function answer(
+export async function handleRequest(
   world: SimWorld,
   method: string,
   path: string,

@@ -113,7 +113,7 @@ export function info(world: SimWorld): SimResponse {
   })
 }
 
-/** Filters that name an object. Events of other kinds of objects do not pass them. */
+/** Event filters that select an object. Events of other object types never match them. */
 const objectKeys = [
   'config',
   'container',
@@ -127,13 +127,13 @@ const objectKeys = [
   'volume',
 ]
 
-/** `GET /events`: the kept ones from `since` on, then the new ones until `until` or forever. */
+/** `GET /events`. Streams buffered events from `since` on, then new events until `until`, or forever. */
 export function events(world: SimWorld, { query, signal }: SimRequest): SimResponse {
   const filters = EngineFilters.parse(query, [...objectKeys, 'event', 'label', 'scope', 'type'])
   const sinceMs = timestampMs(query.get('since') ?? '')
   const untilMs = timestampMs(query.get('until') ?? '')
   const passes = (event: EngineEvent) => matches(filters, event)
-  // From here on nothing is missed, however late the answer is read.
+  // Subscribe now, so that no event is missed even if the response is read later.
   const queue: EngineEvent[] =
     sinceMs === undefined ? [] : world.events.recent().filter((event) => event.timeNano / 1e6 >= sinceMs)
   let wake = (): void => undefined
@@ -143,8 +143,8 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
   })
   const onAbort = () => wake()
   signal.addEventListener('abort', onAbort, { once: true })
-  async function* answer(): AsyncGenerator<Buffer> {
-    // A timer may fire a moment before the clock says so.
+  async function* chunks(): AsyncGenerator<Buffer> {
+    // Uses a flag instead of the clock, because a timer may fire slightly early.
     let isOver = false
     const cancelUntil =
       untilMs === undefined
@@ -157,7 +157,7 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
       while (!signal.aborted) {
         for (const event of queue.splice(0)) {
           if (untilMs !== undefined && event.timeNano / 1e6 > untilMs) return
-          if (passes(event)) yield jsonLine(withLegacyMembers(event))
+          if (passes(event)) yield jsonLine(withLegacyFields(event))
         }
         if (isOver) return
         if (queue.length > 0) continue
@@ -171,10 +171,10 @@ export function events(world: SimWorld, { query, signal }: SimRequest): SimRespo
       signal.removeEventListener('abort', onAbort)
     }
   }
-  return { status: 200, contentType: 'application/json', stream: answer() }
+  return { status: 200, contentType: 'application/json', stream: chunks() }
 }
 
-function withLegacyMembers(event: EngineEvent): object {
+function withLegacyFields(event: EngineEvent): object {
   if (event.Type !== 'container') return event
   return { status: event.Action, id: event.Actor.ID, from: event.Actor.Attributes['image'] ?? '', ...event }
 }
