@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 
 /**
- * @param {string} folder is created. skepd serves it at /ui.
+ * @param {string} folder the output folder, which is created. skepd serves it at /ui.
  * @returns {Promise<readonly string[]>} the files that are in the bundle
  */
 export async function bundleDashboard(folder) {

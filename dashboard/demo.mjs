@@ -1,5 +1,5 @@
-// A swarm to look at: `node dashboard/demo.mjs [PORT]` starts one manager and some simulated workers, with services in every
-// state that the dashboard shows. Ends with Ctrl+C, and leaves nothing behind.
+// Starts a demo swarm: `node dashboard/demo.mjs [PORT]` runs one manager and some simulated workers, with services in
+// every state that the dashboard shows. Ctrl+C ends it, and leaves nothing behind.
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url'
 const bin = fileURLToPath(new URL('../dist/bin/', import.meta.url))
 const address = '127.0.0.1'
 
-/** @returns its URL, and what ends it. */
+/** Starts the demo swarm. Returns its URL, and a function that stops it. */
 export async function startDemo({ port = 2875, workers = 4 } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'skep-demo-'))
   const url = `http://${address}:${port}`
@@ -91,7 +91,7 @@ export async function until(isDone) {
   while (!(await isDone())) await delay(200)
 }
 
-/** Services in all states: two stacks that run, one task that waits, one that fails, an update that was rolled back. */
+/** Creates two running stacks, a pending task, a failing task, and an update that was rolled back. */
 export async function fillDemo({ call }) {
   const stack = (name) => ({ 'com.docker.stack.namespace': name })
   const create = (name, image, { labels = {}, container = {}, template = {}, mode, ...spec } = {}) =>

@@ -1,4 +1,4 @@
-// Makes docs/dashboard.png: `npm run build && node dashboard/screenshot.mjs`. Needs Debian's chromium.
+// Creates docs/dashboard.png: `npm run build && node dashboard/screenshot.mjs`. Needs Debian's chromium.
 import { chromium } from 'playwright-core'
 import { fillDemo, startDemo } from './demo.mjs'
 

@@ -1,8 +1,8 @@
-// Builds what users install out of dist/bin: `npm run package -- [OPTIONS] [deb|rpm|tar|image...]`, by default all of
-// them. `folder` is what they install, for a look or a test.
-//   --out DIR        where to put them (default build/packages)
-//   --version V      another version than that of package.json
-//   --running-node   bring the Node.js that runs this, not that of node.json: quick, for tests
+// Builds the packages from dist/bin: `npm run package -- [OPTIONS] [deb|rpm|tar|image...]`, by default all of them. The
+// target `folder` writes the installed files, for inspection or tests.
+// --out DIR        the output folder (default build/packages)
+// --version V      overrides the version in package.json
+// --running-node   bundles the running Node.js instead of the one in node.json, which is faster for tests
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -41,7 +41,7 @@ if (architecture === undefined) throw new Error(`there are no packages for ${arc
 const { version } = values
 const out = resolve(values.out)
 mkdirSync(out, { recursive: true })
-// The same sources make the same packages, whenever they are built.
+// Use the commit time for timestamps, so that builds are reproducible.
 env.SOURCE_DATE_EPOCH ??= execFileSync('git', ['log', '-1', '--format=%ct'], { encoding: 'utf8' }).trim()
 const date = new Date(Number(env.SOURCE_DATE_EPOCH) * 1000).toISOString().slice(0, 10)
 

@@ -1,4 +1,4 @@
-// One function for each kind of package. Each returns the path of what it made.
+// One function for each package format. Each returns the path of the package that it built.
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,7 +7,7 @@ const summary = 'Swarm mode for any container engine'
 const description = `Skep runs beside the engine of a host (Docker or Podman) and serves the Docker
 Engine API with services, stacks, secrets and networks across hosts.`
 
-/** Node.js' names to those of the packages. */
+/** Maps Node.js architecture names to those of the package formats. */
 export const architectures = {
   x64: { debian: 'amd64', rpm: 'x86_64' },
   arm64: { debian: 'arm64', rpm: 'aarch64' },
@@ -68,8 +68,8 @@ export function buildDeb({ root, out, version, architecture }) {
 }
 
 /**
- * The C libraries that Node.js and the addon were linked with.
- * @returns {string} as `libc6 (>= 2.34), libstdc++6 (>= 11)`
+ * Returns the Debian packages of the C libraries that Node.js and the addon are linked with.
+ * @returns {string} such as `libc6 (>= 2.34), libstdc++6 (>= 11)`
  */
 function libraryPackages(root) {
   const folder = `${root}-libraries`
@@ -77,7 +77,7 @@ function libraryPackages(root) {
   writeFileSync(join(folder, 'debian/control'), 'Source: skep\n\nPackage: skep\nArchitecture: any\n')
   const skep = join(root, 'usr/lib/skep')
   const addon = join(skep, 'node_modules/better-sqlite3/build/Release/better_sqlite3.node')
-  // Its warnings are about the addon's calls into Node.js.
+  // Ignore its warnings, which are about the addon's calls into Node.js.
   const answer = execFileSync('dpkg-shlibdeps', ['-O', `-e${join(skep, 'bin/node')}`, `-e${addon}`], {
     cwd: folder,
     encoding: 'utf8',

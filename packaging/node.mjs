@@ -1,4 +1,4 @@
-// The Node.js that the packages bring, and SQLite's addon compiled for it.
+// The Node.js that the packages bundle, and the SQLite addon compiled for it.
 import { execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -18,8 +18,8 @@ const addonPackage = 'node_modules/better-sqlite3'
 export const runningNode = () => ({ node: execPath, addon: join(addonPackage, addonFile) })
 
 /**
- * The version in `node.json`, from the npm registry. These are the builds of nodejs.org, which run on any distribution
- * of the last years. Those of distributions need libraries of their own, and many are too old.
+ * Downloads the Node.js version in `node.json` from the npm registry. These are the nodejs.org builds, which run on any
+ * recent distribution. Distributions' own builds need their own libraries, and many are too old.
  * @returns {Runtime}
  */
 export function pinnedNode() {

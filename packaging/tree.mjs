@@ -16,9 +16,9 @@ import { separatePackages } from '../scripts/bundle.mjs'
 import { manPage } from './man.mjs'
 
 /**
- * Goes before the second line of a program, and starts the Node.js of the package with it. The shell ignores what
- * follows `#`, and Node.js what stands in the comment. Source maps need each line to stay where it is.
- * Without `--`, Node.js would take the `--env-file` of `skep deploy` for its own flag.
+ * The header that makes a program start with the package's own Node.js. The shell ignores what follows `#`, and Node.js
+ * ignores the comment. It adds no line, because source maps depend on line numbers. Without `--`, Node.js would treat
+ * the `--env-file` of `skep deploy` as its own flag.
  */
 const launcher = `#!/bin/sh
 ':' /*; program=$(readlink -f "$0"); exec "\${program%/dist/*}/bin/node" -- "$0" "$@" #*/; `
@@ -68,7 +68,7 @@ export function makeTree(root, { version, date, tarball, runtime }) {
   for (const [shell, path] of Object.entries(completions)) {
     write(join(share, path), skepSays('completion', shell))
   }
-  // Debian's zsh looks only here.
+  // Debian's zsh finds completions only in this folder.
   link(join(share, 'zsh/vendor-completions/_skep'), join(share, completions.zsh))
 
   const overview = skepSays('help')
@@ -119,10 +119,10 @@ function addModules(target, { addon }) {
     const source = join('node_modules', name)
     const { dependencies = {} } = JSON.parse(readFileSync(join(source, 'package.json'), 'utf8'))
     for (const each of Object.keys(dependencies)) {
-      // The first only installs the addon. Others may have their own copy, in their folder.
+      // Skip `prebuild-install`, which only installs the addon, and packages that have a nested copy.
       if (each !== 'prebuild-install' && !existsSync(join(source, 'node_modules', each))) found.add(each)
     }
-    // The addon's package is mostly SQLite's source.
+    // Copy only the files needed at runtime, because the addon's package is mostly SQLite's source.
     const isNeeded = (path) =>
       !/\.(map|d\.[cm]?ts)$|\/musl_\w+$/.test(path) &&
       !['build', 'deps', 'src'].some((folder) => path === `node_modules/better-sqlite3/${folder}`)
@@ -152,7 +152,7 @@ function write(path, content) {
 }
 
 /**
- * Makes a link that works wherever the tree is.
+ * Creates a relative symlink, which works wherever the tree is installed.
  * @param {string} path
  * @param {string} target
  */

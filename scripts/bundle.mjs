@@ -1,5 +1,5 @@
-// Bundles the programs: `node scripts/bundle.mjs`, from src into dist/bin. Types are for `tsc`, not for this.
-// To load a thousand modules one by one took longer than all else that a daemon does until it answers.
+// Bundles the programs from src into dist/bin, without checking types: `node scripts/bundle.mjs`. Without a bundle,
+// loading a thousand modules takes most of a daemon's startup time.
 import { chmodSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { argv, getBuiltinModule } from 'node:process'
@@ -9,14 +9,17 @@ import { bundleDashboard } from '../dashboard/bundle.mjs'
 import { licencesOf } from './licences.mjs'
 
 const nativePackages = ['better-sqlite3', 'koffi']
-/** Packages that stay out of the bundle. The last one has the pages at /docs. */
+/** Packages that are not bundled. `@fastify/swagger-ui` has the pages at /docs. */
 export const separatePackages = [...nativePackages, '@fastify/swagger-ui']
-/** Fastify loads these only for apps without their own compilers, and for tests. To parse them took a tenth of the start. */
+/**
+ * Fastify loads these only for apps without their own compilers, and for tests. Parsing them took a tenth of the
+ * startup time.
+ */
 const unusedPackages = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'light-my-request']
 
 /**
- * Loads modules that stay out of the bundle with `require`. An `import` reads every export of a module, and so loads all
- * that Node.js would load on demand: for `node:http`, that is the whole of `fetch`.
+ * Loads unbundled modules with `require`. An `import` reads every export, which defeats the lazy loading of Node.js:
+ * for `node:http`, it loads all of `fetch`.
  * @type {import('esbuild').Plugin}
  */
 const requireOutsiders = {
@@ -40,13 +43,13 @@ const requireOutsiders = {
 export async function bundle(out) {
   const folder = `${out}/bin`
   rmSync(folder, { recursive: true, force: true })
-  // Together, they would be cut into many small files, which the daemon would have to find one by one at its start.
+  // Each program is bundled separately. Shared chunks would be many small files, which slow down the daemon's start.
   const programs = {
     skepd: 'src/main.ts',
     skep: 'src/cli/main.ts',
     // Holds the API's socket for containers while skepd restarts.
     'relay-main': 'src/worker/executor/socket-mounts/relay-main.ts',
-    // Threads and processes, which are started by the name that their file has beside the program's.
+    // Entry points of threads and child processes, which the programs start by file name.
     worker: 'src/env/db/worker.ts',
     'checkpoint-worker': 'src/env/db/checkpoint-worker.ts',
     'copy-worker': 'src/env/db/copy-worker.ts',
@@ -80,11 +83,12 @@ async function bundleProgram(folder, name, source) {
     target: 'node20',
     external: [...separatePackages, ...unusedPackages],
     plugins: [requireOutsiders],
-    // Packages written in CommonJS ask for Node's modules by `require`.
+    // Bundled CommonJS packages need `require` to load Node's built-in modules.
     banner: {
       js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
     },
-    // Node.js parses the whole text at each start, and keeps it in memory. Names stay, for stack traces and profiles.
+    // Minify, because Node.js parses the whole text at each start and keeps it in memory. Keep names, for stack traces
+    // and profiles.
     minifyWhitespace: true,
     lineLimit: 200,
     // For stack traces and debuggers.

@@ -1,5 +1,5 @@
-// Compiles what has changed: `node scripts/compile.mjs` makes the programs, as `npm start` does first, and
-// with `--tests` the modules that tests run. It does not check types: `npm test` and `npm run lint` do.
+// Compiles what has changed. `node scripts/compile.mjs` builds the programs, and `--tests` also builds the modules that
+// tests run. It does not check types: `npm test` and `npm run lint` do.
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { argv } from 'node:process'
@@ -41,7 +41,10 @@ export async function compileChanged(out) {
   return sources.filter((path) => path.endsWith('.test.ts')).map(outputOf)
 }
 
-/** The path, and everything below it. A folder changes when one of its files is deleted. */
+/**
+ * Returns the path and everything below it. Folders are included, because deleting a file changes only its folder's
+ * time.
+ */
 function withContents(path) {
   const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true
   const below = isFolder ? readdirSync(path, { recursive: true, encoding: 'utf8' }) : []

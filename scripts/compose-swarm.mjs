@@ -1,5 +1,5 @@
-// Makes one swarm of the daemons named on the command line: those called manager… manage it, the others work.
-// Used by docker-compose.yml. What is in a swarm already stays as it is, so that it may run again.
+// Joins the daemons named on the command line into one swarm, for docker-compose.yml. Those whose names start with
+// `manager` become managers. Daemons that are already in a swarm are skipped, so the script can run again.
 import { lookup } from 'node:dns/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 
@@ -20,7 +20,7 @@ async function call(name, method, path, body) {
   return text === '' ? undefined : JSON.parse(text)
 }
 
-/** The swarm section of its /info, once it knows whether it is in a swarm. */
+/** Returns the `Swarm` section of a daemon's /info, once the daemon knows whether it is in a swarm. */
 async function swarmInfo(name) {
   for (;;) {
     const { Swarm } = await call(name, 'GET', '/info')

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 
 /**
- * The licences of bundled packages, which must travel with their code.
- * @param {readonly string[]} files that were bundled, our own among them
- * @returns {string} one text, in the order of the packages' names
+ * Collects the licences of bundled packages, which must be distributed with their code.
+ * @param {readonly string[]} files the bundled files, including our own
+ * @returns {string} one text, sorted by package name
  */
 export function licencesOf(files) {
   const folders = new Set(files.flatMap((file) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []))

@@ -24,7 +24,7 @@ for (const target of positionals.length === 0 ? pureFolders : positionals) {
     mutate: isFolder
       ? randomLines(join('src', folder), Number(values.lines), values.seed)
       : target.split(','),
-    // Texts are for people.
+    // Do not mutate strings, which are mostly messages for users.
     mutator: { excludedMutations: ['StringLiteral'] },
     testRunner: 'tap',
     tap: {
@@ -36,7 +36,7 @@ for (const target of positionals.length === 0 ? pureFolders : positionals) {
     tempDirName: 'build/mutate',
     concurrency: 1,
     timeoutMS: 10_000,
-    // Stryker would read it with an API that TypeScript 7 does not have.
+    // Stryker would read tsconfig.json with an API that TypeScript 7 does not have.
     tsconfigFile: 'none',
     logLevel: 'error',
     reporters: ['progress', 'clear-text'],
@@ -44,7 +44,10 @@ for (const target of positionals.length === 0 ? pureFolders : positionals) {
   }).runMutationTest()
 }
 
-/** Lines of code below a folder, as Stryker's ranges. A seed picks a line again even if it has moved in its file. */
+/**
+ * Picks random lines of code below a folder, as Stryker ranges. A seed picks the same line even if it has moved in its
+ * file.
+ */
 function randomLines(folder, count, seed) {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
@@ -58,7 +61,7 @@ function randomLines(folder, count, seed) {
     .map(({ range }) => range)
 }
 
-/** The lines of a file that may have something to change: an operator, a condition, a call. */
+/** Returns the lines of a file that can be mutated: those with an operator, a condition or a call. */
 function linesOf(path) {
   return readFileSync(path, 'utf8')
     .split('\n')

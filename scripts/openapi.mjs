@@ -1,5 +1,5 @@
 // Writes openapi/openapi.json from the routes: `node scripts/openapi.mjs [--out DIR] [--check]`.
-// --out: where the compiled sources are (dist). --check: fails when the file is not what it would be.
+// --out: the folder of the compiled sources (default dist). --check: fails if the file is out of date.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -13,7 +13,7 @@ const path = 'openapi/openapi.json'
 const { version } = JSON.parse(readFileSync('package.json', 'utf8'))
 const { createApp } = await import(pathToFileURL(join(process.cwd(), out, 'src/routes/app.js')))
 
-// The document says nothing of what is behind the routes: here there is nothing.
+// Stubs are enough, because the document does not depend on the routes' implementation.
 const app = createApp({}, { swarm: { localManager: () => undefined }, engine: {}, daemon: { version } })
 const { statusCode, rawPayload: document } = await app.inject('/openapi.json')
 if (statusCode !== 200) throw new Error(document.toString())

@@ -1,7 +1,6 @@
-// Writes the tests of each rule into docs/rules.md: `node scripts/rules.mjs [--check]`.
-// A test belongs to the rules whose numbers its name begins with: `6.12 …`, or `2.7, 3.9 …`. Fails where a
-// rule has neither a test nor a difference from Docker, or a test has a number that is no rule. --check: fails,
-// too, when the file is not what it would be.
+// Writes the tests of each rule into docs/rules.md: `node scripts/rules.mjs [--check]`. A test belongs to the rules
+// whose numbers start its name: `6.12 …`, or `2.7, 3.9 …`. Fails if a rule has neither a test nor a difference from
+// Docker, or if a test names an unknown rule. With --check, also fails if the file is out of date.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -48,7 +47,7 @@ for (const problem of problems) console.error(problem)
 if (problems.length > 0) process.exitCode = 1
 if (!process.argv.includes('--check')) writeFileSync(page, after)
 
-/** A title as text of a cell. */
+/** Escapes a test title for a Markdown table cell. */
 function escaped(title) {
   return title
     .replaceAll('\\', '')

@@ -1,4 +1,4 @@
-/** The address of the file. */
+/** Importing an SVG file returns its URL. */
 declare module '*.svg' {
   const url: string
   export default url

@@ -5,10 +5,10 @@ import { openPalette } from './parts/palette.js'
 import { navigate } from './router.js'
 
 const isHelpOpen = signal(false)
-/** Between `g` and the key of a page. */
+/** The longest time between pressing `g` and a page's key. */
 const chordMs = 1000
 
-/** Keys work on each page, except where somebody writes. */
+/** Installs the keyboard shortcuts. They work on every page, except while the user is typing in a field. */
 export function listenToKeys(): void {
   let goUntil = 0
   addEventListener('keydown', (event) => {
@@ -37,7 +37,7 @@ function focusFilter(event: Event): void {
   filter.select()
 }
 
-/** To the next row of a list, by its link. */
+/** Moves the focus to the link in the next or previous row of a list. */
 function moveFocus(step: number): void {
   const links = [
     ...document.querySelectorAll<HTMLElement>('main tbody tr > td:first-child a, main .troubles a'),

@@ -101,7 +101,7 @@ function Waiting() {
   )
 }
 
-/** The node is no manager. */
+/** The page that is shown when the node is not a manager. */
 function Refused({ reason }: { readonly reason: string }) {
   return (
     <main class="refused">
@@ -124,7 +124,7 @@ function Denied({ reason }: { readonly reason: string }) {
   )
 }
 
-/** A tab in the background tells, too. */
+/** Shows the swarm's state in the tab's title and icon, so that it is visible in a background tab. */
 function followTitle(): void {
   const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')
   effect(() => {

@@ -1,4 +1,4 @@
-/** The pages of the menu. `key` opens one after `g`. */
+/** The pages of the menu. Pressing `g` and then `key` opens a page. */
 export const pages = [
   { title: 'Now', path: '/ui', key: 'n' },
   { title: 'Services', path: '/ui/services', key: 's' },

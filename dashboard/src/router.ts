@@ -20,11 +20,13 @@ export function navigate(href: string): void {
   history.pushState(null, '', href)
   route.value = read()
   scrollTo(0, 0)
-  // Screen readers and the keyboard start at the top of the new page.
+  // Move the focus, so that screen readers and keyboard users start at the top of the new page.
   document.querySelector<HTMLElement>('main')?.focus({ preventScroll: true })
 }
 
-/** Changes one argument of the present address: a filter, which can be shared and goes back with the others. */
+/**
+ * Sets one query parameter of the current URL, such as a filter, so that it can be shared and survives back navigation.
+ */
 export function setQuery(name: string, text: string): void {
   const { query } = read()
   if (text === '') query.delete(name)

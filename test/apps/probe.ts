@@ -1,7 +1,7 @@
 import type { DaemonProcess } from '../lib/daemon-process.js'
 import { eventually } from '../lib/eventually.js'
 
-/** A slower attempt counts as lost. Resolvers repeat a query after this time, and skepd is suspended for longer. */
+/** A slower attempt counts as lost. Resolvers retry a query after this time, and the tests suspend skepd for longer. */
 const limitSeconds = 5
 
 /** Prints the shell's PID, then a line `START END EXIT-CODE OUTPUT` for each attempt. */
@@ -50,7 +50,7 @@ export class Probe {
   }
 
   async stop(): Promise<void> {
-    // A signal to `docker exec` would not reach the shell.
+    // Kill the shell by its PID, because a signal to `docker exec` would not reach it.
     if (this.#process.running) await this.#spawn(`kill ${Number.parseInt(this.#process.log())}`).exit()
     await this.#process.exit()
   }

@@ -13,11 +13,11 @@ export interface Scene {
   /** The name of the stack, and of its folder in `stacks`. */
   readonly name: string
   readonly images: readonly AppImage[]
-  /** Run after the deployment. */
+  /** Tests that run after the deployment. */
   readonly steps: Steps
-  /** Starts clients that must not notice a fault of skepd. */
+  /** Starts clients that must be unaffected by a fault of skepd. */
   readonly probes: (swarm: AppSwarm) => Promise<readonly Probe[]>
-  /** Run after the faults, in the long form. They may replace tasks. */
+  /** Tests that run after the faults, in the long form only. They may replace tasks. */
   readonly changes?: Steps
 }
 

@@ -18,7 +18,7 @@ export class Shell {
     return new Shell(machine.name, machine, [])
   }
 
-  /** Talks to the engine directly, so commands continue while skepd is away. */
+  /** Uses the engine directly, so that commands keep working while skepd is down. */
   static inContainer(host: Host, container: string): Shell {
     const enter = ['docker', '--host', `unix://${host.socketPath}`, 'exec', container]
     return new Shell(`${container} on ${host.name}`, host, enter)

@@ -58,7 +58,7 @@ export function describeApps(title: string, form: 'short' | 'long', options: App
 
     testScenes('steps')
 
-    describe('no request, look-up or task is lost', () => {
+    describe('no request, DNS lookup or task is lost', () => {
       const probes: Probe[] = []
 
       before(async () => {

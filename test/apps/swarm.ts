@@ -20,9 +20,9 @@ export const outsideRecord = { name: 'mail.example.org', address: '192.0.2.25' }
 export interface AppSwarmOptions {
   /** `docker`: the engines' own swarm mode. */
   readonly orchestrator: 'skep' | 'docker'
-  /** One for each host. */
+  /** The engine of each host. */
   readonly engines: readonly EngineKind[]
-  /** The first hosts are the managers. */
+  /** The number of managers, which run on the first hosts. */
   readonly managers: number
 }
 
@@ -53,12 +53,12 @@ export class AppSwarm {
     }
   }
 
-  /** The docker CLI at the first manager. */
+  /** The docker CLI, connected to the first manager. */
   get manager(): DockerCli {
     return this.#cli(this.hosts.host(1))
   }
 
-  /** One for each host; none in Docker's swarm. */
+  /** The skepd of each host. Empty in Docker's swarm. */
   get daemons(): readonly Skepd[] {
     return this.#cluster?.nodes.map(({ skepd }) => skepd) ?? []
   }
@@ -152,7 +152,7 @@ export class AppSwarm {
     }
     for (const host of this.hosts.all) {
       const id = await this.#cli(host).ok('info --format {{.Swarm.NodeID}}')
-      // The update conflicts with the node's own first reports.
+      // Retry, because the update can conflict with the node's first status reports.
       await eventually('the label', () =>
         this.manager.ok(`node update --label-add rack=${host.number} ${id.trim()}`),
       )

@@ -12,7 +12,7 @@ import { assertOpensShell } from '../lib/terminal.js'
 const skip = needs('cli', 'engine', 'nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
-test('containers of users are connected to the data path', { skip }, async (t) => {
+test('standalone containers are connected to the data path', { skip }, async (t) => {
   const dockerd = await Dockerd.start({ here: true })
   t.after(() => dockerd.stop())
   await dockerd.importBusybox()
@@ -54,7 +54,7 @@ test('containers of users are connected to the data path', { skip }, async (t) =
   assert.equal(made.code, 0, made.stderr)
 
   await t.test('containers reach services and each other by name', async () => {
-    // Busybox's static wget cannot look names up.
+    // Busybox's static wget cannot resolve DNS names.
     const ask = (name: string) =>
       `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 3 $(nslookup ${name} | awk '/^Address: / {print $2; exit}') 80`
     for (const name of ['site', 'box', 'db']) {

@@ -16,7 +16,7 @@ interface Network {
   readonly IPAddress: string
 }
 
-test('containers of users join attachable networks', { skip: needs('cli', 'engine') }, async (t) => {
+test('standalone containers join attachable networks', { skip: needs('cli', 'engine') }, async (t) => {
   const hosts = await Promise.all(
     ['manager', 'worker'].map(async (hostname) => {
       const dockerd = await Dockerd.start()
@@ -78,7 +78,7 @@ test('containers of users join attachable networks', { skip: needs('cli', 'engin
     )
   })
 
-  await t.test('closed and unknown networks are refused', async () => {
+  await t.test('non-attachable and unknown networks are refused', async () => {
     for (const { docker } of hosts) {
       assert.match(
         await docker.fails('run --network closed busybox true'),

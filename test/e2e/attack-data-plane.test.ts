@@ -44,7 +44,7 @@ import { firstSeed } from '../sim/seeds.js'
 const skip = needs('nftables', 'schedstat')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
-/** Each of these keeps a socket until its timeout. */
+/** Limits on UDP clients and forwarded DNS queries. Each keeps a socket open until its timeout. */
 const maxUdpClients = 1024
 const maxForwardedQueries = 1024
 
@@ -71,7 +71,7 @@ async function serve(t: TestContext, host: string, port: number, respond: (input
   await Promise.all([once(udp, 'listening'), once(tcp, 'listening')])
 }
 
-/** Attacks on the TCP and the UDP port of a process that forwards to a server that echoes. */
+/** Returns attacks on the TCP and UDP ports of a proxy that forwards to an echo server. */
 function forwarding(host: string, tcpPort: number, udpPort: number) {
   const serves = async () => {
     assert.equal(await text(connect(tcpPort, host).end('hello')), 'hello')
@@ -203,7 +203,7 @@ test('the sockets of published ports withstand any input', { skip }, async (t) =
 
 test('the sockets of the DNS server withstand any input', { skip }, async (t) => {
   const { folder, gaugeOf } = await installGauges(t)
-  // This process is the container.
+  // The test process plays the container.
   ip(`netns attach container ${process.pid}`)
   const sandbox = '/run/netns/container'
   const endpoints = Array.from({ length: 200 }, (_, n) =>
@@ -240,11 +240,11 @@ test('the sockets of the DNS server withstand any input', { skip }, async (t) =>
     }
   }
 
-  // A container can take the place of its upstream server, too.
+  // A malicious container can also act as its own upstream DNS server.
   const upstreamRandom = seededRandom(firstSeed)
   await serve(t, resolverAddress, 53, (query) => {
     const response = Buffer.from(query)
-    // The flag of a response: in UDP, or behind the length in TCP.
+    // Set the DNS response flag, which is at offset 2 in UDP, and after the length prefix in TCP.
     for (const at of [2, 4])
       if (query.length > 4 && (at === 4) === (query.readUInt16BE(0) === query.length - 2)) response[at] = 0x81
     return upstreamRandom() < 0.2 ? mutateBytes(upstreamRandom, response) : response

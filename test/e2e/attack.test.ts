@@ -10,11 +10,11 @@ import { needs } from '../lib/needs.js'
 import { seededRandom } from '../lib/simulated-env.js'
 import { firstSeed, isSoak, seedCount } from '../sim/seeds.js'
 
-// `npm run attack` plays more seeds.
+// `npm run attack` runs more seeds.
 
 const paths = ['/session', '/tunnel', '/raft', '/relay', '/logs', '/none']
 const calls = ['probe', 'root-ca', 'certificate', 'join-raft', 'write', 'attach-network', 'none']
-/** So few descriptors that a hundred strangers could use them up. */
+/** A file descriptor limit that is low enough for a hundred anonymous clients to exhaust it. */
 const openFiles = 200
 const withFewFiles = (command: string, ...args: string[]): [string, string[]] => [
   'sh',
@@ -30,7 +30,7 @@ interface Json {
   readonly Description: { readonly Hostname: string }
 }
 
-/** Clients that use both managers all the while. */
+/** Clients that use both managers throughout the attack. */
 class Clients {
   readonly #managers: readonly ClusterNode[]
   readonly #working: Promise<void>[]
@@ -42,7 +42,7 @@ class Clients {
     this.#working = managers.map((manager) => this.#work(manager))
   }
 
-  /** Rejects with what went wrong. */
+  /** Stops the clients. Rejects if any of their requests failed. */
   async stop(): Promise<void> {
     this.#isOver = true
     await Promise.all(this.#working)
@@ -168,7 +168,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     )
   }
 
-  /** Writes that the leader commits for one client in that time. */
+  /** Counts the writes that the leader commits for one client within `ms`. */
   async function countWrites(ms: number): Promise<number> {
     const { skepd } = cluster.node(1)
     let count = 0
@@ -179,10 +179,10 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     return count
   }
 
-  // Only the long form judges the speed: it needs an idle machine.
+  // Only the soak run checks the speed, because that needs an idle machine.
   for (const [name, flood] of Object.entries(floods).slice(0, isSoak ? undefined : 1)) {
     test(`the leader keeps writing under a flood of ${name}`, async (t) => {
-      // A new node, whose share is not used up yet.
+      // Attack as a new node, whose rate limit is not used up yet.
       const attacker = new Attacker(firstManager(), await steal('worker'))
       t.after(() => attacker.release())
       for (const other of all()) other.release()
@@ -213,7 +213,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
     }
   })
 
-  test('clients noticed nothing, and no connection is left', async () => {
+  test('clients were not affected, and no connection is left', async () => {
     await clients.stop()
     assert.ok(clients.answers > 10)
     assert.equal(await runningTasks(), tasks)
@@ -223,7 +223,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
   })
 })
 
-/** Sends without reading. Resolves when all of it has left, or the connection has ended. */
+/** Sends messages without reading. Resolves when all are sent, or the connection has closed. */
 async function flood(socket: WebSocket, message: string, count: number): Promise<void> {
   socket.pause()
   for (let sent = 1; sent < count; sent++) socket.send(message, () => undefined)
@@ -231,7 +231,7 @@ async function flood(socket: WebSocket, message: string, count: number): Promise
   socket.resume()
 }
 
-/** Random bytes, or JSON that is nearly right. */
+/** Returns random bytes, or JSON that is almost valid. */
 function garbage(random: () => number): string | Buffer {
   const pick = <T>(choices: readonly T[]) => choices[Math.floor(random() * choices.length)] as T
   const length = Math.floor(random() * 300)

@@ -24,7 +24,7 @@ describe('bad input gets a clear error and changes nothing', () => {
     )
     return (await Promise.all(lists)).map(({ text }) => text).join('\n')
   }
-  /** Sends a request that must be refused with `status` and a message, and checks that nothing came of it. */
+  /** Sends a request that must be refused with `status` and a message, and checks that it changed nothing. */
   const refused = async (status: number, message: RegExp, method: string, path: string, body?: unknown) => {
     const reply = await skepd.request(
       method,
@@ -35,7 +35,7 @@ describe('bad input gets a clear error and changes nothing', () => {
     assert.match((JSON.parse(reply.text) as { message: string }).message, message)
     assert.equal(await snapshot(), state)
   }
-  /** Writes raw bytes and gives back what comes until the other side ends. */
+  /** Writes raw bytes, and returns everything that is received until the daemon closes the connection. */
   const raw = (bytes: string, options: { readonly end: boolean }) =>
     new Promise<string>((resolve) => {
       const socket = createConnection({ path: skepd.socketPath, allowHalfOpen: true })
@@ -139,7 +139,7 @@ describe('bad input gets a clear error and changes nothing', () => {
     await refused(404, /service nosuch not found/, 'DELETE', '/services/nosuch')
   })
 
-  test('unknown and malformed labels of Skep', async () => {
+  test('unknown and malformed skep.* labels', async () => {
     await refused(400, /skep\.zz/, 'POST', '/services/create', {
       ...good,
       Name: 'bad',

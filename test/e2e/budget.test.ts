@@ -11,7 +11,7 @@ import { Skepd } from '../lib/skepd.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { isSoak } from '../sim/seeds.js'
 
-/** Counts the work of Skep's processes, by name. */
+/** The programs and engine calls that Skep's processes have run, by name. */
 interface Work {
   readonly programs: readonly string[]
   readonly engineCalls: readonly string[]
@@ -24,19 +24,19 @@ interface ServiceResponse {
 type Budget = Readonly<Record<keyof Work, number>>
 
 /**
- * For a task in an overlay network that has another task on the node. A start runs 4 programs and makes 9 calls; a stop, 3
- * and 5. The rest allows for work that ends after its step. Lower these numbers when you can.
+ * Budgets for a task in an overlay network that already has a task on the node. A start runs 4 programs and makes 9
+ * engine calls, and a stop 3 and 5. The margin covers work that ends late. Lower these numbers when you can.
  */
 const budgets = {
   start: { programs: 5, engineCalls: 10 },
   stop: { programs: 5, engineCalls: 6 },
-  // No program runs, unless the data plane's full comparison falls into the minute.
+  // An idle node runs programs only if the data plane's full comparison falls within the minute.
   idleMinute: { programs: 20, engineCalls: 25 },
 } satisfies Record<string, Budget>
 
-/** Periodic work falls into some rounds, so the cheapest round counts. */
+/** Periodic work adds to some rounds, so the test uses the cheapest round. */
 const rounds = 3
-/** On a slow machine, these fall into every round. */
+/** Periodic engine calls. They are not counted, because on a slow machine they occur in every round. */
 const periodicCall = /^GET \/(_ping|info|version)$/
 
 suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounting') }, () => {
@@ -107,13 +107,13 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     return Endpoint.VirtualIPs[0]?.Addr.split('/')[0] ?? ''
   }
 
-  /** Until the virtual IP leads to the task. Otherwise, the last change of the kernel would count for the stop. */
+  /** Starts a task, and waits until its virtual IP works. Otherwise, the last kernel change would count for the stop. */
   async function start(name: string): Promise<void> {
     const address = await run(name)
     await eventually(`${name} to answer`, () => client.ask(address, 80))
   }
 
-  /** Until the container is gone. */
+  /** Stops a task, and waits until its container is removed. */
   async function stop(name: string): Promise<void> {
     const removals = () => engineCalls().filter((made) => made === 'DELETE /containers/ID').length
     const earlier = removals()
@@ -121,7 +121,7 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
     await eventually(`the removal of ${name}`, () => removals() > earlier)
   }
 
-  /** From the log of dockerd, whose format changed in version 28. */
+  /** Reads the engine calls from dockerd's log, whose format changed in version 28. */
   function engineCalls(): readonly string[] {
     const lines = host
       .log()

@@ -32,7 +32,7 @@ test(
       )
     })
 
-    await t.test('a name that does not exist is refused in the words of Docker', async () => {
+    await t.test("a name that does not resolve is refused with Docker's error text", async () => {
       const fourth = await Skepd.start()
       const docker = new DockerCli(fourth.host)
       try {

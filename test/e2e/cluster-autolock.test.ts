@@ -27,7 +27,7 @@ test('with autolock every manager asks for the key when it starts', { skip: need
   await one.docker.ok('swarm update --autolock=true')
   const first = await key()
   assert.match(first, /^SWMKEY-1-/)
-  // The data key has been on disk in clear: a new one seals everything, and the certificate has a new key.
+  // The keys were on disk unencrypted, so each manager must replace its data key and its certificate's key.
   for (const node of cluster.nodes) {
     await eventually(`${node.name} to have its data sealed anew`, () => {
       const file = readFileSync(join(node.skepd.dataRoot, 'swarm/certificates/swarm-node.key'), 'utf8')
@@ -35,7 +35,7 @@ test('with autolock every manager asks for the key when it starts', { skip: need
       return isLocked && sealingKeys(node).join() === '2'
     })
   }
-  // The key file is rewritten in the background, by each manager for itself.
+  // Each manager rewrites its key file in the background.
   await eventually('node-2 to be locked', async () => {
     await two.skepd.restart()
     return (await two.docker.ok('info --format {{.Swarm.LocalNodeState}}')) === 'locked\n'
@@ -61,7 +61,7 @@ test('with autolock every manager asks for the key when it starts', { skip: need
   assert.match(await three.docker.ok('service ls --format {{.Name}}'), /^web$/m)
 })
 
-/** Ids of the data keys with which a manager's log and objects are sealed. */
+/** Returns the IDs of the data keys that encrypt a manager's log and objects. */
 function sealingKeys({ skepd }: ClusterNode): readonly number[] {
   const db = new Database(join(skepd.dataRoot, 'swarm/raft/manager.db'), { readonly: true })
   try {

@@ -10,7 +10,7 @@ import { fill, inventory } from '../lib/inventory.js'
 import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 
-/** Nodes that do not come back are down after four of these. */
+/** A short heartbeat, so that a lost node is marked as down after four periods. */
 const quickHeartbeats = ['--dispatcher-heartbeat', '1s']
 
 async function start(t: TestContext, count: number): Promise<TestCluster> {
@@ -19,7 +19,7 @@ async function start(t: TestContext, count: number): Promise<TestCluster> {
   return cluster
 }
 
-/** What must not be found in a backup. */
+/** Returns the plaintext secrets that must not appear in a backup. */
 async function unsealed({ docker, skepd }: ClusterNode): Promise<readonly string[]> {
   const keyFile = readFileSync(join(skepd.dataRoot, 'swarm/certificates/swarm-node.key'), 'utf8')
   const tokens = await Promise.all(
@@ -90,7 +90,7 @@ test(
     assert.deepEqual(await inventory(two), before)
     assert.equal((await cluster.list(2)).length, 2)
     assert.match(await two.docker.ok('info --format {{.Swarm.NodeAddr}}'), new RegExp(two.address))
-    // The same manager, elsewhere: the worker does not find it, and joins again with the token that it knows.
+    // The worker cannot find the manager at its new address, so it joins again with the old token.
     await worker.docker.ok('swarm leave')
     await cluster.join(3, 'worker', 2)
     await eventually('tasks to run again', async () => {
@@ -99,7 +99,7 @@ test(
       )
       return states.match(/Running/g)?.length === 2
     })
-    // It is an ordinary manager from now on.
+    // The restored manager must restart like any other.
     await two.skepd.restart()
     assert.deepEqual(await inventory(two), before)
 

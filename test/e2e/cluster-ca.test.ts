@@ -6,7 +6,7 @@ import { needs } from '../lib/needs.js'
 import { digestOf, nodeIssuers, swarmOf, trustedRoot } from './node-certificates.js'
 
 test(
-  'a new root CA replaces the old one while tasks run, and waits for a node that is away',
+  'a new root CA replaces the old one while tasks run, and waits for a node that is down',
   { skip: needs('cli') },
   async (t) => {
     const cluster = await TestCluster.start(4)

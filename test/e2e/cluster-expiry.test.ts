@@ -10,7 +10,7 @@ import { needs } from '../lib/needs.js'
 import { certificateOf, dayMs, letExpire, swarmOf } from './node-certificates.js'
 
 test(
-  'a swarm that was off for longer than its certificates live comes back',
+  'a swarm recovers after it was off until its certificates expired',
   { skip: needs('cli') },
   async (t) => {
     const cluster = await TestCluster.start(3)
@@ -36,7 +36,7 @@ test(
     assert.equal(expiry, 48 * 3600e9)
     for (const node of cluster.nodes) {
       const { notBeforeMs, notAfterMs } = certificateOf(node)
-      // It begins an hour early, for clocks that are behind, but at least a second after the node's last one.
+      // A certificate starts an hour early to allow for clock skew, but at least a second after the previous one.
       const missingMs = 2 * dayMs + dayMs / 24 - (notAfterMs - notBeforeMs)
       assert.ok(missingMs >= 0 && missingMs <= 2000, `${missingMs} ms are missing`)
     }

@@ -47,14 +47,14 @@ test('a manager that is too far behind the log gets a snapshot', { skip: needs('
   assert.equal((await configs(three)).length, count)
   assert.match(one.skepd.log() + cluster.node(2).skepd.log(), /sending a snapshot/)
 
-  // What it was sent is on its disk, and it goes on from there.
+  // The manager has saved the snapshot, and continues with the log from there.
   const body = { Name: 'last', Data: 'bGFzdA==' }
   assert.equal((await three.skepd.request('POST', '/configs/create', { body })).status, 201)
   await three.skepd.restart('SIGKILL')
   assert.equal((await configs(three)).length, count + 1)
 })
 
-/** Where the log of a manager begins, read from its database. */
+/** Reads the first index of a manager's Raft log from its database. */
 function firstLogIndex(dataRoot: string): number {
   const database = new Database(join(dataRoot, 'swarm/raft/manager.db'), { readonly: true })
   try {

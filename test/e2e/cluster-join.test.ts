@@ -20,7 +20,7 @@ test('a join that takes more than 20 s continues in the background', { skip: nee
   const line = cluster.joinLine(2, await cluster.token('worker'))
   const localState = async () => (await two.docker.ok('info --format {{.Swarm.LocalNodeState}}')).trim()
 
-  // It takes connections and says nothing.
+  // A stopped manager accepts connections, but never responds.
   process.kill(one.skepd.pid, 'SIGSTOP')
   const startMs = performance.now()
   assert.equal(
@@ -53,10 +53,10 @@ test('a manager whose port is taken leaves nothing in the swarm', { skip: needs(
   assert.deepEqual(await cluster.list(), ['node-1 ready active leader', 'node-2 ready active'])
 })
 
-test('a manager votes when its join returns, and is active when it answers after a restart', async (t) => {
+test('a manager is a voter when its join returns, and is active when it responds after a restart', async (t) => {
   const cluster = await TestCluster.start(3)
   t.after(() => cluster.stop())
-  // Without the CLI, whose exit would give the manager time.
+  // Call the API directly, because the CLI's exit would give the manager extra time.
   const call = async (number: number, method: string, path: string, body?: object) => {
     const reply = await cluster.node(number).skepd.request(method, path, { body })
     assert.equal(reply.status, 200, reply.text)

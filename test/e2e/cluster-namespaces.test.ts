@@ -17,7 +17,7 @@ test(
       detectAddresses: true,
     })
     t.after(() => cluster.stop())
-    // What follows on the joins is the same on any addresses, and `cluster.test.ts` plays it.
+    // The steps after the joins do not depend on addresses, and `cluster.test.ts` covers them.
     await (isSoak ? membership : initAndJoin)(t, cluster)
   },
 )

@@ -11,7 +11,7 @@ import { skep } from '../lib/skep-cli.js'
 
 const noLeader =
   "Error response from daemon: rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.\n"
-/** A request's deadline in Docker; it must not take longer to hear that there is nobody to ask. */
+/** Docker's request timeout. The error for a missing leader must arrive within this time. */
 const requestTimeoutMs = 20_000
 
 async function start(t: TestContext, managers: number): Promise<TestCluster> {
@@ -35,7 +35,7 @@ async function saysThatThereIsNoLeader({ docker }: ClusterNode): Promise<void> {
   assert.ok(performance.now() - startMs < requestTimeoutMs, 'the CLI hears so soon')
 }
 
-/** The same everywhere, as soon as there is a leader. */
+/** Waits until the swarm has a leader, and every node shows `expected`. */
 async function allShow(cluster: TestCluster, expected: unknown): Promise<void> {
   for (const node of cluster.nodes) {
     const shown = await eventually(`${node.name} to answer`, () => inventory(node))
@@ -57,7 +57,7 @@ test(
     ]
     await fill(one)
 
-    // The first one leads.
+    // The first node is the leader.
     await Promise.all([one, two].map(({ skepd }) => skepd.kill()))
     await write(three, 'with-three-of-five')
     const before = await inventory(three)
@@ -65,12 +65,12 @@ test(
     await Promise.all([four, five].map((node) => saysThatThereIsNoLeader(node)))
     assert.match(await four.docker.ok('info'), /Swarm: active\n.*\n  Is Manager: true\n/)
 
-    // All at once, with what two of them may not have.
+    // Restart all managers at once. Two of them may lack the latest writes.
     await Promise.all([four, five].map(({ skepd }) => skepd.kill()))
     await Promise.all(cluster.nodes.map(({ skepd }) => skepd.restart('SIGKILL')))
     await allShow(cluster, before)
 
-    // In order, and in another order.
+    // Stop all managers gracefully, and start them in a different order.
     const codes = await Promise.all(cluster.nodes.map(({ skepd }) => skepd.terminate()))
     assert.deepEqual(codes, [0, 0, 0, 0, 0])
     for (const { skepd } of [five, three]) await skepd.restart()

@@ -10,7 +10,7 @@ import { fill, inventory } from '../lib/inventory.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
-/** Nodes that do not come back are down after four of these. */
+/** A short heartbeat, so that a lost node is marked as down after four periods. */
 const quickHeartbeats = ['--dispatcher-heartbeat', '1s']
 
 async function nodes({ docker }: Pick<ClusterNode, 'docker'>): Promise<readonly string[]> {
@@ -62,7 +62,7 @@ test(
       const managers = list.filter((line) => /ready active (leader|reachable)$/.test(line))
       return managers.length === 3 && list.includes('node-4 ready active')
     })
-    // It was made anew once; the next start must not do it again.
+    // The recovery has run once, and the next start must not repeat it.
     assert.doesNotMatch(
       readFileSync(join(three.skepd.dataRoot, 'swarm/node-state.json'), 'utf8'),
       /newCluster/,
@@ -121,7 +121,7 @@ test(
     const swarm = join(elsewhere.skepd.dataRoot, 'swarm')
     cpSync(join(two.skepd.dataRoot, 'swarm'), swarm, { recursive: true })
 
-    // Another machine has not the address that is written there.
+    // Occupy the saved address, because another machine could not listen on it either.
     const [host, port] = two.clusterAddr.split(':')
     const taken = createServer().listen(Number(port), host)
     await once(taken, 'listening')
@@ -139,7 +139,7 @@ test(
     assert.deepEqual(await inventory(elsewhere), before)
     taken.close()
 
-    // What is in the way at the start may go away.
+    // A port that is busy at startup may become free later.
     await elsewhere.skepd.terminate()
     const inTheWay = createServer().listen(Number(port), elsewhere.address)
     await once(inTheWay, 'listening')

@@ -5,7 +5,7 @@ import { DaemonProcess } from '../lib/daemon-process.js'
 import { eventually } from '../lib/eventually.js'
 import { findProgram, needs } from '../lib/needs.js'
 
-test('managers that do not lead relay sessions and logs', { skip: needs('cli') }, async (t) => {
+test('followers relay sessions and logs', { skip: needs('cli') }, async (t) => {
   const cluster = await TestCluster.start(4)
   t.after(() => cluster.stop())
   const [one, two, three, four] = [cluster.node(1), cluster.node(2), cluster.node(3), cluster.node(4)]
@@ -35,7 +35,7 @@ test('managers that do not lead relay sessions and logs', { skip: needs('cli') }
     }
   })
 
-  await t.test('a manager that does not lead follows logs', async () => {
+  await t.test('a follower streams logs with --follow', async () => {
     const follow = ['service', 'logs', '--raw', '--follow', '--tail', '1', 'talk']
     const reader = new DaemonProcess('docker', findProgram('docker') ?? 'docker', [
       '--host',
@@ -52,7 +52,7 @@ test('managers that do not lead relay sessions and logs', { skip: needs('cli') }
     await reader.exit()
   })
 
-  await t.test('a manager that does not lead returns the errors of the leader', async () => {
+  await t.test('a follower returns the errors of the leader', async () => {
     assert.match(await two.docker.fails('service logs nosuch'), /no such task or service: nosuch/)
   })
 

@@ -5,7 +5,7 @@ import { Dockerd } from '../lib/dockerd.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
-/** What one node alone can be asked, in this order. SELF is its name, TOKEN the last join token that was shown. */
+/** Commands for a single node, in order. SELF stands for its name, and TOKEN for the last join token shown. */
 const outsideASwarm = [
   'node ls',
   'node inspect self',
@@ -71,7 +71,7 @@ const insideASwarm = [
 
 const tokenPattern = /SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}/g
 
-/** The lines with exit codes and all that was printed; IDs and tokens are random. */
+/** Runs the commands, and returns their output and exit codes, with random IDs and tokens masked. */
 async function session(host: string, lines: readonly string[], name: string): Promise<readonly string[]> {
   const docker = new DockerCli(host)
   let token = ''
@@ -85,9 +85,9 @@ async function session(host: string, lines: readonly string[], name: string): Pr
       .replaceAll(tokenPattern, 'TOKEN')
       .replaceAll(/\b[0-9a-z]{25}\b/g, 'ID')
       .replaceAll(name, 'SELF')
-      // The words of a newer gRPC library.
+      // Newer gRPC versions word this differently.
       .replaceAll('while dialing: dial', 'while dialing dial')
-      // Skep adds the way out.
+      // Skep appends advice to this error.
       .replace(/\. No manager answers at .*: check the address and port with .*/, '')
     transcript.push(`$ docker ${line}\n${printed}exit ${code}`)
   }
@@ -110,9 +110,9 @@ test(
     })
     t.after(() => skepd.stop())
 
-    // Both want the same port: one after the other.
+    // Run the two daemons one after the other, because both use the same port.
     const theirs = [...(await session(dockerd.host, outsideASwarm, name))]
-    // dockerd refuses the settings of the last line, and is in a swarm all the same.
+    // dockerd refuses the settings of the last command, but still creates the swarm.
     await session(dockerd.host, ['swarm leave --force'], name)
     theirs.push(...(await session(dockerd.host, insideASwarm, name)))
     assert.deepEqual(await session(skepd.host, [...outsideASwarm, ...insideASwarm], name), theirs)

@@ -98,7 +98,7 @@ test('workers join, work, leave, are removed and come back', { skip: needs('cli'
     ])
   })
 
-  await t.test('a worker reconnects after its own restart, and after one of the manager', async () => {
+  await t.test('a worker reconnects after its own restart, and after a restart of the manager', async () => {
     await cluster.takeDown(2)
     await two.skepd.restart()
     await eventually('node-2 to be back', async () => (await cluster.list()).includes('node-2 ready active'))

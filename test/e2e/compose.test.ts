@@ -17,7 +17,7 @@ function projectFolder(from: string): string {
   return folder
 }
 
-/** Runs a command to its end; stdout. It must succeed. */
+/** Runs a command that must succeed, and returns its stdout. */
 function run(
   command: string,
   args: readonly string[],
@@ -52,12 +52,12 @@ test(
       run('docker-compose', ['--project-name', 'skeptest', ...args], {
         ...process.env,
         DOCKER_HOST: dockerd.host,
-        // Its own builder, which needs no plugin.
+        // Use Compose's built-in builder, which needs no plugin.
         COMPOSE_DOCKER_CLI_BUILD: '0',
         SKEP_BUILD_IMAGE: tags.build,
         SKEP_RUNTIME_IMAGE: tags.runtime,
       })
-    /** The stock CLI at a published port, from inside the engine's network. */
+    /** Runs the stock CLI against a published port, inside the engine's network namespace. */
     const docker = (port: number, ...args: string[]) =>
       run(...dockerd.inNetwork('docker', '--host', `tcp://127.0.0.1:${port}`, ...args))
     const nodes = async (port: number) =>

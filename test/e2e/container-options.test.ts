@@ -5,7 +5,7 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
-/** Flags of `docker run`, and the labels `skep.*` of the same names but for `devices`. */
+/** Flags of `docker run`. Each has a `skep.*` label of the same name, except that `device` is `skep.devices`. */
 const options: readonly (readonly [flag: string, ...values: string[]])[] = [
   ['device', '/dev/null:/dev/nothing', '/dev/fuse:rw', 'vendor.com/nic=0'],
   ['gpus', '"device=0,2"'],
@@ -32,7 +32,7 @@ test('labels of a service have the effect of flags of docker run', { skip: needs
     const reply = await skepd.request('GET', `/containers/${container}/json`)
     return (reply.json() as { HostConfig: Record<string, unknown> }).HostConfig
   }
-  /** Of the service's only task that runs, once `privileged` is as given. */
+  /** Waits until the service's only running task has this `privileged` setting, and returns its configuration. */
   const serviceConfig = (privileged: true | undefined) =>
     eventually(`a container with privileges ${privileged ?? 'of no kind'}`, async () => {
       const ids = (await docker.ok('ps -q --filter label=com.docker.swarm.service.name=web')).trim()

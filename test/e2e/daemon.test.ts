@@ -28,7 +28,7 @@ function temporaryFolder(t: TestContext): string {
   return folder
 }
 
-/** Starts a daemon that must refuse, and gives back what it says. */
+/** Starts a daemon that must fail, and returns its error output. */
 async function refusal(args: readonly string[]): Promise<string> {
   try {
     const skepd = await Skepd.start({ args })
@@ -82,13 +82,13 @@ describe('the daemon', () => {
     assert.ok(!existsSync(pidfile))
   })
 
-  test('answers at several addresses, and exits with one line if a port is in use', async (t) => {
+  test('listens on several addresses, and exits with one line if a port is in use', async (t) => {
     const skepd = await Skepd.start({ args: ['--host', 'tcp://127.0.0.1:0'] })
     t.after(() => skepd.stop())
     const port = Number(/tcp:\/\/127\.0\.0\.1:(\d+)/.exec(skepd.log())?.[1])
     assert.equal(await (await fetch(`http://127.0.0.1:${port}/_ping`)).text(), 'OK')
     assert.equal((await skepd.request('GET', '/_ping')).text, 'OK')
-    // No page can reach a unix socket.
+    // The Origin check applies only to TCP, because no web page can reach a Unix socket.
     const leave = ['POST', '/swarm/leave?force=1', { headers: { Origin: 'http://evil.example' } }] as const
     assert.equal((await request({ host: '127.0.0.1', port }, ...leave)).status, 403)
     assert.equal((await skepd.request(...leave)).status, 503)
@@ -195,7 +195,7 @@ describe('the daemon', () => {
   test('exits at once after a second signal', async (t) => {
     const skepd = await Skepd.start()
     t.after(() => skepd.stop())
-    // Stopped, it takes both signals in one turn when it goes on.
+    // Suspend the daemon, so that it receives both signals in the same event-loop turn.
     const { pid } = skepd
     for (const signal of ['SIGSTOP', 'SIGTERM', 'SIGINT', 'SIGCONT']) process.kill(pid, signal)
     await eventually(

@@ -14,7 +14,7 @@ import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 import { startUi } from '../lib/ui-process.js'
 
-test('who can use skep ui', { skip: needs('chromium') }, async (t) => {
+test('access to skep ui', { skip: needs('chromium') }, async (t) => {
   const args = ['--ui', 'full']
   const skepd = await Skepd.start({ args })
   t.after(() => skepd.stop())
@@ -48,7 +48,7 @@ test('who can use skep ui', { skip: needs('chromium') }, async (t) => {
       socket.on('unexpected-response', (_, { statusCode }) => resolve(statusCode))
     })
 
-  await t.test('half a request neither ends the program nor uses up the code', async () => {
+  await t.test('an incomplete request neither ends the program nor uses up the code', async () => {
     const head = 'POST /skep-ui/enter HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99\r\n\r\n'
     await once(connect(endpoint).end(`${head}${code}`).resume(), 'close')
     assert.equal(await statusOf('GET', '/'), 200)
@@ -89,40 +89,43 @@ test('who can use skep ui', { skip: needs('chromium') }, async (t) => {
     assert.equal(await page.evaluate('localStorage.length'), 0)
   })
 
-  await t.test('after a restart of skepd with --ui read, only the reads of the page pass', async () => {
-    args[1] = 'read'
-    await skepd.restart()
-    const closed = [
-      'POST /services/create',
-      `DELETE /services/${web}`,
-      'POST /containers/abc/exec',
-      'GET /swarm',
-      'GET /v1.47/swarm',
-      'GET /swarm/unlockkey',
-      'GET /services/../swarm',
-      'GET /containers/abc/archive?path=/run/secrets',
-    ]
-    for (const line of closed) {
-      const [method = '', path = ''] = line.split(' ')
-      assert.equal(await statusOf(method, path), 403, line)
-    }
-    for (const path of ['/skep/v1/exec/abc/ws', '/containers/abc/attach/ws'])
-      assert.equal(await upgradeStatus(path), 403, path)
+  await t.test(
+    "after a restart of skepd with --ui read, only the page's read requests are allowed",
+    async () => {
+      args[1] = 'read'
+      await skepd.restart()
+      const closed = [
+        'POST /services/create',
+        `DELETE /services/${web}`,
+        'POST /containers/abc/exec',
+        'GET /swarm',
+        'GET /v1.47/swarm',
+        'GET /swarm/unlockkey',
+        'GET /services/../swarm',
+        'GET /containers/abc/archive?path=/run/secrets',
+      ]
+      for (const line of closed) {
+        const [method = '', path = ''] = line.split(' ')
+        assert.equal(await statusOf(method, path), 403, line)
+      }
+      for (const path of ['/skep/v1/exec/abc/ws', '/containers/abc/attach/ws'])
+        assert.equal(await upgradeStatus(path), 403, path)
 
-    await eventually('the swarm to be back', async () => (await statusOf('GET', '/services')) === 200)
-    browser.errors.length = 0
-    const pages = {
-      '': 'Capacity',
-      '/changes': 'created',
-      [`/services/${web}`]: 'What changed',
-      '/swarm': 'certificate',
-    }
-    for (const [path, text] of Object.entries(pages)) {
-      await page.goto(`${origin}/ui${path}`)
-      await shows(text)
-    }
-    assert.equal(await page.getByText('secret tokens').count(), 0)
-    assert.equal(await statusOf('GET', `/services/${web}/logs?stdout=true`), 200)
-    assert.deepEqual(browser.errors, [])
-  })
+      await eventually('the swarm to be back', async () => (await statusOf('GET', '/services')) === 200)
+      browser.errors.length = 0
+      const pages = {
+        '': 'Capacity',
+        '/changes': 'created',
+        [`/services/${web}`]: 'What changed',
+        '/swarm': 'certificate',
+      }
+      for (const [path, text] of Object.entries(pages)) {
+        await page.goto(`${origin}/ui${path}`)
+        await shows(text)
+      }
+      assert.equal(await page.getByText('secret tokens').count(), 0)
+      assert.equal(await statusOf('GET', `/services/${web}/logs?stdout=true`), 200)
+      assert.deepEqual(browser.errors, [])
+    },
+  )
 })

@@ -41,7 +41,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
   t.after(() => cluster.stop())
   await cluster.init()
   for (const number of [2, 3]) await cluster.join(number, 'manager')
-  // Browsers can use every manager. This one does not lead.
+  // Browsers can use any manager, so test with a follower.
   const { skepd, clusterAddr } = cluster.node(2)
   const token = await cluster.token('worker')
   const line = `${skepPath} sim --nodes 3 --memory 8g --manager ${clusterAddr} --join-token ${token}`
@@ -200,7 +200,7 @@ test('the dashboard', { skip: needs('cli', 'chromium') }, async (t) => {
     await page.locator('body', { hasText: 'managers 2 of 3, can lose none' }).waitFor()
   })
 
-  await t.test('requests of other sites and by DNS rebinding are refused', async () => {
+  await t.test('cross-site and DNS-rebinding requests are refused', async () => {
     const [, tcpPort] = /tcp:\/\/127\.0\.0\.1:(\d+)/.exec(skepd.log()) ?? []
     for (const at of [endpoint.port, Number(tcpPort)]) {
       const daemon = { host: '127.0.0.1', port: at }

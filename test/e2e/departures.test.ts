@@ -27,7 +27,7 @@ async function idOf(node: ClusterNode): Promise<string> {
   return ((await call(node, 'GET', '/info')) as { Swarm: { NodeID: string } }).Swarm.NodeID
 }
 
-/** Makes configs at all nodes, some at a time, until it is stopped. What is refused meanwhile is refused. */
+/** Creates configs through all nodes concurrently, and ignores refusals. Returns a function that stops it. */
 function writeAtAll(cluster: TestCluster): () => Promise<void> {
   const end = new AbortController()
   const writers = cluster.nodes.flatMap((node) =>
@@ -85,7 +85,7 @@ test(`leaders leave a swarm of three managers during writes, and none remains a 
     const left = (await list(other)).find(({ ID }) => ID === leaderId)
     assert.equal(left?.ManagerStatus, undefined, `departure ${departure}: ${leader.name} stays as a voter`)
     assert.equal(left?.Spec.Role, 'worker')
-    // At once: the others may still be busy with the change.
+    // Rejoin immediately, while the other managers may still be processing the departure.
     await join(leader, other)
   }
 })

@@ -79,7 +79,7 @@ test(
     })
 
     await t.test(
-      'a server without restart, which exits with 0, survives a restart of its engine',
+      'a server without a restart policy, which exits with 0, survives a restart of its engine',
       async () => {
         const before = await container()
         await dockerd.kill('dockerd', 'SIGTERM')
@@ -91,7 +91,7 @@ test(
       },
     )
 
-    await t.test('an image that no registry has comes from the manager', async () => {
+    await t.test('an image that is in no registry is copied from the manager', async () => {
       for (const name of ['three', 'four']) {
         await build(`${registry.host}/own:1`, name)
         await deploy(`${registry.host}/own:1`)

@@ -29,7 +29,7 @@ describe(
       )
     }
 
-    /** Requests the page all the time while `action` runs, and fails unless every request succeeds. */
+    /** Requests the page continuously while `action` runs, and fails unless every request succeeds. */
     async function underLoad(action: () => Promise<unknown>): Promise<void> {
       const load = laptop.ok(
         `until [ -e /run/stop ]; do ${visit} || echo failed $?; sleep 0.1; done; rm /run/stop`,
@@ -67,7 +67,7 @@ describe(
       await hosts.stop()
     })
 
-    test('one command leads to a page that answers', async () => {
+    test('one command deploys a working page', async () => {
       await follow('skep deploy hello')
       await follow(':8080/')
     })

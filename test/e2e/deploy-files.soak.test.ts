@@ -34,7 +34,7 @@ describe(
         { engine: 'docker' },
         { engine: 'podman' },
       ])
-      // As on hardened hosts. Shipped scripts must run all the same.
+      // Hardened hosts mount /dev/shm with noexec. Shipped scripts must still run.
       hosts.host(1).run('mount -o remount,noexec /dev/shm')
       await hosts.startEngines()
       cluster = await managersOn(hosts)

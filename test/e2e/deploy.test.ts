@@ -52,7 +52,7 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(code, 2, stderr)
   })
 
-  await t.test('a deployment outlasts a crash of skepd', async () => {
+  await t.test('a deployment survives a crash of skepd', async () => {
     const other = join(folder, 'other.yaml')
     writeFileSync(other, 'services: { app: { image: busybox, deploy: { update_config: { monitor: 2s } } } }')
     const deployed = skep({ skepd }, ['deploy', 'crash', '-c', other])
@@ -108,8 +108,8 @@ test('skep deploy on the simulated engine', async (t) => {
     },
   )
 
-  await t.test('a refusal after the build takes its tag back', { skip: needs('cli') }, async () => {
-    // The simulated engine cannot build. This build also takes the name of the stack's network.
+  await t.test('a refusal after the build removes the new tag', { skip: needs('cli') }, async () => {
+    // Fake the build, because the simulated engine cannot build. The fake also occupies the stack's network name.
     const docker = findProgram('docker')
     const build = `${docker} pull busybox && ${docker} tag busybox late-app && ${docker} network create late_default`
     const project = join(folder, 'late')
@@ -143,7 +143,7 @@ test('skep deploy on the simulated engine', async (t) => {
     assert.equal(await isRecorded(), true)
   })
 
-  await t.test('settings that an existing volume would ignore are refused or named', async () => {
+  await t.test('settings that an existing volume would ignore are refused or reported', async () => {
     const plan = (volume: string) => {
       write('4', `    volumes: [data:/d]\n    deploy: { replicas: 0 }\nvolumes: { data: ${volume} }\n`)
       return deploy('--plan')
@@ -204,7 +204,7 @@ secrets: { conf: { file: ./conf } }
     /^~ {3}service {3}shop_web +Labels\[skep.sticky\]: \+ require\n +Labels\[skep.volume-copies\]: \+ one\n\* /m,
   )
   assert.equal(await tasks(), before)
-  // And back: the CLI still knows the stack as its own.
+  // The reverse also works: the docker CLI still recognizes the stack.
   await docker.ok(`stack deploy --detach=true --resolve-image=never -c ${file} shop`)
   assert.equal(await docker.ok('stack ls --format {{.Name}}:{{.Services}}'), 'shop:1\n')
 })

@@ -16,7 +16,7 @@ for (const engine of ['docker', 'docker-current', 'podman'] as const) {
 }
 if (isSoak) test('names in Docker’s own swarm', { skip }, (t) => checkNames(t, 'docker-current', 'docker'))
 
-/** The host has `ndots:2` and a resolver on its loopback device. The current Docker is configured with another one. */
+/** The host has `ndots:2` and a resolver on its loopback interface. The current Docker uses a different resolver. */
 async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'docker'): Promise<void> {
   const hasOwnServer = engine === 'docker-current'
   const hosts = await Hosts.create([{ engine, args: hasOwnServer ? ['--dns', '10.201.0.254'] : [] }])
@@ -54,7 +54,7 @@ async function checkNames(t: TestContext, engine: EngineKind, swarm: 'skep' | 'd
 
   /** Creates a service whose task first looks up its own service. @returns the result. */
   const firstLookUp = async (name: string, flags: readonly string[] = []) => {
-    // Docker lists a task a moment after its start.
+    // Docker adds a task to DNS only shortly after its start.
     const script = `sleep ${swarm === 'docker' ? 1 : 0}; nslookup -type=a tasks.${name}; echo done; exec sleep 9999`
     const create = `service create -d --no-resolve-image --endpoint-mode dnsrr --network shop --name ${name}`
     await docker.run([...create.split(' '), ...flags, 'busybox', 'sh', '-c', script])

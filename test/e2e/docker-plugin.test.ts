@@ -33,12 +33,12 @@ describe('skep beside docker', { skip: needs('cli') }, () => {
       env: { ...process.env, DOCKER_CONFIG: folder, DOCKER_HOST },
     }).stdout
 
-  test('`docker skep` uses the daemon that the flags of docker name', () => {
+  test("`docker skep` uses the daemon that docker's flags select", () => {
     assert.match(docker(['--help']), /skep\* +See and manage a swarm of Skep/)
     assert.match(docker(['-H', skepd.host, 'skep', 'status']), /of 1 services converged/)
   })
 
-  // Completion gives up after a moment, so a busy machine may need another try.
+  // Completion has a short timeout, so a busy machine may need another attempt.
   test('docker completes the arguments of `docker skep`', async () => {
     await eventually('the name of the service', () =>
       docker(['__complete', 'skep', 'status', 'w'], skepd.host).startsWith('web\tservice\n:4'),
@@ -63,7 +63,7 @@ describe('skep beside docker', { skip: needs('cli') }, () => {
   })
 
   test('a daemon can be reached by ssh', () => {
-    // Stands for the real one, which would run the same command on the other machine.
+    // A fake `ssh`, which runs the command locally instead of on another machine.
     const bin = join(folder, 'ssh-bin')
     mkdirSync(bin)
     writeFileSync(join(bin, 'ssh'), '#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\nshift 2\nexec "$@"\n')

@@ -11,7 +11,7 @@ import { skep } from '../lib/skep-cli.js'
 
 type Finding = Examination['nodes'][number]['findings'][number]
 
-/** Faults made on purpose. Each has to be named, and its own fix has to solve it. */
+/** Each test injects a fault. `skep doctor` must report it, and the fix that it suggests must work. */
 suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nftables') }, () => {
   let hosts: Hosts
   let cluster: TestCluster
@@ -36,7 +36,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await hosts?.stop()
   })
 
-  /** What is wrong with a host. The disk is the test machine's, which other tests keep busy. */
+  /** Returns a host's findings, except those about the disk, which other tests keep busy. */
   const faultsOf = async ({ number }: Host): Promise<readonly Finding[]> => {
     const { stdout } = await skep(cluster.node(number), ['doctor', '--format', 'json'])
     const { nodes } = JSON.parse(stdout) as Examination
@@ -56,7 +56,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
       assert.match(found.measured, measured)
       return found
     })
-  /** Runs the commands that a finding names. */
+  /** Runs the commands that a finding suggests. */
   const fix = async ({ fix }: Finding, host: Host) => {
     const commands = [...fix.matchAll(/`([^`]+)`/g)].map(([, command = '']) => command)
     assert.ok(commands.length > 0, fix)
@@ -95,7 +95,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(one)
   })
 
-  test('large packets are lost on the way', async () => {
+  test('large packets are lost between hosts', async () => {
     const rule = 'chain way { type filter hook forward priority 0; meta length > 1420 drop; }'
     hosts.outside.run('nft -f -', `table bridge narrow {\n${rule}\n}\n`)
     const lost = /^packets of 1500 bytes to 10\.201\.0\.1:2377 are lost, those of 1400 arrive$/
@@ -184,7 +184,7 @@ suite('`skep doctor` on hosts with faults', { skip: needs('cli', 'engine', 'nfta
     await isHealthy(host)
   })
 
-  test('the engine does not answer', async () => {
+  test('the engine does not respond', async () => {
     const host = hosts.host(2)
     await host.killEngine()
     const { fix: way } = await finds(host, 'engine', /^Docker .* does not answer: /)

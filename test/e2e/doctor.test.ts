@@ -16,7 +16,7 @@ test('`skep doctor` examines one node, or all through a manager', { skip: needs(
     const { code, stdout } = await skep(node, ['doctor', '--format', 'json', ...flags])
     return { code, ...(JSON.parse(stdout) as Examination) }
   }
-  /** Without the disk's, which other tests keep busy. */
+  /** Ignores findings about the disk, which other tests keep busy. */
   const faults = ({ nodes }: Examination) =>
     nodes.map(({ hostname, findings }) => [
       hostname,

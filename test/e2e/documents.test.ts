@@ -23,7 +23,7 @@ import { skepdPath, skepPath } from '../lib/programs.js'
 const skip = needs('cli', 'netns')
 if (skip === false) enterOwnNetwork(import.meta.url)
 
-/** All daemons are alike. */
+/** All daemons get the same simulated hardware. */
 const machine = '--engine simulated --sim-cpus 4 --sim-memory 8589934592'
 
 const addNode2 = `
@@ -99,7 +99,7 @@ function readPage(page: string): string {
   )
 }
 
-/** Why commands are not run here, or which suite runs them, and how they begin. */
+/** Prefixes of the commands that this test does not run, keyed by the reason or by the suite that runs them. */
 const notRun: Readonly<Record<string, readonly string[]>> = {
   'runs tests or an installation': [
     'npm ci',
@@ -144,15 +144,15 @@ const isForeground = /\bskep (sim|witness) /
 const socketPath = '/var/lib/skep/skepd.sock'
 const longestCommandMs = 60_000
 
-/** A machine of its own for the pages: `/var/lib`, the home folder, and an engine that is simulated. */
+/** A sandbox for the pages' commands, with its own `/var/lib`, home folder and simulated engine. */
 class Reader {
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-documents-'))
   readonly #home = join(this.#folder, 'home')
   readonly #state = join(this.#folder, 'state')
-  /** Of processes: each command may leave some in the background. */
+  /** The process groups of the commands, which may leave processes in the background. */
   readonly #groups: number[] = []
   #skepd: DaemonProcess | undefined
-  /** Whether a command of a page has started the daemon, or nothing has. */
+  /** False while the running daemon is the test's default one, and not one that a page started. */
   #isDaemonOfPage = true
 
   constructor() {
@@ -167,13 +167,13 @@ class Reader {
     for (const name of ['examples', 'dist']) symlinkSync(resolve(name), join(this.#folder, name))
   }
 
-  /** Runs a shell script, which finds what earlier ones exported. Presses Ctrl-C when it prints `readyLine`. */
+  /** Runs a shell script with the variables that earlier ones exported. Sends Ctrl-C when it prints `readyLine`. */
   async run(
     script: string,
     readyLine?: string,
   ): Promise<{ readonly code: number | null; readonly output: string }> {
     const path = join(this.#folder, 'output')
-    // A file, because processes in the background would keep a pipe open.
+    // Write the output to a file, because background processes would keep a pipe open.
     const output = openSync(path, 'w')
     const wrapped = `[ -e ${this.#state} ] && . ${this.#state}\n${script}\ncode=$?\nexport -p >${this.#state}\nexit $code`
     const child = spawn('bash', ['-c', wrapped], {
@@ -188,7 +188,7 @@ class Reader {
       },
     })
     if (child.pid !== undefined) this.#groups.push(child.pid)
-    // A command that never ends belongs to those that are not run.
+    // Kill a command that does not end. Such a command belongs in `notRun`.
     const cancel = setTimeout(() => endGroups(this.#groups), longestCommandMs)
     const exited = new Promise<number | null>((done) => child.once('exit', done))
     if (readyLine !== undefined) {
@@ -201,7 +201,7 @@ class Reader {
     return { code, output: readFileSync(path, 'utf8') }
   }
 
-  /** Ends what the last page left behind, and lets a daemon without a swarm answer. */
+  /** Ends the previous page's processes, and makes sure that a daemon without a swarm is running. */
   async beginPage(): Promise<void> {
     endGroups(this.#groups.splice(0))
     rmSync(this.#state, { force: true })
@@ -213,7 +213,7 @@ class Reader {
     await this.run('docker swarm leave --force')
   }
 
-  /** Starts a daemon without a swarm in the place of the one before, and waits until it answers. */
+  /** Replaces the daemon with one that is in no swarm, and waits until it responds. */
   async startDaemon(flags: string): Promise<void> {
     await this.stop()
     this.#isDaemonOfPage = true
@@ -244,7 +244,7 @@ function hasLine(output: string, expected: string): boolean {
   return output.split('\n').some((line) => showsOutput(expected, line))
 }
 
-/** The problem with a command, or undefined. */
+/** Runs a page's command, and returns what is wrong with the result, or undefined. */
 async function problemWith(reader: Reader, { text, output }: PageCommand): Promise<string | undefined> {
   const daemon = /^skepd (.*)/s.exec(text)
   if (daemon !== null) {

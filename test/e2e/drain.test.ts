@@ -11,7 +11,7 @@ import { Skepd } from '../lib/skepd.js'
 const addresses = ['10.202.0.1', '10.202.0.2']
 const ports = [8081, 8082]
 
-/** A cable between the networks of two engines. */
+/** Connects the network namespaces of two engines. */
 function connect(engines: readonly Dockerd[]): void {
   const [first, second] = engines.map(({ initPid }) => initPid)
   run('ip', [
@@ -39,8 +39,8 @@ function run(command: string, args: readonly string[]): void {
 }
 
 /**
- * Asks for the service again and again until its input ends, as a load balancer does that knows where replicas
- * may be: a request is refused when none of these places takes it. Then prints how many were, of how many.
+ * A client that requests the service repeatedly until its stdin closes. Like a load balancer, it tries each address
+ * where a replica may run. At the end, it prints how many requests all addresses refused, and the total.
  */
 const client = `
 const { connect } = require('node:net')
@@ -101,7 +101,7 @@ test(
       async () => (await manager.ok('node ls')).match(/Ready/g)?.length === 2,
     )
 
-    // Both replicas on the first node.
+    // Put both replicas on the first node.
     await manager.ok('node update --availability pause node-2')
     const flags =
       'service create --name web --replicas 2 --network host --no-resolve-image --stop-signal SIGKILL ' +

@@ -25,7 +25,7 @@ interface Media {
 
 const words = (text: string): readonly string[] => text.trim().split(/\s+/)
 
-/** Every operation of the swarm, in an order in which each one finds the objects that its example names. */
+/** All swarm operations, ordered so that the objects that each example names already exist. */
 const session = words(`
   SystemPing SystemPingHead SystemVersion SwarmInit SwarmUpdate SwarmInspect
   SwarmUnlockkey SystemInfo NodeList NodeInspect NodeUpdate
@@ -40,7 +40,7 @@ const session = words(`
   PathCompare NodeDelete SwarmLeave SwarmRestore SwarmUnlock
 `)
 
-/** The same for what needs a real engine. */
+/** The operations that need a real engine, in the order in which they run. */
 const engineSession = words(`
   SystemAuth ImageCreate ImageList ImageInspect
   ContainerCreate ContainerStart ContainerList ContainerInspect
@@ -69,7 +69,7 @@ type Run = (
 ) => Promise<string>
 type Replaced = readonly [example: string | RegExp, here: string]
 
-/** Runs the curl commands of the examples as a shell does into which someone pastes them. */
+/** Runs the examples' curl commands in a shell, as if a user had pasted them. */
 async function terminal(t: TestContext, operations: ReadonlyMap<string, Operation>): Promise<Run> {
   const cwd = mkdtempSync(join(tmpdir(), 'skep-examples-'))
   t.after(() => rmSync(cwd, { recursive: true }))
@@ -83,7 +83,7 @@ async function terminal(t: TestContext, operations: ReadonlyMap<string, Operatio
   }
 }
 
-/** Members of an example that the answer lacks. Of a list, the first item counts. */
+/** Returns the fields of an example that the response lacks. In a list, only the first item is compared. */
 function missing(example: unknown, response: unknown, path = ''): readonly string[] {
   if (response === null) return []
   if (typeof example !== typeof response) return [path]
@@ -96,14 +96,14 @@ function missing(example: unknown, response: unknown, path = ''): readonly strin
   )
 }
 
-/** The example of a JSON answer, if the operation has one. */
+/** Returns the operation's example JSON response, if it has one. */
 function exampleResponse(operation: Operation | undefined): unknown {
   const [, success] =
     Object.entries(operation?.responses ?? {}).find(([status]) => status.startsWith('2')) ?? []
   return Object.values(success?.content ?? {})[0]?.example
 }
 
-/** Runs examples. @returns members that they show and the answers lack, by operation. */
+/** Runs the examples. Returns, by operation, the fields that an example shows but the response lacks. */
 async function play(
   operations: ReadonlyMap<string, Operation>,
   ids: readonly string[],
@@ -131,7 +131,7 @@ test('the examples of the API work when they are pasted into a shell in their or
   const get = async (path: string) => (await one.skepd.request('GET', path)).json()
   const tasks = async () => (await get('/tasks')) as { readonly Status: { readonly State: string } }[]
 
-  /** What users wait for or have made before they paste the example. */
+  /** Setup that users would have done before they paste the example, by operation. */
   const before: Readonly<Record<string, () => Promise<unknown>>> = {
     NetworkList: () =>
       eventually('the allocator', async () =>
@@ -178,7 +178,7 @@ test('the examples of the API work when they are pasted into a shell in their or
 
   async function callOf(id: string): Promise<Parameters<Run>> {
     if (id !== 'SwarmJoin') return [one.skepd, id, ['0.0.0.0:2377', one.clusterAddr]]
-    // The only example that needs something of another machine.
+    // The join example is the only one that needs values from another machine.
     const { JoinTokens } = (await get('/swarm')) as { readonly JoinTokens: { readonly Worker: string } }
     const manager: Replaced = ['192.0.2.10:2377', one.clusterAddr]
     return [two.skepd, id, ['0.0.0.0:2377', two.clusterAddr], manager, [/SWMTKN-[\w-]+/, JoinTokens.Worker]]
@@ -210,7 +210,7 @@ test('the examples that need real containers work', { skip: needs('engine', 'reg
   t.after(() => proxy.stop())
   const promisedTooMuch = await play(operations, engineSession, async (id) => {
     const response = await run(proxy, id, [/registry\.example\.com/g, registry.host])
-    // A pull, push or build that fails has status 200, too.
+    // A failed pull, push or build also has status 200.
     assert.doesNotMatch(response, /errorDetail/, id)
     return response
   })

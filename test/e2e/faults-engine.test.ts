@@ -26,7 +26,7 @@ describe('faults of an engine and of what runs on it', { skip: needs('engine') }
     return only?.Status.State
   }
 
-  test('a task whose container somebody removes fails with 137 and is replaced', async () => {
+  test('a task whose container is removed externally fails with 137 and is replaced', async () => {
     const name = await node.service({})
     const { ID } = await node.runsOnce(name)
     await dockerd.request('DELETE', `/containers/${await containerOf(name)}?force=1`)
@@ -37,7 +37,7 @@ describe('faults of an engine and of what runs on it', { skip: needs('engine') }
     await node.removed(name)
   })
 
-  test('a task keeps a container that somebody renames, also after a restart of skepd', async () => {
+  test('a task keeps a container that is renamed externally, even after a restart of skepd', async () => {
     const name = await node.service({})
     const { ID } = await node.runsOnce(name)
     const id = await containerOf(name)

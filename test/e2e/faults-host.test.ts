@@ -30,7 +30,7 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
     rmSync(dir, { recursive: true, force: true })
   })
 
-  /** An image that only the registry has. */
+  /** Creates an image that exists only in the registry. */
   const pushed = async (name: string) => {
     const docker = new DockerCli(dockerd.host)
     const image = `${registry.host}/${name}:1`
@@ -42,7 +42,7 @@ describe('a host with a small disk and --live-restore', { skip: needs('cli', 'en
     return image
   }
 
-  test('with a full disk new tasks say so, running tasks continue, and all run when there is room', async () => {
+  test('with a full disk, new tasks report it, running tasks continue, and all run once there is space', async () => {
     const Image = await pushed('app')
     const old = await node.service({})
     const { ID } = await node.runsOnce(old)

@@ -8,7 +8,7 @@ import { FaultyNode } from '../lib/faulty-node.js'
 const inspect = /^GET \/containers\/[^/]+\/json$/
 const moments = ['before', 'after'] as const
 
-/** Ends with 3, at once, when it is asked to. */
+/** A command that exits with `code` as soon as it receives SIGTERM. */
 const endsWith = (code: number) => ['sh', '-c', `trap "exit ${code}" TERM; sleep 1000 & wait`]
 
 describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => {
@@ -20,7 +20,7 @@ describe('skepd is killed', { skip: needs('engine'), concurrency: true }, () => 
   })()
   after(() => dockerd.stop())
 
-  /** A group of tests, one after the other, on a node of their own. */
+  /** Defines a group of tests that run in sequence on their own node. */
   const onOneNode = (name: string, tests: (node: () => FaultyNode) => void) => {
     describe(name, { concurrency: 1 }, () => {
       let node: FaultyNode

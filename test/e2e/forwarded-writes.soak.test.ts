@@ -22,7 +22,7 @@ test('a follower does not keep forwarded writes in memory', { skip: needs('cli')
     return Number(kilobytes) * 1024
   }
   await write(1, 201)
-  // The leader refuses the others, so that they leave nothing in the store.
+  // The leader refuses these writes as conflicts, so they add nothing to the store.
   await write(300, 409)
   const before = residentBytes()
   await write(1000, 409)

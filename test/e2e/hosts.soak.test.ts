@@ -23,7 +23,9 @@ suite(
       await action()
       t.diagnostic(`${what}: ${Math.round(performance.now() - startedMs)} ms`)
     }
-    /** `12` when host 1 gets an answer of host 2; `o1` for the client outside. */
+    /**
+     * Lists the working paths: `12` means that host 1 reaches host 2, and `o1` that the outside client reaches host 1.
+     */
     const reached = async () => {
       const clients = [
         { name: 'o', ask: hosts.outside },
@@ -85,7 +87,7 @@ suite(
       await Promise.all(runs)
     })
 
-    test('engines and daemons beside them see the same named networks', async () => {
+    test('engines and the daemons beside them see the same named network namespaces', async () => {
       const host = hosts.host(2)
       await host.exec('ip', 'netns', 'add', 'made-here')
       const inode = (root: string) => host.exec('sh', '-c', `stat -c %i ${root}/run/netns/made-here`)

@@ -38,7 +38,7 @@ suite('the speed of image copies', { skip }, () => {
     const logged = (text: string) => nodes.flatMap(({ skepd }) => skepd.log().split(text).slice(1)).length
     await lab.build(1, 'large', 'head -c 500M /dev/urandom')
     const leaderships = logged('this manager leads the swarm')
-    // Before and after, because the load of the machine changes.
+    // Measure the baseline before and after, because the machine's load changes.
     const beforeMs = await timeSaveAndLoad()
     let skepMs = 0
     const growth = await growthMb(

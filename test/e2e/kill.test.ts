@@ -34,7 +34,7 @@ test(`kill -9 at any moment loses no acknowledged write (seed ${seed})`, async (
         try {
           await write(skepd, `${name}-${turn}`, acknowledged, removed)
         } catch {
-          // The daemon died under the call: its outcome is open, and nothing is expected of it.
+          // The daemon died during the call, so either outcome is acceptable.
           return
         }
       }
@@ -68,7 +68,7 @@ test(`kill -9 at any moment loses no acknowledged write (seed ${seed})`, async (
   t.diagnostic(`${acknowledged.size} services, ${removed.size} removals survived ${rounds} kills`)
 })
 
-/** Creates a service, updates it, removes every third; notes what was acknowledged. */
+/** Creates a service and updates it, and removes every third one. Records the acknowledged writes. */
 async function write(
   skepd: Skepd,
   name: string,
@@ -89,7 +89,7 @@ async function write(
   const updated = await skepd.request('POST', `/services/${name}/update?version=${Version.Index}`, {
     body: spec(1),
   })
-  // The allocator may have written in between: then the version is stale, and that is an answer, too.
+  // The allocator may have changed the service meanwhile, so a stale-version error is also acceptable.
   if (updated.status === 200) acknowledged.set(name, '1')
   else assert.match(updated.text, /update out of sequence/)
   if (!name.endsWith('3')) return

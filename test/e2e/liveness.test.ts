@@ -8,7 +8,7 @@ import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { isSoak } from '../sim/seeds.js'
 
-/** Longer than the three heartbeats after which a dead host is down. */
+/** Longer than the three heartbeats after which a dead host is marked as down. */
 const awayMs = isSoak ? 30_000 : 4000
 
 test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftables') }, async (t) => {
@@ -71,7 +71,7 @@ test('a dead daemon is not a dead host', { skip: needs('cli', 'engine', 'nftable
     })
   })
 
-  await t.test('a reboot ends the two minutes', async () => {
+  await t.test('a reboot ends the two-minute grace period', async () => {
     await host.reboot()
     const rebootedMs = performance.now()
     await becomes('down')
@@ -103,7 +103,7 @@ test(
     await create('web')
     const before = await tasksOf('web')
 
-    // The first one leads.
+    // The first node is the leader.
     for (const { name, skepd } of cluster.nodes.slice(0, isSoak ? 2 : 1)) {
       await skepd.terminate()
       await create(`without-${name}`)

@@ -7,7 +7,7 @@ import { needs } from '../lib/needs.js'
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'nftables')
 const containerdStore = ['--feature', 'containerd-snapshotter=true']
 
-suite('images travel between the classic store, the containerd store and Podman', { skip }, () => {
+suite('images are copied between the classic store, the containerd store and Podman', { skip }, () => {
   const [classic, containerd, podman] = [1, 2, 3]
   const all = [classic, containerd, podman]
   let lab: ImageLab
@@ -33,7 +33,7 @@ suite('images travel between the classic store, the containerd store and Podman'
     }
   })
 
-  test("unused copies and builds go, and the user's images stay", async () => {
+  test("unused copies and builds are removed, and the user's images stay", async () => {
     // The user's build and a build of Skep both lose their tags.
     for (const node of all) await lab.on(node, 'tag busybox app')
     await lab.on(classic, 'service rm app')

@@ -19,7 +19,7 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
 
   const on = async (node: number, line: string) => (await cluster.node(node).docker.ok(line)).trim()
 
-  /** Stands for a build on the follower. @returns the image's ID. */
+  /** Simulates a build on the follower, and returns the image's ID. */
   async function build(source: string): Promise<string> {
     await on(follower, `pull ${source}`)
     await on(follower, `tag ${source} app:latest`)
@@ -34,7 +34,7 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
     })
   }
 
-  test("an image of a follower runs on a worker, and a rollback outlives the tag's move", async () => {
+  test('an image from a follower runs on a worker, and a rollback works after its tag has moved', async () => {
     const create = 'service create -d --name web -l skep.image=local --constraint node.role==worker app'
     assert.match(
       await cluster.node(follower).docker.fails(create),
@@ -51,7 +51,7 @@ suite('local images on simulated engines', { skip: needs('cli') }, () => {
   })
 
   test(
-    'a task without a holder is rejected, and runs after a new build',
+    'a task whose image no node has is rejected, and runs after a new build',
     { skip: !isSoak && 'only in the long form' },
     async () => {
       const [id = ''] = (

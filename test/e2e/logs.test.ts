@@ -8,14 +8,14 @@ import { growthMb } from '../lib/memory.js'
 import { findProgram, needs } from '../lib/needs.js'
 
 const megabyte = 1024 * 1024
-/** What 100 MB may cost a process that hands them on. */
+/** How much a daemon's memory may grow while it relays 100 MB of logs. */
 const mostGrowthMb = 60
 
 /** Writes `HOSTNAME 1`, `HOSTNAME 2` and so on. */
 const counting =
   'trap "exit 0" TERM; while :; do i=$((i+1)); echo $HOSTNAME $i; [ $((i%10)) = 0 ] && sleep 0.1; done'
 
-/** What a follower has read: per container, from the first number to the last, each once; and how many in all. */
+/** Checks that a log client has read each container's numbers in order, once each. Returns the number of lines. */
 function linesOf(follower: DaemonProcess): number {
   follower.assertRunning()
   const last = new Map<string, number>()
@@ -56,7 +56,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     return client
   }
   const followers = [follow(two), follow(three, '--tail', '3')]
-  /** Both have read something that is written from now on. */
+  /** Waits until both log clients have read new lines. */
   const goOn = async (why: string) => {
     const before = followers.map(linesOf)
     await eventually(`both to read on ${why}`, () =>
@@ -64,7 +64,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     )
   }
 
-  await t.test('followers at two managers miss nothing when the leader is killed', async () => {
+  await t.test('log clients at two managers miss nothing when the leader is killed', async () => {
     await goOn('at first')
     await leader.skepd.kill()
     await goOn('at the next leader')
@@ -73,7 +73,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
   const state = () => two.docker.ok('service ps --format {{.CurrentState}} long')
   await eventually('the long log to be written', async () => (await state()).startsWith('Complete'))
 
-  await t.test('followers are told that a node is away, and miss nothing', async () => {
+  await t.test('log clients are notified that a node is down, and miss nothing', async () => {
     await worker.skepd.kill()
     const text = 'skep: node node-4 cannot be reached; logs of its tasks follow when it is back\n'
     await eventually('the notice', () => followers.every((follower) => follower.log().includes(text)))
@@ -84,7 +84,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
     for (const follower of followers) assert.equal(follower.log().split(text).length, 2, 'it is said once')
   })
 
-  await t.test('followers miss nothing when the task is replaced', async () => {
+  await t.test('log clients miss nothing when the task is replaced', async () => {
     await two.docker.ok('service update --detach --force count')
     await eventually('the other container', () =>
       followers.every(
@@ -106,7 +106,7 @@ test('logs of a service', { skip: needs('cli', 'engine') }, async (t) => {
       [two, three, worker].map(({ skepd }) => skepd.pid),
       async () => {
         assert.equal(await read('wc -c'), String(100 * megabyte))
-        // The slow one: whoever did not wait for it would hold all of it.
+        // A slow reader: a daemon without backpressure would buffer the whole log.
         assert.equal(await read('head -c 1000 | wc -c; sleep 2'), '1000')
       },
     )

@@ -25,7 +25,7 @@ async function show(
 const invitation = (role: string, token: string, { clusterAddr }: ClusterNode) =>
   `To add a ${role} to this swarm, run the following command:\n\n    docker swarm join --token ${token} ${clusterAddr}\n\n`
 
-/** `swarm init` on the first node; two managers and a worker join. Every text is Docker's. */
+/** Runs `swarm init` on the first node, and joins two managers and a worker. All expected texts are Docker's. */
 export async function initAndJoin(t: TestContext, cluster: TestCluster): Promise<void> {
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)]
 
@@ -45,13 +45,13 @@ export async function initAndJoin(t: TestContext, cluster: TestCluster): Promise
     await show(cluster, [one], ['node-1 ready active leader'])
   })
 
-  await t.test('joins by both tokens, at the leader and at a follower', async () => {
+  await t.test('joins with both tokens, at the leader and at a follower', async () => {
     assert.equal(await cluster.join(2, 'manager'), 'This node joined a swarm as a manager.\n')
     const { stdout } = await one.docker.run(['info', '--format', '{{json .Swarm.Warnings}}'])
     assert.match(stdout, /two-manager configuration/)
     assert.equal(await cluster.join(3, 'manager', 2), 'This node joined a swarm as a manager.\n')
     assert.equal(await cluster.join(4, 'worker', 3), 'This node joined a swarm as a worker.\n')
-    // Each manager invites to itself.
+    // Each manager's join command has its own address.
     assert.equal(
       await three.docker.ok('swarm join-token worker'),
       invitation('worker', await cluster.token('worker'), three),
@@ -69,7 +69,7 @@ export async function initAndJoin(t: TestContext, cluster: TestCluster): Promise
   })
 }
 
-/** A cluster of five from `swarm init` to nodes that leave and return; every text is Docker's. */
+/** Tests five nodes, from `swarm init` to leaving and rejoining. All expected texts are Docker's. */
 export async function membership(t: TestContext, cluster: TestCluster): Promise<void> {
   const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)]
   const [four, five] = [cluster.node(4), cluster.node(5)]
@@ -79,7 +79,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
       `${node.name} to be a worker`,
       async () => (await node.docker.run(['node', 'ls'])).stderr === workerText,
     )
-  /** A line that somebody shows, whoever leads. */
+  /** Waits until the node `from` lists `node` as a voter, whichever node leads. */
   const back = (node: ClusterNode, from: number) =>
     eventually(`${node.name} to have a vote`, async () =>
       (await cluster.list(from)).some((line) =>
@@ -132,7 +132,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
     assert.equal(await five.docker.fails('swarm init'), alreadyText)
   })
 
-  await t.test('every manager takes writes and shows those of the others', async () => {
+  await t.test('every manager accepts writes and shows those of the others', async () => {
     for (const { docker, name } of [one, two, three]) {
       await docker.ok(`config create of-${name} -`, name)
       for (const reader of [one, two, three]) {
@@ -142,7 +142,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
     }
   })
 
-  await t.test('promotions make five managers, and demotions three again', async () => {
+  await t.test('promotions raise the managers to five, and demotions reduce them to three', async () => {
     const idOf = async ({ docker }: ClusterNode) =>
       (await docker.ok('info --format {{.Swarm.NodeID}}')).trim()
     assert.equal(
@@ -183,7 +183,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
   })
 
   await t.test('a killed manager is unreachable, and recovers by itself after its restart', async () => {
-    // A follower: that another leads for long is not the matter here.
+    // Kill a follower, because this test is not about a change of leader.
     const lines = await cluster.list(3)
     const [number, from] = lines.some((line) => /^node-1 .* leader$/.test(line)) ? [2, 3] : [1, 2]
     const { name, skepd } = cluster.node(number)
@@ -217,7 +217,7 @@ export async function membership(t: TestContext, cluster: TestCluster): Promise<
     )
     assert.equal(await five.docker.ok('swarm leave'), 'Node left the swarm.\n')
     assert.equal(await five.docker.fails('swarm leave'), `${daemon}This node is not part of a swarm\n`)
-    // Until all managers are in touch again after the last step, the refusal speaks of the quorum.
+    // The refusal mentions the quorum until all managers have reconnected after the previous step.
     await eventually(
       'the refusal to leave',
       async () =>

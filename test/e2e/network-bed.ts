@@ -8,12 +8,12 @@ import { skep } from '../lib/skep-cli.js'
 import type { Skepd } from '../lib/skepd.js'
 import { TrafficClient } from '../lib/traffic.js'
 
-/** Three hosts with different engines in one swarm, and what tests ask there. Host 1 is a manager. */
+/** A swarm of three hosts with different engines, with helpers for network tests. Host 1 is a manager. */
 export class NetworkBed {
   readonly hosts: Hosts
-  /** The docker CLI at the manager. */
+  /** The docker CLI, connected to the manager. */
   readonly manager: DockerCli
-  /** A client that is no member of the swarm. */
+  /** A client outside the swarm. */
   readonly outside: TrafficClient
   readonly #cluster: TestCluster
   readonly #clients = new Map<string, Promise<TrafficClient>>()
@@ -25,10 +25,10 @@ export class NetworkBed {
     this.outside = new TrafficClient(hosts.outside.wrap)
   }
 
-  /** @param role of the other hosts. */
+  /** @param role the role of hosts 2 and 3. */
   static async create(role: 'worker' | 'manager' = 'worker'): Promise<NetworkBed> {
     const hosts = await Hosts.create([
-      // Without its `ip6tables`, containers on this engine's own networks reach nothing over IPv6.
+      // This engine needs `--ip6tables` for IPv6 traffic from containers in its own networks.
       { engine: 'docker', args: ['--experimental', '--ip6tables'] },
       { engine: 'docker-current' },
       { engine: 'podman' },
@@ -51,7 +51,7 @@ export class NetworkBed {
     }
   }
 
-  /** The docker CLI at the node of a host. */
+  /** Returns the docker CLI for a host's node. */
   at(host: Host): DockerCli {
     return this.#cluster.node(host.number).docker
   }
@@ -66,7 +66,7 @@ export class NetworkBed {
     return this.#cluster.node(host.number).skepd
   }
 
-  /** Short ID of a running container that belongs to the service; waits for it. */
+  /** Waits for a running container of the service on `host`, and returns its short ID. */
   taskOf(service: string, host: Host): Promise<string> {
     return eventually(`a task of ${service} on ${host.name}`, async () => {
       const ids = await this.at(host).ok(`ps -q --filter label=com.docker.swarm.service.name=${service}`)
@@ -74,7 +74,7 @@ export class NetworkBed {
     })
   }
 
-  /** A client in the network of a container; the same for each call. */
+  /** Returns a client in a container's network namespace. Repeated calls return the same client. */
   clientIn(container: string, host: Host): Promise<TrafficClient> {
     const key = `${host.name} ${container}`
     const client = this.#clients.get(key) ?? host.clientIn(container)
@@ -82,7 +82,7 @@ export class NetworkBed {
     return client
   }
 
-  /** Waits until as many tasks as there are hosts answer at a port of `host`. */
+  /** Waits until one task per host responds through a port of `host`. */
   async balances(host: Host, port: number): Promise<void> {
     await eventually(`every task at port ${port} of ${host.name}`, async () => {
       const responses = await Promise.all(this.hosts.all.map(() => this.outside.ask(host.address, port)))
@@ -90,7 +90,7 @@ export class NetworkBed {
     })
   }
 
-  /** What `nslookup` in a container prints of each name or address. */
+  /** Runs `nslookup` in a container, and returns the results for each name or address. */
   async lookUp(container: string, host: Host, names: readonly string[]): Promise<readonly string[][]> {
     const script = 'for name; do nslookup "$name" 2>&1; echo end; done'
     const { stdout } = await this.at(host).run(['exec', container, 'sh', '-c', script, 'sh', ...names])
@@ -98,8 +98,8 @@ export class NetworkBed {
   }
 
   /**
-   * Looks names up in a container and asks each address that it gets at port 80.
-   * @returns by name, the host names that answer, sorted; `nothing` for an address that does not answer.
+   * Resolves names in a container, and connects to port 80 of each address.
+   * @returns the sorted host names that respond, by name. `nothing` stands for an address that does not respond.
    */
   async whoIs(container: string, host: Host, names: readonly string[]): Promise<Record<string, string>> {
     const client = await this.clientIn(container, host)
@@ -112,7 +112,7 @@ export class NetworkBed {
     return Object.fromEntries(await Promise.all(asked))
   }
 
-  /** Waits until names lead to the right containers, as `whoIs` says it: nodes learn of new ones one after the other. */
+  /** Waits until `whoIs` returns `desired`, because nodes learn of new containers at different times. */
   async finds(container: string, host: Host, desired: Readonly<Record<string, string>>): Promise<void> {
     await eventually(`the right names in ${container} on ${host.name}`, async () => {
       assert.deepEqual(await this.whoIs(container, host, Object.keys(desired)), desired)
@@ -128,7 +128,7 @@ export class NetworkBed {
   }
 }
 
-/** Addresses and names, sorted. The first address is the server's. */
+/** Returns the sorted addresses and names in `nslookup` output, whose first address is the DNS server's. */
 function answersIn(text: string): string[] {
   const lines = [...text.matchAll(/^Address:\s+(\S+)$|\bname = (\S+)$/gm)]
   return lines

@@ -10,13 +10,13 @@ import { NetworkBed } from './network-bed.js'
 
 const port = 8080
 const everyMs = isSoak ? 5 : 15
-/** Long enough for a busy machine: only lost connections wait so long. */
+/** Long enough for a busy machine. Only lost connections reach this timeout. */
 const waitTimeoutMs = 20_000
 /** How long connections may fail after a host has vanished. */
 const outageMs = 4000
 /**
- * A machine on which timers are so late at times delays the daemons as well: they get three times as long. In a run of all
- * tests on a quiet machine, timers are up to 46 ms late.
+ * If timers are this late, the machine counts as busy, and the daemons get three times as long. In a full test run on a
+ * quiet machine, timers are up to 46 ms late.
  */
 const busyMs = 60
 
@@ -25,7 +25,7 @@ interface Service {
   readonly UpdateStatus?: { readonly State: string }
 }
 
-/** Host 1 leads, and runs `web` as host 3 does. Host 2 has no task of it, but a container that uses it. */
+/** Host 1 is the leader. Hosts 1 and 3 run `web`, and host 2 runs a container that uses it. */
 suite(
   `connections every ${everyMs} ms`,
   { skip: needs('cli', 'engine', 'current-docker', 'podman', 'nftables') },
@@ -51,7 +51,7 @@ suite(
     })
     after(() => bed?.stop())
 
-    /** At the manager that no test harms. */
+    /** Runs the docker CLI on host 2, the manager that no test disrupts. */
     const docker = (line: string) => bed.at(bed.hosts.host(2)).ok(line)
     const inspect = async () => {
       const [web] = (await bed.at(bed.hosts.host(2)).json('service inspect web')) as Service[]
@@ -97,8 +97,8 @@ suite(
       (await docker('node ls --format {{.Hostname}}_{{.Status}}_{{.ManagerStatus}}')).includes(node)
 
     /**
-     * Through a node with the service and one without, and from the container. Two addresses of the client keep servers
-     * from taking a connection for an earlier one, which had the same port and came through the other node.
+     * The paths to the service: through a node with a task, through one without, and from the container. The client
+     * uses two addresses, so that servers cannot confuse connections that have the same source port.
      */
     const ways = () =>
       (
@@ -128,7 +128,7 @@ suite(
       for (const { failures } of await during(t, waitTimeoutMs, action))
         assert.equal(failures.length, 0, JSON.stringify(failures.slice(0, 20)))
     }
-    /** Connections fail for a short time after `fault`, and none later. */
+    /** Checks that connections fail only for a short time after `fault`. */
     const recovers = async (t: TestContext, fault: () => unknown) => {
       const delays = monitorEventLoopDelay({ resolution: 10 })
       delays.enable()

@@ -48,12 +48,12 @@ suite(
       await hosts?.stop()
     })
 
-    /** The nodes whose tasks answer through the mesh of a node. Nodes balance by turns. */
+    /** Returns the nodes whose tasks respond through the routing mesh of `entry`, which balances round-robin. */
     const throughMesh = async (entry: Host) => {
       const asked = Array.from({ length: 6 }, () => hosts.outside.ask(entry.address, port, 'tcp', 5000))
       return nodesOf(await Promise.all(asked))
     }
-    /** The same for a task that asks for its own service by name. */
+    /** Returns the nodes whose tasks respond when a task on `host` connects to its own service by name. */
     const throughName = async (host: Host) => {
       const script = `address=$(nslookup web | awk '/^Address: /{print $2; exit}')
         for i in 1 2 3 4 5 6; do nc -w 5 "$address" 80 </dev/null || echo none; done`
@@ -81,7 +81,7 @@ suite(
         return true
       })
     }
-    /** Runs a script that does damage, and waits until skepd logs the repair. */
+    /** Runs a script that breaks the host's network setup, and waits until skepd logs the repair. */
     const breakOn = async (host: Host, script: string, expected: RegExp) => {
       const { skepd } = cluster.node(host.number)
       const from = skepd.log().length
@@ -110,7 +110,7 @@ suite(
 
     test('`skep net diff` prints what docs/networks.md shows', async () => {
       const [example] = commandsOf('docs/networks.md', 'skep net diff')
-      // skepd repairs at once, and slows down only in a fight.
+      // skepd repairs damage at once. It only backs off if the damage keeps recurring, so repeat it.
       const host = hosts.host(1)
       const fight = 'while [ -e /run/fight ]; do nft delete table inet skep; sleep 0.02; done; true'
       await host.exec('touch', '/run/fight')
@@ -124,7 +124,7 @@ suite(
       await eventually('the repair', () => host.exec('nft', 'list', 'table', 'inet', 'skep'))
     })
 
-    test('packet filters and routes that somebody deletes are restored', async () => {
+    test('packet filters and routes that are deleted externally are restored', async () => {
       await breakAll('nft flush ruleset', /changed nftables rules/)
       await breakAll('iptables -F; ip6tables -F', /missing iptables rule/)
       await breakAll(
@@ -208,8 +208,8 @@ suite(
       })
 
     if (isSoak)
-      test('firewalld reloads: with its iptables backend, the rules of all others are gone', async () => {
-        // Only an imitation: firewalld itself needs D-Bus.
+      test('a firewalld reload with the iptables backend deletes all other rules', async () => {
+        // This only imitates a reload, because firewalld itself needs D-Bus.
         const reload = `
         for iptables in iptables ip6tables; do
           $iptables -F
@@ -238,7 +238,7 @@ suite(
   },
 )
 
-/** `node-1 node-2` of lines that start with the names of nodes; `none` is among them where an answer is missing. */
+/** Returns the node names that start the responses, such as `node-1 node-2`. A missing response adds `none`. */
 function nodesOf(responses: readonly (string | undefined)[]): string {
   return [...new Set(responses.map((response) => response?.split(' ')[0] ?? 'none'))].sort().join(' ')
 }

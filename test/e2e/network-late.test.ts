@@ -59,7 +59,7 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
     await hosts.stop()
   })
 
-  /** The names of a service's containers that have started and ended since skepd did, in order: `+web.1.…`, `-web.2.…`. */
+  /** Lists the starts and exits of a service's containers since skepd started, in order: `+web.1.…`, `-web.2.…`. */
   const startsAndEnds = async (service: string) => {
     const filters = JSON.stringify({ type: ['container'], event: ['start', 'die'] })
     const until = (await host.docker.ok('info --format {{.SystemTime}}')).trim()
@@ -129,7 +129,7 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
   })
 })
 
-/** The engine takes times as seconds with a fraction. */
+/** Converts a time to the fractional Unix seconds that the engine accepts. */
 function seconds(time: string): string {
   const [, fraction = '0'] = /\.(\d+)/.exec(time) ?? []
   return `${Math.floor(Date.parse(time) / 1000)}.${fraction.padEnd(9, '0')}`

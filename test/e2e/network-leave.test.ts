@@ -8,8 +8,8 @@ import { needs } from '../lib/needs.js'
 import { isSoak } from '../sim/seeds.js'
 
 /**
- * All that a swarm's networks could leave on a host. Numbers of interfaces and the state of links change by themselves. The
- * kernel adds anycast routes when a host begins to forward IPv6, which it goes on with.
+ * Prints everything that a swarm's networks could leave on a host. It omits interface numbers and link states, which
+ * change by themselves, and the anycast routes that the kernel adds once IPv6 forwarding is on.
  */
 const leftovers = `
 ls /run/netns /run/docker/plugins

@@ -13,14 +13,14 @@ import { assertShows, commandsOf } from '../lib/page-commands.js'
 import type { TrafficClient } from '../lib/traffic.js'
 import { NetworkBed } from './network-bed.js'
 
-/** The client outside of the swarm. */
+/** The addresses of the client outside the swarm. */
 const outside4 = '10.201.0.254'
 const outside6 = 'fd77::fe'
 
 interface Client {
   readonly name: string
   readonly ask: Pick<TrafficClient, 'ask'>
-  /** Where it runs; none for the client outside. */
+  /** The host that the client runs on. Absent for the client outside the swarm. */
   readonly host?: Host
 }
 
@@ -39,7 +39,7 @@ suite(
     })
     after(() => bed?.stop())
 
-    /** Clients of each kind on each host, and the one outside. */
+    /** Returns a client of each kind on each host, and the client outside the swarm. */
     const allClients = async (): Promise<readonly Client[]> => {
       const onHosts = bed.hosts.all.map(async (host) => {
         const docker = bed.at(host)
@@ -56,7 +56,7 @@ suite(
       return [{ name: 'a client outside', ask: bed.outside }, ...(await Promise.all(onHosts)).flat()]
     }
 
-    /** Where connections of `client` through the node `entry` may seem to come from. */
+    /** Returns the source addresses that a server may see when `client` connects through the node `entry`. */
     const sources = ({ host }: Client, entry: Host): readonly string[] => {
       if (host === undefined) return [outside4, outside6]
       const through = [nodeAddress(entry.number), nodeAddress6(entry.number)]
@@ -69,7 +69,7 @@ suite(
       const clients = await allClients()
       for (const host of bed.hosts.all) await bed.balances(host, 8080)
       const wrong: string[] = []
-      // Nodes balance by turns: if nobody else asks, as many connections as there are tasks reach each of them once.
+      // Nodes balance round-robin, so without other traffic, N connections reach each of N tasks once.
       const enterAt = async (entry: Host) => {
         for (const client of clients) {
           const local = client.ask === entry ? ['127.0.0.1', '::1'] : []
@@ -91,11 +91,11 @@ suite(
     })
 
     const numbers = [1, 2, 3] as const
-    /** Answers at all addresses of a global service, of which each task has two. */
+    /** The expected responses from all addresses of a global service, whose tasks each have two addresses. */
     const everyTask = (prefix: string) =>
       numbers.flatMap((number) => [`${prefix}${number}`, `${prefix}${number}`]).join(' ')
     const create = (flags: string) => bed.manager.ok(`service create -q -d ${flags} whoami`)
-    /** Runs a container on each host that is no task, with its name and the host's number as host name. */
+    /** Runs a standalone container on each host. Its host name is `name` plus the host's number. */
     const runOnAll = (name: string, flags: (number: number) => string) =>
       Promise.all(
         bed.hosts.all.map((host) =>
@@ -105,7 +105,7 @@ suite(
         ),
       )
 
-    test('a service answers at its virtual IPs on every node and sees the address of its client', async () => {
+    test('a service responds at its virtual IPs on every node and sees the address of its client', async () => {
       for (const host of bed.hosts.all) {
         const task = await bed.taskOf('web', host)
         await bed.finds(task, host, { 'tasks.web': everyTask('node-') })
@@ -117,7 +117,8 @@ suite(
           for (const protocol of ['tcp', 'udp'] as const) {
             const asked = numbers.map(() => client.ask(vip, 80, protocol, 5000))
             const answers = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
-            // A task that meets itself sees the gateway: else it would answer itself directly.
+            // A task that connects to itself sees the gateway as the source. Otherwise, its replies would bypass the
+            // NAT.
             const desired = numbers.map((task) =>
               task === host.number ? answers[task - 1] : `node-${task} ${own[at]}`,
             )
@@ -157,7 +158,7 @@ suite(
       }
     })
 
-    test('containers that users run are members of attachable networks', async () => {
+    test('standalone containers are members of attachable networks', async () => {
       await runOnAll('box', (number) => `--network app --network-alias db${number} -p 8089:80`)
       const desired = Object.fromEntries(
         numbers.flatMap((number) =>
@@ -172,7 +173,7 @@ suite(
       }
     })
 
-    test('networks are isolated from each other, and internal ones from all else', async () => {
+    test('networks are isolated from each other, and internal networks from everything else', async () => {
       const port = 7000
       await bed.hosts.outside.serve(port)
       for (const [network, flag] of [
@@ -239,7 +240,7 @@ suite(
       }
     })
 
-    /** What a client outside gets at a port of each node, over IPv4 and IPv6. */
+    /** Returns the responses that the outside client gets from a port of each node, over IPv4 and IPv6. */
     const seenOutside = async (port: number) => {
       const addresses = bed.hosts.all.flatMap(({ address, address6 }) => [address, address6])
       const asked = addresses.map(async (address) => {
@@ -249,7 +250,7 @@ suite(
       return Promise.all(asked)
     }
 
-    test('labels of a service set on which addresses it is published and which client address it sees', async () => {
+    test("a service's labels set the addresses that it is published on, and the client address that it sees", async () => {
       const on = '--constraint node.hostname==node-2 --network app --hostname'
       await create(`${on} host --name host -p mode=host,target=80,published=8090`)
       await create(`${on} local --name local --label skep.ingress=local -p 8091:80`)
@@ -295,7 +296,7 @@ suite(
       )
     })
 
-    test('the stack in README.md answers as the page shows', async () => {
+    test('the stack in README.md responds as the page shows', async () => {
       const [deploy] = commandsOf('README.md', 'docker stack deploy')
       const created = await bed.manager.ok(deploy.text.replace(/^docker /, ''))
       // The CLI creates objects of one kind in random order.
@@ -317,14 +318,14 @@ suite(
             '-c',
             visit.text,
           )
-          // Any node may answer, and failed attempts may count as visits.
+          // Any node may respond, and failed attempts may count as visits.
           assertShows(visit, response, (text) => text.replace(/\d+: node-\d/, 'N: NODE'))
           return true
         })
       }
     })
 
-    test('an encrypted network sends nothing in plain', { skip: needs('wireguard') }, async () => {
+    test('an encrypted network sends no plaintext', { skip: needs('wireguard') }, async () => {
       await bed.manager.ok('network create -d overlay --attachable --opt encrypted secret')
       const count = async (network: string) => {
         const text = await bed.manager.ok(`network inspect ${network}`)

@@ -12,7 +12,7 @@ import { SimulatedEnv } from '../lib/simulated-env.js'
 
 export const dayMs = 24 * 60 * 60 * 1000
 
-/** What `GET /swarm` shows, in parts. */
+/** The fields of `GET /swarm` that these tests use. */
 export interface SwarmJson {
   readonly RootRotationInProgress: boolean
   readonly TLSInfo: { readonly CertIssuerPublicKey: string }
@@ -23,7 +23,7 @@ export async function swarmOf({ skepd }: ClusterNode): Promise<SwarmJson> {
   return JSON.parse((await skepd.request('GET', '/v1.44/swarm')).text) as SwarmJson
 }
 
-/** The key of each node's issuer. */
+/** Returns the public key of each node's certificate issuer. */
 export async function nodeIssuers({ skepd }: ClusterNode): Promise<readonly string[]> {
   const nodes = JSON.parse((await skepd.request('GET', '/v1.44/nodes')).text) as {
     readonly Description: { readonly TLSInfo: { readonly CertIssuerPublicKey: string } }
@@ -47,7 +47,7 @@ export function certificateOf(node: ClusterNode) {
   return parseCertificate(readFileSync(join(certificates(node), 'swarm-node.crt'), 'utf8'))
 }
 
-/** Gives a node that does not run the certificate that it would have had a hundred days ago. */
+/** Gives a stopped node an expired certificate, as if it had been issued a hundred days ago. */
 export function letExpire(node: ClusterNode, signer: Signer): void {
   const certificate = certificateOf(node)
   const past = new SimulatedEnv(1, { startMs: Date.now() - 100 * dayMs })

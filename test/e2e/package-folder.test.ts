@@ -15,7 +15,7 @@ test('the files of the packages work in any folder, without the project', async 
   run(process.execPath, 'packaging/build.mjs', '--running-node', '--version', '1.2.3', '--out', out, 'folder')
   const usr = join(out, 'folder/usr')
 
-  // A link must start the Node.js of the package, and keep its name: that of dockerd changes the defaults.
+  // A symlink must start the package's Node.js and keep its own name, because the name `dockerd` changes the defaults.
   symlinkSync(join(usr, 'bin/skepd'), join(out, 'dockerd'))
   assert.equal(run(join(usr, 'bin/skepd'), '--version'), 'skepd version 1.2.3\n')
   assert.match(run(join(out, 'dockerd'), '--version'), /^Docker.* \(Skep 1\.2\.3\)\n$/)

@@ -11,7 +11,7 @@ import { needs } from '../lib/needs.js'
 import { socketClient } from '../lib/socket-client.js'
 import { whoamiArchive } from '../lib/whoami.js'
 
-/** The data, the user's own files, and notes of apt, dpkg and systemd about what they did. */
+/** Paths that may remain after removal: Skep's data, home folders, and the records of apt, dpkg and systemd. */
 const mayStay = /^\/(var\/lib\/skep|home|var\/(cache|log|lib\/(apt|dpkg|systemd)))\//
 
 suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
@@ -116,7 +116,7 @@ done`)
     assert.equal(await containers(), before)
   })
 
-  test('"skep socket on" changes nothing without root, or if skepd has unfit settings', async () => {
+  test('"skep socket on" changes nothing without root, or if skepd has incompatible settings', async () => {
     const before = await containers()
     assert.match(await refusal('su admin -c "skep socket on"'), /only root/)
     await debian.run(`echo '{ "engine": "simulated" }' >/etc/skep/skepd.json`)

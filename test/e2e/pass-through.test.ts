@@ -88,7 +88,7 @@ describe('requests that do not concern the swarm go to the engine', { skip }, ()
     assert.match(events, /container create/)
   })
 
-  test('members and arguments that the OpenAPI document does not name', async () => {
+  test('fields and arguments that the OpenAPI document does not list', async () => {
     // Images are imported with `fromSrc`, `repo` and `changes`.
     await importBusybox(skepd.socketPath, ['imported:latest'])
     const body = { Image: 'imported', Shell: ['/bin/sh', '-x'] }
@@ -99,7 +99,7 @@ describe('requests that do not concern the swarm go to the engine', { skip }, ()
     assert.equal((await skepd.request('DELETE', '/containers/shell')).status, 204)
   })
 
-  test('an engine that only speaks older versions serves a newer client', async () => {
+  test('an engine that supports only older API versions serves a newer client', async () => {
     const version = (await skepd.request('GET', '/version')).json() as { ApiVersion: string }
     assert.equal(version.ApiVersion, '1.56')
     const containers = await skepd.request('GET', '/v1.56/containers/json?all=1')

@@ -6,7 +6,7 @@ import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
 import { skepPath } from '../lib/programs.js'
 
-/** Runs `skep` against a node; stdout. */
+/** Runs `skep` against a node, and returns its stdout. */
 function skep(node: ClusterNode, ...args: string[]): Promise<string> {
   const env = { ...process.env, DOCKER_HOST: node.skepd.host }
   return new Promise((resolve, reject) => {
@@ -26,7 +26,7 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
   const { docker } = first
   const service = (name: string, flags: string) =>
     docker.ok(`service create -d --name ${name} ${flags} busybox sleep 1000`)
-  /** Nodes of the tasks that run, sorted. */
+  /** Returns the sorted nodes of the service's running tasks. */
   const running = async (name: string) => {
     const format = '{{.Node}} {{.CurrentState}}'
     const args = ['service', 'ps', name, '--filter', 'desired-state=running', '--format', format]
@@ -58,7 +58,7 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
     await docker.ok('service rm big')
   })
 
-  await t.test('binpack fills one node; affinity and anti-affinity look at other services', async () => {
+  await t.test('binpack fills one node; affinity and anti-affinity consider other services', async () => {
     await service('packed', '--replicas 3 --reserve-cpu 1 --label skep.placement.strategy=binpack')
     const nodes = await eventually('the packed tasks', async () => {
       const found = await running('packed')
@@ -83,7 +83,7 @@ test('reasons, strategies and rebalancing on three nodes', { skip: needs('cli') 
     await eventually('node-3 to be ready', async () =>
       (await cluster.list()).some((line) => line.startsWith('node-3 ready')),
     )
-    // On the manager that does not lead.
+    // Run it on a follower.
     const plan = await skep(cluster.node(2), 'rebalance', '--dry-run')
     assert.match(plan, /^2 tasks of 1 service would move:/)
     assert.match(

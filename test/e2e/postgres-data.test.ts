@@ -15,7 +15,7 @@ import { isSoak } from '../sim/seeds.js'
 
 const updates = isSoak ? 20 : 1
 
-/** The first host has the manager and the client, so the database has two hosts to choose from. */
+/** The first host runs the manager and the client, which leaves two hosts for the database. */
 const composeFile = (round: number) => `
 x-deploy: &deploy
   placement: { constraints: [node.role == worker] }
@@ -57,7 +57,7 @@ const lines = (text: string) => text.split('\n').filter((line) => line !== '')
 describe('PostgreSQL keeps every commit', { skip: needs('cli', 'current-docker', 'nftables', 'apt') }, () => {
   let hosts: Hosts
   let cluster: TestCluster
-  /** The host with the data, and the other worker. */
+  /** `home` is the host with the data, and `spare` is the other worker. */
   let home: Host
   let spare: Host
   /** When each server ran, in Unix ms, by container ID. All hosts have the same clock. */
@@ -202,7 +202,7 @@ describe('PostgreSQL keeps every commit', { skip: needs('cli', 'current-docker',
     assert.match(await skep('drain', nameOf(home)), /shop_db\.1\.\w+ will wait: volume shop_data is on node-/)
     await waitsBecause('drained')
     await docker(`node update --availability active ${nameOf(home)}`)
-    // A mount of a tmpfs does not tie web to its node.
+    // A tmpfs mount does not tie `web` to its node.
     assert.match(await skep('drain', '--dry-run', nameOf(spare)), /shop_web\.1\.\w+ will move\n/)
     await verify()
   })

@@ -22,7 +22,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
   let dockerd: Dockerd
   let registry: Registry
   let node: FaultyNode
-  /** Somebody who has logged in, and somebody who has not. */
+  /** CLIs of a user who has logged in to the registry, and of one who has not. */
   let member: DockerCli
   let stranger: DockerCli
   const repository = (name: string) => `${registry.host}/${name}`
@@ -68,7 +68,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     stranger.ok(`service ps --no-trunc --filter desired-state=shutdown --format {{.Error}} ${service}`)
   const rejectedWith = (service: string, error: RegExp) =>
     eventually(`${service} to be rejected with ${error}`, async () => error.test(await errorsOf(service)))
-  /** Of the one that runs. */
+  /** Returns the image of the service's running task. */
   const imageOf = async (service: string) => {
     await node.runsOnce(service)
     const line = `service ps --no-trunc --filter desired-state=running --format {{.Image}} ${service}`
@@ -129,7 +129,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
 
   test('if the login of the service has expired, the node asks its own helper each time', async () => {
     registry.setUsers({ ann: passwords[2] })
-    // Its first answer has run out, too.
+    // The first password that the credential helper returns has also expired.
     const responses = passwords.slice(1).map((Secret) => JSON.stringify({ Username: 'ann', Secret }))
     const script = [
       '#!/bin/sh',
@@ -154,7 +154,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
     assert.equal(await imageOf('app'), last)
   })
 
-  test('no login appears in answers, in the log or unencrypted on disk', async () => {
+  test('no login appears in responses, in the log or unencrypted on disk', async () => {
     const events = `/events?since=1&until=${Math.floor(Date.now() / 1000)}`
     const paths = ['/services', '/tasks', '/skep/v1/services/app/history', events]
     const responses = await Promise.all(paths.map((path) => node.skepd.request('GET', path)))
@@ -169,7 +169,7 @@ describe('images of a private registry', { skip: needs('cli', 'engine', 'registr
       ...responses.map(({ text }) => text),
       ...files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')),
     ]
-    // The header begins with this, whoever made it.
+    // Every X-Registry-Auth header starts with this text, whichever client created it.
     const secrets = [...passwords, Buffer.from('{"username":"').toString('base64')]
     for (const secret of secrets) assert.ok(texts.every((text) => !text.includes(secret)))
   })

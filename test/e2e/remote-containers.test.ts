@@ -13,7 +13,7 @@ import { commandsOf } from '../lib/page-commands.js'
 import { assertOpensShell } from '../lib/terminal.js'
 
 const megabyte = 1024 * 1024
-/** What 100 MB may cost a process that hands them on. */
+/** How much a daemon's memory may grow while it relays 100 MB of output. */
 const mostGrowthMb = 60
 
 test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, async (t) => {
@@ -91,7 +91,7 @@ test('containers of tasks on other nodes', { skip: needs('cli', 'engine') }, asy
   })
 
   await t.test('the remote process ends when its client disconnects', async () => {
-    // Its input stays open as long as it lives.
+    // This client's stdin stays open until the client is killed.
     const client = spawn(findProgram('docker') ?? 'docker', [
       '--host',
       follower.skepd.host,

@@ -12,7 +12,7 @@ interface RunningTask {
   readonly Status: { readonly State: string; readonly ContainerStatus?: { readonly ContainerID: string } }
 }
 
-/** `task container` of every task that runs, in order. */
+/** Returns a sorted list of `TASK CONTAINER` for all running tasks. */
 async function running(skepd: Skepd): Promise<string[]> {
   const reply = await skepd.request('GET', '/tasks')
   if (reply.status !== 200) return []
@@ -64,7 +64,7 @@ describe('a restart of the daemon', () => {
         )
         assert.deepEqual(await running(skepd), before)
 
-        // What the daemon took over it also watches: a container that ends is replaced.
+        // The daemon also watches the containers that it adopted, so it replaces one that ends.
         await dockerd.request('POST', `/containers/${containersBefore[0]}/kill`)
         await eventually('a replacement', async () => {
           const now = await running(skepd)

@@ -13,7 +13,7 @@ interface ListedTask {
   readonly Status: { readonly State: string }
 }
 
-/** Leaves the machine little time for anything else. */
+/** Keeps all CPUs busy, and returns a function that stops the load. */
 function burn(): () => void {
   const burners = Array.from({ length: availableParallelism() }, () =>
     spawn(process.execPath, ['-e', `while (process.ppid === ${process.pid});`], { stdio: 'ignore' }),
@@ -22,7 +22,7 @@ function burn(): () => void {
 }
 
 test(`a single manager on a busy machine is restarted ${restarts} times, and all containers stay`, async (t) => {
-  // The last one to get the processor: its agent needs many seconds for its first session.
+  // Run skepd at a low priority, so that its agent needs many seconds for its first session.
   const skepd = await Skepd.start({ wrap: (command, ...args) => ['nice', ['-n', '10', command, ...args]] })
   t.after(() => skepd.stop())
   const get = async <T>(path: string) => (await skepd.request('GET', path)).json() as T

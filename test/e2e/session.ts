@@ -9,9 +9,9 @@ import { eventually } from '../lib/eventually.js'
 const id = /^[0-9a-z]{25}\n$/
 
 /**
- * What a newcomer types after `npm start`, and what must come back: the whole life of services, secrets,
- * configs, networks, stacks and the node, by the stock CLI. The same on every engine.
- * @param realContainers whether tasks are processes whose output and files can be looked at.
+ * Runs a newcomer's session with the stock CLI: the life cycle of services, secrets, configs, networks, stacks and the
+ * node. The expected results are the same on every engine.
+ * @param realContainers whether tasks are real processes, whose output and files can be checked.
  */
 export async function session(t: TestContext, docker: DockerCli, realContainers: boolean): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-session-'))
@@ -78,7 +78,7 @@ export async function session(t: TestContext, docker: DockerCli, realContainers:
       'web',
       '--replicas',
       '3',
-      // sleep ignores SIGTERM as the first process of a container.
+      // As PID 1 of a container, `sleep` ignores SIGTERM.
       '--stop-signal',
       'SIGKILL',
       '--update-monitor',
@@ -133,7 +133,7 @@ export async function session(t: TestContext, docker: DockerCli, realContainers:
 
   await t.test('update --env-add, --image, --force; rollback', async () => {
     assert.match(await docker.ok('service update --env-add B=2 web'), /overall progress: 2 out of 2 tasks/)
-    // The CLI keeps the variables in a map: they come in no order.
+    // The CLI keeps the variables in a map, so their order is random.
     assert.match(await docker.ok('service inspect --pretty web'), /Env:\t\t(A=1 B=2|B=2 A=1)/)
     await eventually(
       'the old tasks to be in the history',
@@ -165,7 +165,7 @@ export async function session(t: TestContext, docker: DockerCli, realContainers:
     assert.match(await docker.fails('service logs nosuch'), /no such task or service: nosuch/)
   })
 
-  await t.test('secrets and configs, created, listed, used, guarded', async () => {
+  await t.test('secrets and configs are created, listed, used, and protected while in use', async () => {
     assert.match(await docker.ok(`secret create -l a=b demo-sec ${file('s', 'top secret')}`), id)
     assert.match(await docker.ok(`config create demo-conf ${file('c', 'conf data')}`), id)
     assert.match(await docker.ok('secret ls'), /demo-sec/)
@@ -367,7 +367,7 @@ configs:
     file: ./c
 `
 
-/** Task names, in order, of the lines that `tasks` gives. */
+/** Returns the sorted task names from the lines that `tasks` returns. */
 function names(lines: readonly string[]): string[] {
   return lines.map((line) => line.split(' ')[0] ?? '').sort()
 }

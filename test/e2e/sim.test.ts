@@ -23,19 +23,19 @@ function sorted(names: readonly string[]): string {
   return names.toSorted((a, b) => (a < b ? -1 : 1)).join()
 }
 
-test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) => {
+test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) => {
   const cluster = await TestCluster.start(1)
   t.after(() => cluster.stop())
   await cluster.init()
   const { docker, clusterAddr } = cluster.node(1)
-  // Tasks are for the crowd alone.
+  // Drain the manager, so that tasks run only on simulated nodes.
   await docker.ok('node update --availability drain node-1')
   const flags = `--nodes 50 --label zone=a --cpus 2 --memory 4g --seed 7 --format json --chaos - --manager ${clusterAddr}`
   const token = await cluster.token('worker')
   const fleet = sim(...flags.split(' '), '--join-token', token)
   t.after(() => fleet.signal('SIGKILL'))
 
-  /** Makes something happen to nodes; resolves with their names when it has. */
+  /** Applies a chaos action to nodes, and resolves with their names once it has happened. */
   const befall = async (action: string, nodes: number | readonly string[]) => {
     const before = eventsOf(fleet).length
     fleet.child.stdin?.write(`${JSON.stringify({ action, nodes })}\n`)
@@ -43,7 +43,7 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
     assert.equal(event.action, action)
     return event.nodes as readonly string[]
   }
-  /** Names of the nodes that run the tasks, one for each task. */
+  /** Returns the name of the node of each running task. */
   const running = async () => {
     const out = await docker.ok(
       'service ps web --filter desired-state=running --format {{.Node}}/{{.CurrentState}}',
@@ -58,7 +58,7 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
       .filter((line) => line.includes(` ${state} `))
       .map((line) => line.split(' ')[0] ?? '')
 
-  /** Sorted as text. */
+  /** The name of the node that is gone. Names are sorted as text. */
   let gone = ''
 
   await t.test('all nodes join with the properties that the flags set', async () => {
@@ -165,7 +165,7 @@ test('a crowd of 50 workers in one process', { skip: needs('cli') }, async (t) =
     const wrong = token.replace(/.{25}$/, '0'.repeat(25))
     const refused = sim('--nodes', '20', '--manager', clusterAddr, '--join-token', wrong)
     assert.equal(await refused.exit(), 1)
-    // On a busy machine it says meanwhile how many have joined.
+    // On a busy machine, the command also prints progress lines.
     assert.equal(
       refused.log().replaceAll('0 of 20 nodes have joined\n', ''),
       'skep sim: rpc error: code = InvalidArgument desc = A valid join token is necessary to join this cluster\n',

@@ -13,7 +13,7 @@ const idle = '--stop-signal KILL whoami sleep 10000'
 const fromSkep = /"Name":"Skep"/
 const skip = needs('cli', 'engine', 'current-docker', 'podman', 'netns', 'nftables')
 
-/** The response, or the error, that a container gets at a socket. Works while skepd is away. */
+/** Returns the response or error that a container gets from a socket. It works while skepd is down. */
 async function get(host: Host, container: string, target = socket, path = '/version'): Promise<string> {
   const { stdout, stderr } = await host.docker.run(['exec', container, ...socketClient(target, path)])
   return stdout + stderr

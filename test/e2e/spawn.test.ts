@@ -9,7 +9,7 @@ import { SkepAsDockerd } from '../lib/skep-as-dockerd.js'
 
 const skip = needs('cli', 'engine')
 
-/** As a CI harness starts dockerd. */
+/** The flags with which a typical CI harness starts dockerd. */
 const flags = [
   '-D',
   '-s',
@@ -113,7 +113,7 @@ describe("skepd in dockerd's place", { skip }, () => {
     assert.equal(await docker.ok('run --rm busybox echo still'), 'still\n')
   })
 
-  test('SIGTERM stops both in order; the next start has the images and the service', async () => {
+  test('SIGTERM stops both gracefully; the next start has the images and the service', async () => {
     const engine = daemon.enginePid()
     assert.equal(await daemon.end('SIGTERM'), 0)
     assert.ok(!existsSync(daemon.pidfile))

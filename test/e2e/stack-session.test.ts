@@ -13,11 +13,14 @@ import { Skepd } from '../lib/skepd.js'
 interface Release {
   readonly tag: string
   readonly site: string
-  /** Command of the worker. */
+  /** The command of the `worker` service. */
   readonly worker: string
 }
 
-/** `web` needs a healthy `db`, which takes a second. All of them listen: an update waits a while for those that do not. */
+/**
+ * `web` needs a healthy `db`, which takes a second. All services listen on a port, because updates wait longer for
+ * those that do not.
+ */
 const composeFile = ({ tag, site, worker }: Release) => `services:
   web:
     image: busybox:${tag}
@@ -73,7 +76,7 @@ describe('a team deploys its shop', { skip: needs('cli', 'engine') }, () => {
   }
   const tasks = (stack: string) => docker.ok(`stack ps --no-trunc --format {{.ID}} ${stack}`)
 
-  test('the website waits until the database is healthy, and says so meanwhile', async () => {
+  test('the website waits until the database is healthy, and reports that meanwhile', async () => {
     const deployed = deploy(first)
     const line = 'service ps --no-trunc --format {{.CurrentState}}:{{.Error}} shop_web'
     await eventually('the reason', async () => {

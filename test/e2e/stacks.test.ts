@@ -50,7 +50,7 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
     const { code, stderr } = await docker.run(args, { env })
     assert.equal(code, 0, stderr)
   }
-  /** Waits for the tasks that run, as stack and release. By the API: the CLI is a process each time. */
+  /** Waits until the expected tasks (stack and release) run. Uses the API, because each CLI call starts a process. */
   const run = (...expected: string[]) =>
     eventually(`these to run: ${expected.join(', ')}`, async () => {
       const tasks = (await skepd.request('GET', '/tasks')).json() as Task[]
@@ -63,7 +63,7 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
       assert.deepEqual(found.sort(), expected)
       return true
     })
-  /** What a command prints in each running container of a service. */
+  /** Returns the output of a command in each running container of a service. */
   const inEach = async (service: string, ...command: string[]) => {
     const filter = `label=com.docker.swarm.service.name=${service}`
     const ids = lines(await docker.ok(`ps -q --filter ${filter}`))
@@ -156,7 +156,7 @@ test('the stacks in examples/ work as their comments say', { skip: needs('cli', 
   await t.test('the second release, after a restart of the daemon', async () => {
     await skepd.restart()
     writeFileSync(join(folder, 'password'), 'changed')
-    // Two containers of three-hosts wait for other hosts, so its update would not end.
+    // `three-hosts` stays at release 1: two of its tasks wait for other hosts, so an update would never finish.
     const releases: Partial<Record<Stack, string>> = { rollback: 'broken', 'three-hosts': '1' }
     await Promise.all(
       stacks.map((stack) =>

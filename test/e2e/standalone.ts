@@ -12,9 +12,9 @@ import { needs } from '../lib/needs.js'
 import { condaProgram } from '../lib/packages.js'
 
 export interface StandaloneOptions {
-  /** `docker`: the engines' own swarm mode, which shows that the expectations are Docker's. */
+  /** `docker` uses the engines' own swarm mode, to prove that the expected results are Docker's. */
   readonly orchestrator: 'skep' | 'docker'
-  /** Engine and role of the node that runs the containers. A task on another node looks them up. */
+  /** The engine and role of the node that runs the containers. A task on another node resolves their names. */
   readonly engine: EngineKind
   readonly role: 'manager' | 'worker'
 }
@@ -30,7 +30,7 @@ interface Container {
   }
 }
 
-/** The life cycle of containers that users run in attachable networks. */
+/** Defines the tests for the life cycle of standalone containers in attachable networks. */
 export function describeStandalone({ orchestrator, engine, role }: StandaloneOptions): void {
   const skip = needs(
     'cli',
@@ -251,7 +251,7 @@ export function describeStandalone({ orchestrator, engine, role }: StandaloneOpt
       assert.equal(code, 0, stdout + stderr)
     })
 
-    test('a build holds its network until its client goes', async () => {
+    test('a build holds its network until its client disconnects', async () => {
       await createNetwork('site')
       const context = join(host.dir, 'context')
       mkdirSync(context)

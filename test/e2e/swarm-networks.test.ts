@@ -70,7 +70,7 @@ test(
     })
 
     await t.test('another ingress network', async () => {
-      // The CLI would ask first.
+      // Use the API, because the CLI would ask for confirmation.
       assert.equal((await skepd.request('DELETE', '/networks/ingress')).status, 204)
       assert.match(
         await docker.fails('service create -d --name web -p 8080:80 busybox sleep 1000'),

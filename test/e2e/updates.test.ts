@@ -6,7 +6,7 @@ import { needs } from '../lib/needs.js'
 import { skep } from '../lib/skep-cli.js'
 import { Skepd } from '../lib/skepd.js'
 
-/** Monitoring takes a second in all of these: long enough for a container that fails at once. */
+/** Monitors each update for one second, which is enough to catch a container that fails at once. */
 const quick = ['--update-monitor', '1s', '--rollback-monitor', '1s', '--restart-condition', 'none']
 const forever = ['busybox:latest', 'sleep', '100000']
 
@@ -15,7 +15,7 @@ interface Status {
   readonly Message: string
 }
 
-/** The stock CLI's waiting forms, on the simulated engine. */
+/** Tests the stock CLI's commands that wait for convergence, on the simulated engine. */
 describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, () => {
   let skepd: Skepd
   let docker: DockerCli
@@ -61,7 +61,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
     assert.equal((await statusOf('pauses')).State, 'paused')
     const images = await column('pauses', '{{.CurrentState}}', 'desired-state=running')
     assert.equal(images.filter((state) => state.startsWith('Running')).length, 2)
-    // Any update goes on.
+    // Any new update resumes a paused rollout.
     const again = await docker.run(['service', 'update', '--args', 'sleep 100000', 'pauses'])
     assert.equal(again.code, 0, again.stderr)
     assert.match(again.stdout, /verify: Service pauses converged\n$/)
@@ -72,7 +72,7 @@ describe('updates with the stock CLI', { skip: needs('cli'), concurrency: 4 }, (
   })
 
   test('6.18 a failing update that rolls back', async () => {
-    // The CLI watches the tasks for the monitor period of updates, and only then looks whether the rollback is complete.
+    // The CLI watches tasks for the update's monitor period, and only then checks whether the rollback is complete.
     await create('returns', '--replicas', '2', ...quick, '--rollback-monitor', '100ms', ...forever)
     const { code, stdout, stderr } = await failing('returns', 'rollback')
     assert.equal(code, 0, stderr)

@@ -69,7 +69,7 @@ test(
   },
 )
 
-// The long form has real engines, and each skepd is away for 30 s.
+// The soak run uses real engines, and keeps each skepd down for 30 s.
 test(
   'a rolling upgrade to the next cluster version',
   { skip: needs('cli', 'engine', 'nftables') },
@@ -148,7 +148,7 @@ async function startCluster(
   return started.cluster
 }
 
-/** See `version-1/README.md`. */
+/** Restores a node's data from cluster version 1. See `version-1/README.md`. */
 async function restoreVersion1({ name, skepd }: ClusterNode): Promise<void> {
   await skepd.terminate()
   const archive = 'test/e2e/version-1/data-roots.tar.gz'

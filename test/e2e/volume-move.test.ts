@@ -67,7 +67,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     assert.equal(state, 'done', error)
   }
 
-  /** Like a move, it ends when the files are on disk. */
+  /** Times a plain `tar` copy. Like a move, it ends when the files are on disk. */
   async function timeTar(path: string): Promise<number> {
     const [source, target] = [hosts.host(docker), hosts.host(podman)]
     const folder = join(target.dir, 'tar')
@@ -102,7 +102,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
     assert.deepEqual(...(await Promise.all([treeOf(podman, 'large'), describeTree(path)])))
     assert.equal(await on(podman, 'volume inspect -f {{.Labels.owner}} large'), 'shop')
     assert.ok(Math.max(...growth) < 100, result)
-    // In the short form, the time goes into starting processes.
+    // Only the soak run compares speeds, because process startup dominates the short run.
     if (isSoak) assert.ok(tarMs / moveMs >= 0.5, result)
   })
 
@@ -146,7 +146,7 @@ suite('volumes move between a worker with Docker and one with Podman', { skip },
         const name = `${role}-${step}`
         const path = await createVolume(name, 32)
         const { id } = await callMoves('POST', `?name=${name}&from=node-2&to=node-3`)
-        // Without a pause, because some steps take only milliseconds.
+        // Poll without a pause, because some steps take only milliseconds.
         for (let state = ''; steps.indexOf(state) < steps.indexOf(step);)
           ({ state } = await callMoves('GET', `/${id}`))
         await cluster.node(victim).skepd.restart('SIGKILL')

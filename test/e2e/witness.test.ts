@@ -15,14 +15,14 @@ interface World {
   readonly witness: WitnessProcess
 }
 
-/** As all are when nothing is wrong. Who leads may change at any time on a busy machine. */
+/** The node list of a healthy swarm. It does not name the leader, which can change at any time on a busy machine. */
 const allWell = [
   'nas ready drain reachable',
   'node-1 ready active reachable',
   'node-2 ready active reachable',
 ]
 
-/** Two servers and a witness that has its vote. */
+/** Starts two managers and a witness, and waits until the witness is a voter. */
 async function start(t: TestContext): Promise<World> {
   const cluster = await TestCluster.start(2)
   t.after(() => cluster.stop())
@@ -36,7 +36,7 @@ async function start(t: TestContext): Promise<World> {
   return { cluster, one: cluster.node(1), two: cluster.node(2), witness }
 }
 
-/** Waits for a list of the nodes in which the leader counts as reachable. */
+/** Waits until `node ls` shows `list`. The leader is listed as `reachable`. */
 function shows(cluster: TestCluster, number: number, list: readonly string[]): Promise<true> {
   return eventually('node ls to show what it should', async () => {
     const shown = (await cluster.list(number)).map((line) => line.replace('leader', 'reachable'))
@@ -45,7 +45,7 @@ function shows(cluster: TestCluster, number: number, list: readonly string[]): P
   })
 }
 
-/** The server that leads now, and the other one, which has all that was written. */
+/** Returns the current leader, and the other manager once it has all writes. */
 async function leaderAndFollower(cluster: TestCluster): Promise<[ClusterNode, ClusterNode]> {
   const [one, two] = [cluster.node(1), cluster.node(2)]
   const lines = await eventually('a leader', async () => {
@@ -57,7 +57,7 @@ async function leaderAndFollower(cluster: TestCluster): Promise<[ClusterNode, Cl
   return [leader, follower]
 }
 
-/** One write, which must succeed. Resolves with how long it took. */
+/** Makes one write, which must succeed, and returns its duration. */
 async function write({ skepd }: ClusterNode, name: string): Promise<number> {
   const fromMs = performance.now()
   const body = { Name: name, Data: Buffer.from(name).toString('base64') }
@@ -83,7 +83,7 @@ async function saysThatThereIsNoLeader({ skepd }: ClusterNode): Promise<void> {
 }
 
 test(
-  'two servers and a witness accept writes while two of them live, and refuse them when one is left',
+  'two servers and a witness accept writes while two of them are up, and refuse them when one is left',
   { skip: needs('cli') },
   async (t) => {
     const { cluster, one, two, witness } = await start(t)
@@ -93,7 +93,7 @@ test(
       written.push(name)
       t.diagnostic(`${name}: ${Math.round(tookMs)} ms`)
     }
-    /** A read waits until the manager knows all that was acknowledged. */
+    /** A read waits until the manager has all acknowledged writes. */
     const hasAll = async (node: ClusterNode) => assert.deepEqual(await configs(node), written.toSorted())
     await next(one, 'with-all')
 
@@ -115,7 +115,7 @@ test(
     await witness.hasSession()
     await shows(cluster, 1, allWell)
 
-    // Server and witness die: the last one refuses, and nothing is lost.
+    // A server and the witness die. The remaining server refuses writes, and loses nothing.
     const [dies, stays] = await leaderAndFollower(cluster)
     await witness.kill()
     await dies.skepd.kill()
@@ -126,7 +126,7 @@ test(
     await dies.skepd.restart()
     await hasAll(dies)
 
-    // A swarm that was recovered has other members: the witness becomes one of them by itself.
+    // A recovery resets the Raft membership, and the witness rejoins by itself.
     await hasAll(two)
     await witness.kill()
     await one.skepd.kill()
@@ -147,7 +147,7 @@ test(
     const info = await one.docker.run(['info'])
     assert.match(info.stdout, /Managers: 3\n\s+Nodes: 3/)
     assert.doesNotMatch(info.stderr, /two-manager configuration/)
-    // Nobody is sent to it who looks for a manager.
+    // The witness is not listed as a manager that nodes can connect to.
     const inspected = JSON.parse(await two.docker.ok('info --format json')) as {
       Swarm: { RemoteManagers: { NodeID: string }[] }
     }
@@ -158,7 +158,7 @@ test(
       Addr: `127.0.0.3:${cluster.port}`,
     })
 
-    // It runs nothing and takes nothing of the swarm's data.
+    // The witness runs no tasks, and stores none of the swarm's data.
     await one.docker.ok('secret create deep -', 'the secret of the hive')
     await one.docker.ok(
       'service create --detach --name everywhere --mode global --secret deep busybox sleep 1000',
@@ -172,14 +172,14 @@ test(
       encoding: 'utf8',
       withFileTypes: true,
     })) {
-      // One that is being written has its final name soon.
+      // Skip temporary `.new` files, which are about to be renamed.
       if (!file.isFile() || file.name.endsWith('.new')) continue
       const bytes = readFileSync(join(file.parentPath, file.name))
       assert.ok(!bytes.includes('everywhere') && !bytes.includes('secret of the hive'), file.name)
     }
     t.diagnostic(`memory of the witness: ${Math.round(residentBytes(witness.pid) / 2 ** 20)} MiB resident`)
 
-    // What cannot be done with it says so.
+    // Operations that a witness does not support give a clear error.
     assert.match(
       await one.docker.fails('node demote nas'),
       /is a witness and cannot become a worker\. To take it out/,
@@ -197,7 +197,7 @@ test(
     assert.equal(refused.code, 1)
     assert.match(refused.stderr, /this swarm has a witness, nas: stop it and remove it with `docker node rm/)
 
-    // The root is replaced on it too.
+    // A root CA rotation also reaches the witness.
     const rootPath = join(witness.dataRoot, 'witness', 'certificates', 'swarm-root-ca.crt')
     const before = readFileSync(rootPath, 'utf8')
     await one.docker.ok('swarm ca --rotate --quiet')
@@ -238,7 +238,7 @@ test('a witness joins with the token of a manager', { skip: needs('cli') }, asyn
   assert.deepEqual(await cluster.list(), ['node-1 ready active leader'])
 })
 
-/** What the kernel says. */
+/** Returns a process's resident memory, as the kernel reports it. */
 function residentBytes(pid: number): number {
   const [, kilobytes = '0'] = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? []
   return Number(kilobytes) * 1024

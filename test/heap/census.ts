@@ -12,7 +12,10 @@ interface Snapshot {
 /** Numbers of objects by their class, such as `Timeout`, and of functions by their name. */
 export type Census = ReadonlyMap<string, number>
 
-/** The Raft log and the lists of events consist of these, and shrink in steps. Only the size of the heap shows them. */
+/**
+ * Classes that the census skips. The Raft log and event lists consist of them and shrink in steps, so only the heap
+ * size covers them.
+ */
 const plainData = ['Object', 'Array', 'Buffer', 'ArrayBuffer']
 
 /** @param text the contents of a `.heapsnapshot` file. */
@@ -27,7 +30,7 @@ export function censusOf(text: string): Census {
   for (let at = 0; at < nodes.length; at += fields.length) {
     const type = types[nodes[at + typeAt] ?? -1]
     const name = strings[nodes[at + nameAt] ?? -1] ?? ''
-    // Functions without a name of their own also appear when code runs for the first time.
+    // Skip anonymous functions, which also appear when code runs for the first time.
     if (
       (type !== 'object' && type !== 'closure') ||
       ['', 'native_bind', 'system / Context', ...plainData].includes(name)

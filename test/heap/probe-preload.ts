@@ -7,12 +7,12 @@ import { setImmediate } from 'node:timers/promises'
 import { getHeapCodeStatistics, getHeapSnapshot, getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 
-/** Node.js loads this file into each thread of each program of a node. It answers the questions of `probes.ts`. */
+/** Node.js preloads this file into each thread of a node's programs. It responds to the requests of `probes.ts`. */
 
 export interface Heap {
-  /** Objects and buffers that survive a collection, without `codeBytes`. */
+  /** The size of the objects and buffers that survive a garbage collection, excluding `codeBytes`. */
   readonly dataBytes: number
-  /** Bytecode and machine code. It grows while functions become hot, up to the size of the program. */
+  /** The size of bytecode and machine code. It grows as functions become hot, but is bounded by the program's size. */
   readonly codeBytes: number
 }
 

@@ -8,10 +8,10 @@ import type { Heap, Question } from './probe-preload.js'
 
 type Ask = (question: Question) => Promise<string | undefined>
 
-/** Looks into the heaps of all Node.js programs and threads of one node. */
+/** Inspects the heaps of all Node.js programs and threads of one node. */
 export class Probes {
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-heap-'))
-  /** Takes the place of the program `node`. */
+  /** The path of a wrapper to run instead of `node`. */
   readonly node = join(this.#folder, 'node')
   readonly #server = createServer((socket) => void this.#accept(socket))
   readonly #threads = new Map<string, Ask>()
@@ -26,7 +26,7 @@ export class Probes {
     return probes
   }
 
-  /** By the name of the program, such as `skepd`, or `thread`. Further ones of the same name get a number. */
+  /** Returns the heap sizes by program name, such as `skepd` or `thread`. Duplicate names get a number. */
   heaps(): Promise<ReadonlyMap<string, Heap>> {
     return this.#askAll('heap', [...this.#threads])
   }
@@ -56,7 +56,7 @@ export class Probes {
   async #accept(socket: Socket): Promise<void> {
     const reader = createInterface(socket.unref())
     const lines = reader[Symbol.asyncIterator]()
-    // A program that has ended answers nothing.
+    // A program that has exited sends no response.
     const next = () =>
       lines.next().then(
         (line) => (line.done === true ? undefined : line.value),

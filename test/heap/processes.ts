@@ -4,7 +4,7 @@ const msPerTick = 10
 
 export interface ProcessFacts {
   readonly pid: number
-  /** Processor time, with that of its children that have ended. */
+  /** CPU time of the process, including its children that have exited. */
   readonly cpuMs: number
 }
 
@@ -15,7 +15,7 @@ export function processTree(root: number): readonly ProcessFacts[] {
     .flatMap((name) => {
       const stat = unlessGone(() => readFileSync(`/proc/${name}/stat`, 'utf8'))
       if (stat === undefined) return []
-      // proc(5): the fields from `state` on.
+      // The fields of `/proc/PID/stat` from `state` on. See proc(5).
       const fields = stat
         .slice(stat.lastIndexOf(')') + 2)
         .split(' ')
@@ -28,7 +28,7 @@ export function processTree(root: number): readonly ProcessFacts[] {
   return tree
 }
 
-/** Reads files that may vanish meanwhile. */
+/** Runs `read`, and returns undefined if its file has disappeared. */
 export function unlessGone<T>(read: () => T): T | undefined {
   try {
     return read()

@@ -24,8 +24,8 @@ interface Listed {
 }
 
 /**
- * Deploys a stack, updates it, looks at it and removes it. All names are new in each round, so whatever remembers one
- * grows. Rounds take turns between the two managers (nodes 1 and 2), and between Docker's calls and Skep's own.
+ * Deploys, updates, inspects and removes a stack. Each round uses new names, so anything that retains a name grows.
+ * Rounds alternate between the two managers, and between Docker's API and Skep's own.
  */
 export async function playRound(cluster: TestCluster, round: number): Promise<void> {
   const name = `stack${round}`
@@ -45,7 +45,7 @@ export async function playRound(cluster: TestCluster, round: number): Promise<vo
   }
   for (const path of [`/services/${name}_db/logs?stdout=1`, '/services?status=1', '/skep/v1/status'])
     await done(path, () => call(manager, 'GET', path))
-  // One client leaves before its service does, the others after it.
+  // One client disconnects before its service is removed, and the others afterwards.
   streams.pop()?.destroy()
   await remove(cluster, manager, name)
   for (const stream of streams) stream.destroy()
@@ -142,7 +142,7 @@ async function deployAsSkep(manager: ClusterNode, name: string, stack: Stack): P
   await call(manager, 'GET', `/skep/v1/stacks/${name}/history`)
 }
 
-/** The calls of `docker stack deploy`. The CLI itself would take most of the processor time. */
+/** Makes the API calls of `docker stack deploy`, because the CLI itself would use most of the CPU time. */
 async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack): Promise<void> {
   const create = async (kind: string, spec: unknown) =>
     JSON.parse(await call(manager, 'POST', `/${kind}/create`, spec)) as Listed
@@ -167,7 +167,7 @@ async function deployAsDocker(manager: ClusterNode, name: string, stack: Stack):
   }
 }
 
-/** As `docker stack rm`. Then removes the volume, which the swarm otherwise remembers on purpose. */
+/** Removes a stack as `docker stack rm` does. Also removes its volume, which the swarm would otherwise keep track of. */
 async function remove(cluster: TestCluster, manager: ClusterNode, name: string): Promise<void> {
   for (const kind of ['services', 'secrets', 'configs', 'networks']) await removeAll(manager, kind, name)
   await taskCountIs(manager, 0)
@@ -186,7 +186,7 @@ async function removeAll(manager: ClusterNode, kind: string, name: string): Prom
   })
 }
 
-/** Repeats a step that is refused: an object is still in use, or the managers of a busy machine hold an election. */
+/** Retries a refused step, because an object may still be in use, or the managers may be holding an election. */
 async function done(what: string, step: () => Promise<unknown>): Promise<void> {
   await eventually(what, () => step().then(() => true))
 }
@@ -196,14 +196,14 @@ async function list(manager: ClusterNode, kind: string, name: string): Promise<r
   return JSON.parse(await call(manager, 'GET', `/${kind}?filters=${filters}`)) as readonly Listed[]
 }
 
-/** @returns the body of the answer, which must be a success. */
+/** Makes an API call that must succeed, and returns the response body. */
 async function call({ skepd }: ClusterNode, method: string, path: string, body?: unknown): Promise<string> {
   const { status, text } = await request({ socketPath: skepd.socketPath }, method, path, { body })
   assert.ok(status < 300, `${method} ${path}: ${status} ${text}`)
   return text
 }
 
-/** A stream that is read until the caller destroys it. */
+/** Opens a streaming response, and reads it until the caller destroys it. */
 function open({ skepd }: ClusterNode, path: string): Promise<IncomingMessage> {
   return eventually(path, async () => {
     const asked = get({ socketPath: skepd.socketPath, path, agent: false })

@@ -14,19 +14,19 @@ const minutes = Number(process.env['SKEP_HEAP_MINUTES'] ?? 60)
 const cpuShare = Number(process.env['SKEP_HEAP_CPU'] ?? 0.1)
 const snapshotFolder = process.env['SKEP_HEAP_SNAPSHOTS']
 
-/** An hour has one for each minute, and a short run has enough for a trend. */
+/** Takes one sample per minute, and at least enough for a trend. */
 const samples = Math.max(6, Math.round(minutes))
 
 /**
- * By how much each measure may grow in the second half. The others are only printed. A heap varies by some 100 kB as V8
- * compiles and drops functions. A database opens 8 more files when its first checkpoint starts a thread.
+ * How much each metric may grow in the second half of the run. Other metrics are only printed. A heap varies by about
+ * 100 kB as V8 compiles and drops functions. A database opens 8 more files at its first checkpoint.
  */
 const allowedGrowth: Readonly<Record<string, number>> = { 'heap kB': 1000, fds: 12, files: 3, processes: 1 }
 
-/** Fewer new objects of one kind can be calls on their way, or a change of leader. */
+/** Smaller growth in one kind of object can come from calls in flight, or from a change of leader. */
 const leastLeakedObjects = 25
 
-/** Values by measure, such as `fds`, then by what was measured, such as `node-1`. */
+/** Measured values by metric, such as `fds`, and then by subject, such as `node-1`. */
 type Sample = Map<string, Map<string, number>>
 
 /**
@@ -45,7 +45,7 @@ export async function soak(sites: readonly Required<Site>[], engine: string): Pr
         wrap: (_node, ...args) => site.wrap?.(probes.node, ...args) ?? [probes.node, args],
       })),
     })
-    // A heap snapshot stops a node for seconds.
+    // Use a long heartbeat, because a heap snapshot pauses a node for seconds.
     await cluster.init(1, ['--dispatcher-heartbeat 1m'])
     for (let number = 2; number <= nodes.length; number++)
       await cluster.join(number, number === 2 ? 'manager' : 'worker')
@@ -63,7 +63,7 @@ export async function soak(sites: readonly Required<Site>[], engine: string): Pr
   }
 }
 
-/** @returns what still grows. */
+/** Runs the rounds, and returns a description of each metric that still grows. */
 async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<readonly string[]> {
   const cpuMs = () => processTree(process.pid).reduce((sum, one) => sum + one.cpuMs, 0)
   const [startMs, startCpuMs] = [performance.now(), cpuMs()]
@@ -88,7 +88,8 @@ async function play(cluster: TestCluster, probes: readonly Probes[]): Promise<re
       const names = taken.length === 1 ? `  (${[...values.keys()].join(', ')})` : ''
       console.log(`  ${what.padEnd(10)}${[...values.values()].join(' ')}${names}`)
     }
-    // A snapshot can cause an election, which empties the leader's loops. So they get longer to fill after it than before.
+    // A snapshot can cause an election, which resets the leader's loops. Take it early, so that they have more time to
+    // refill.
     if (taken.length === Math.ceil(samples / 4))
       early = { round, censuses: await takeCensus(probes, 'early') }
   }
@@ -131,7 +132,7 @@ async function measure(cluster: TestCluster, probes: readonly Probes[]): Promise
   return sample
 }
 
-/** The bytes of each file and folder. */
+/** Returns the size in bytes of each file and folder below `folder`. */
 function sizesBelow(folder: string): readonly number[] {
   return (unlessGone(() => readdirSync(folder)) ?? []).flatMap((name) => {
     const stat = unlessGone(() => statSync(join(folder, name)))
@@ -140,7 +141,10 @@ function sizesBelow(folder: string): readonly number[] {
   })
 }
 
-/** The objects of all heaps. It finds a leak of one timer or listener in every second round, which is too small to weigh. */
+/**
+ * Counts the objects in all heaps. This finds leaks that are too small to show in the heap size, such as one timer per
+ * two rounds.
+ */
 async function takeCensus(probes: readonly Probes[], moment: string): Promise<Map<string, Census>> {
   const all = new Map<string, Census>()
   for (const [index, ofNode] of probes.entries()) {

@@ -4,8 +4,8 @@ export interface Point {
 }
 
 /**
- * By how much the trend rises from the first point to the last. Its slope is the median of the slopes between all pairs
- * (Theil–Sen), so that a sample taken at a busy moment does not count.
+ * Returns how much the trend line rises from the first point to the last. Its slope is the median of all pairwise
+ * slopes (Theil–Sen), which ignores outliers.
  * @param points ordered by `x`.
  */
 export function growthOf(points: readonly Point[]): number {

@@ -2,7 +2,7 @@ import type { ClusterNode } from '../lib/cluster.js'
 import type { Reply } from '../lib/http-client.js'
 import type { History, Register, Shown } from './history.js'
 
-/** A broken manager holds a client up no longer than this. */
+/** Request timeout, which limits how long a broken manager can block a client. */
 const answerMs = 4000
 const pauseMs = 15
 
@@ -14,7 +14,7 @@ interface Config {
 
 const countLabel = 'count'
 
-/** Undefined when the call broke or took too long: its outcome is open. */
+/** Makes an API call. Returns undefined if it failed or timed out, so that its outcome is unknown. */
 async function call(
   { skepd }: ClusterNode,
   method: string,
@@ -29,14 +29,14 @@ async function call(
   }
 }
 
-/** What may be said while a swarm is without a leader, or the node without its manager. */
+/** Whether the reply is an error that is acceptable while the swarm has no leader, or the node no manager. */
 function isRefusal(history: History, { status, text }: Reply): boolean {
   if (status !== 500 && status !== 503) return false
   history.refused(text)
   return true
 }
 
-/** Makes a config. True once that was acknowledged. */
+/** Creates a config, and returns whether the write was acknowledged. */
 export async function create(
   history: History,
   node: ClusterNode,
@@ -82,7 +82,7 @@ async function readRegister(
   return { shown, spec: Spec }
 }
 
-/** Raises the number of a register by one, unless somebody else is faster. */
+/** Increments a register, unless another client updates it first. */
 async function raise(history: History, node: ClusterNode, register: Register): Promise<boolean> {
   const read = await readRegister(history, node, register)
   if (read === undefined) return false
@@ -104,7 +104,7 @@ async function raise(history: History, node: ClusterNode, register: Register): P
   return false
 }
 
-/** One that was acknowledged before must be there. */
+/** Reads a config whose creation was acknowledged, and which must therefore exist. */
 async function readCreated(history: History, node: ClusterNode, name: string): Promise<boolean> {
   const reply = await call(node, 'GET', `/configs/${name}`)
   if (reply === undefined || isRefusal(history, reply)) return false
@@ -114,7 +114,7 @@ async function readCreated(history: History, node: ClusterNode, name: string): P
   return true
 }
 
-/** With no client at work: every manager shows all that was acknowledged, and nothing twice. */
+/** Checks that a manager shows every acknowledged write exactly once. No client may be running. */
 export async function verify(history: History, node: ClusterNode): Promise<void> {
   const count = history.createdCount
   const reply = await call(node, 'GET', '/configs', undefined, 30_000)
@@ -139,7 +139,7 @@ export async function verify(history: History, node: ClusterNode): Promise<void>
 
 /** Writes and reads at one manager until it is stopped. */
 export class Client {
-  /** Answers other than refusals. */
+  /** The number of responses that were not refusals. */
   answered = 0
   refused = 0
   readonly #history: History

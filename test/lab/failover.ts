@@ -1,5 +1,5 @@
-// Faults on a cluster of real daemons while clients write: `npm run lab:failover -- [--rounds N] [--seed N]
-// [--faults a,b] [--hold MS]`. See test/README.md.
+// Injects faults into a cluster of real daemons while clients write. See test/README.md.
+// `npm run lab:failover -- [--rounds N] [--seed N] [--faults a,b] [--hold MS]`
 import { parseArgs } from 'node:util'
 import { needs } from '../lib/needs.js'
 import { seededRandom } from '../lib/simulated-env.js'
@@ -16,7 +16,7 @@ const { values } = parseArgs({
   },
 })
 
-/** Every kind once in random order, then again, until there are enough. */
+/** Returns `rounds` faults, by repeating all kinds in random order. */
 function plan(kinds: readonly Fault[], rounds: number, random: () => number): readonly Fault[] {
   const planned: Fault[] = []
   while (planned.length < rounds) {

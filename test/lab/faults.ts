@@ -7,25 +7,25 @@ import type { Host } from '../lib/host.js'
 import type { Cut } from '../lib/switch.js'
 import type { Lab } from './lab.js'
 
-/** What a fault has done. */
+/** The effect of an injected fault. */
 export interface Damage {
-  /** When it was done. */
+  /** The time at which the fault was injected. */
   readonly atMs: number
   /** Managers that cannot serve their clients now. */
   readonly broken: readonly ClusterNode[]
-  /** A worker whose tasks must go elsewhere. */
+  /** A dead worker whose tasks must move to other nodes. */
   readonly deadWorker?: ClusterNode
-  /** Undoes it, and what an operator has to do besides. Gives what is worth printing. */
+  /** Undoes the fault, including any steps that an operator would take. Returns an optional note for the report. */
   mend(): Promise<string | undefined>
 }
 
 export interface Fault {
   readonly name: string
-  /** The cluster had to find another leader. */
+  /** Whether the fault forces a new leader election. */
   readonly losesLeader: boolean
-  /** Networks and disks of the nodes' own. */
+  /** Whether each node needs its own network and disk. */
   readonly needsNamespaces: boolean
-  /** What takes time and does no harm yet. */
+  /** Does the slow, harmless setup before the fault is injected. */
   prepare?(lab: Lab): Promise<void>
   strike(lab: Lab): Promise<Damage>
 }
@@ -113,7 +113,7 @@ const stopLeader: Fault = {
   },
 }
 
-/** The leader's packets get lost: all of them, or those in one direction. */
+/** A fault that drops the leader's packets, in one or both directions. */
 function cutLeader(name: string, what: Cut): Fault {
   return {
     name,
@@ -135,7 +135,7 @@ function cutLeader(name: string, what: Cut): Fault {
   }
 }
 
-/** One follower and the leader do not reach each other; both reach the third manager. */
+/** A fault that partitions one follower from the leader. Both still reach the third manager. */
 const cutOneLink: Fault = {
   name: 'cut-one-link',
   losesLeader: false,
@@ -155,7 +155,7 @@ const cutOneLink: Fault = {
   },
 }
 
-/** Its data root moves to a disk of 64 MiB first, and back again later. */
+/** Moves a node's data root to a 64 MiB disk, and back afterwards. */
 class SmallDisk {
   readonly #host: Host
   readonly #node: ClusterNode
@@ -219,7 +219,7 @@ function writeUntilFull(file: number, content: Buffer): void {
   }
 }
 
-/** A follower that cannot write its log any more must not say that it did. */
+/** A fault that fills a follower's disk. The follower must not acknowledge entries that it cannot write. */
 function fullDisk(): Fault {
   const prepared: { disk?: SmallDisk; follower?: ClusterNode } = {}
   return {
@@ -252,7 +252,10 @@ function fullDisk(): Fault {
   }
 }
 
-/** The last page of its database is garbage: it says so and keeps out, or gets everything from the others. */
+/**
+ * A fault that corrupts the last page of a follower's database. The follower must report that, or recover from the
+ * others.
+ */
 const corruptFollower: Fault = {
   name: 'corrupt-last-page',
   losesLeader: false,
@@ -293,7 +296,7 @@ async function recoverFromCorruption(lab: Lab, follower: ClusterNode): Promise<s
   return `refused: ${outcome.refusal}`
 }
 
-/** The line in which a daemon said why it ended. */
+/** Returns the log line in which a daemon reported why it exited. */
 function complaint(lab: Lab, node: ClusterNode, pattern: RegExp): string {
   const log = node.skepd.log()
   const line = log.split('\n').find((line) => pattern.test(line))
@@ -301,7 +304,7 @@ function complaint(lab: Lab, node: ClusterNode, pattern: RegExp): string {
   return line ?? ''
 }
 
-/** All kinds. */
+/** All faults that the lab can inject. */
 export const faults: readonly Fault[] = [
   killLeader,
   killFollower,

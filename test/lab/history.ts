@@ -1,21 +1,21 @@
-/** A register as a manager shows it: a config whose labels hold a number that each update raises by one. */
+/** A register as a manager shows it. A register is a config whose labels hold a counter that each update increments. */
 export interface Shown {
   readonly version: number
   readonly count: number
 }
 
-/** What the answer to an update must not fall short of. */
+/** The lowest version and count that a later response may show. */
 type Floor = Shown
 
 /**
- * One object that clients update by compare-and-swap. Whoever raises its number says from which version; so
- * each version has one number, and what was seen once is the least that everybody sees from then on.
+ * An object that clients increment by compare-and-swap. Each version therefore has one count, and once a client has
+ * seen a count, no client may see a lower one.
  */
 class Register {
   readonly id: string
   readonly #report: (text: string) => void
   readonly #counts = new Map<number, number>()
-  /** Versions from which an update was acknowledged. */
+  /** The base versions of acknowledged updates. */
   readonly #left = new Set<number>()
   #floor: Floor = { version: 0, count: 0 }
   #open = 0
@@ -25,7 +25,7 @@ class Register {
     this.#report = report
   }
 
-  /** To be taken before a read is sent. */
+  /** The lowest state that a read may return. Get it before the read is sent. */
   get floor(): Floor {
     return this.#floor
   }
@@ -49,12 +49,15 @@ class Register {
     this.#raise({ version: before.version + 1, count: before.count + 1 })
   }
 
-  /** The call broke: nobody knows whether it was done. */
+  /** Records an update whose call failed, so that its outcome is unknown. */
   unanswered(): void {
     this.#open++
   }
 
-  /** With no call under way: every acknowledged update counts once, and nothing else but open ones. */
+  /**
+   * Checks that the count includes every acknowledged update once, plus at most the unknown ones. No call may be in
+   * flight.
+   */
   settle(where: string, shown: Shown): void {
     this.read(where, this.#floor, shown)
     const least = this.#left.size
@@ -75,12 +78,12 @@ class Register {
 export type { Register }
 
 /**
- * What clients of a cluster did and saw. It happens in one process, so the order of the calls here is the order
- * in time; whatever contradicts a cluster that behaves as one machine is a violation.
+ * Records what a cluster's clients did and saw, and reports violations of linearizability. All clients run in one
+ * process, so the order of calls is their order in time.
  */
 export class History {
   readonly violations: string[] = []
-  /** Texts with which calls were refused, and how often. */
+  /** The number of refused calls, by error text. */
   readonly refusals = new Map<string, number>()
   readonly #created: string[] = []
   readonly #registers = new Map<string, Register>()
@@ -106,7 +109,7 @@ export class History {
     this.#created.push(name)
   }
 
-  /** Names of which the creation was acknowledged, oldest first. To be taken before a read is sent. */
+  /** The number of acknowledged creations. Get it before a read is sent. */
   get createdCount(): number {
     return this.#created.length
   }
@@ -115,7 +118,7 @@ export class History {
     return this.#created[index]
   }
 
-  /** A whole list that was asked for when `createdCount` names were acknowledged. */
+  /** Checks a full list of configs that was requested when `createdCount` creations were acknowledged. */
   listed(
     where: string,
     createdCount: number,

@@ -13,27 +13,27 @@ const nodeCount = managerCount + workerCount
 const replicas = 4
 const registerCount = 3
 
-/** What a round was like. Times are since the fault, in ms. */
+/** The results of one round. Times are milliseconds since the fault. */
 export interface Round {
   readonly number: number
   readonly fault: Fault
-  /** Until a write that was begun afterwards was acknowledged by some manager that lives. */
+  /** Time until any working manager acknowledged a write that began after the fault. */
   readonly writableMs: number
-  /** … by each of them. */
+  /** Time until every working manager acknowledged a write that began after the fault. */
   readonly writableEverywhereMs: number
-  /** Until all tasks of the worker that died ran elsewhere. */
+  /** Time until all tasks of the dead worker ran on other nodes. */
   readonly tasksElsewhereMs?: number
   readonly answered: number
   readonly refused: number
-  /** What there is to say of the way back. */
+  /** A remark about how the cluster was repaired. */
   readonly note?: string
 }
 
 export interface LabOptions {
   readonly random: () => number
-  /** Networks and disks of the nodes' own; else all are at 127.0.0.x. */
+  /** Whether each node has its own network and disk. Otherwise, all nodes use 127.0.0.x. */
   readonly isolated: boolean
-  /** How long a fault lasts at most, beyond what is waited for. */
+  /** The longest time for which a fault is held, in addition to waiting for recovery. */
   readonly holdMs: number
 }
 
@@ -50,7 +50,7 @@ interface ListedTask {
   readonly Status: { readonly State: string }
 }
 
-/** Three managers and two workers with a service, clients at each manager, and faults one after the other. */
+/** Injects one fault after another into three managers and two workers, with a service and a client at each manager. */
 export class Lab {
   readonly cluster: TestCluster
   readonly history = new History()
@@ -88,7 +88,7 @@ export class Lab {
 
   async stop(): Promise<void> {
     const stopping = this.#clients.map((client) => client.stop())
-    // Whoever is stopped hears no other signal.
+    // Resume suspended daemons first, because they would not handle any other signal.
     for (const { skepd } of this.cluster.nodes) skepd.signal('SIGCONT')
     await this.cluster.stop()
     await Promise.all(stopping)
@@ -99,7 +99,7 @@ export class Lab {
     return this.cluster.nodes.slice(0, managerCount)
   }
 
-  /** As of the beginning of the round. */
+  /** The leader at the start of the round. */
   get leader(): ClusterNode {
     if (this.#leader === undefined) throw new Error('nobody has looked for the leader yet')
     return this.#leader
@@ -128,7 +128,7 @@ export class Lab {
     return rest.reduce((best, worker) => (load(worker) > load(best) ? worker : best), first)
   }
 
-  /** Whether a manager answers, and the others see it. */
+  /** Whether a manager responds, and the other managers can reach it. */
   async isBack(node: ClusterNode): Promise<boolean> {
     for (const manager of this.managers) {
       const listed = await this.#nodes(manager)
@@ -138,7 +138,7 @@ export class Lab {
     return true
   }
 
-  /** What an operator does with a manager whose disk is broken: takes it out, and lets it join anew. */
+  /** Replaces a manager with a broken disk, as an operator would: removes it, and joins it again. */
   async replace(node: ClusterNode): Promise<void> {
     const other = this.#pick(this.managers.filter((manager) => manager !== node))
     await other.docker.ok(`node demote ${node.name}`)
@@ -151,7 +151,7 @@ export class Lab {
     await this.cluster.join(this.#numberOf(node), 'manager', this.#numberOf(other))
   }
 
-  /** One fault, from a healthy cluster to a healthy cluster. */
+  /** Injects one fault into a healthy cluster, and waits until the cluster is healthy again. */
   async round(fault: Fault): Promise<Round> {
     const number = this.rounds.length + 1
     await this.#settled()
@@ -188,7 +188,7 @@ export class Lab {
     return round
   }
 
-  /** What is measured, while the fault lasts. */
+  /** Measures the recovery times while the fault is active. */
   async #recovery(
     number: number,
     { atMs, broken, deadWorker }: Damage,
@@ -238,7 +238,7 @@ export class Lab {
     }
   }
 
-  /** Waits until all nodes are well and all tasks run; notes who leads. */
+  /** Waits until all nodes are healthy and all tasks run, and records the leader. */
   async #settled(): Promise<void> {
     await eventually('a healthy cluster', async () => {
       for (const manager of this.managers) {
@@ -261,7 +261,7 @@ export class Lab {
     return reply.json() as readonly ListedNode[]
   }
 
-  /** Those that are to run. */
+  /** Returns the tasks whose desired state is `running`. */
   async #tasks({ skepd }: ClusterNode): Promise<readonly ListedTask[]> {
     const filters = JSON.stringify({ service: ['web'], 'desired-state': ['running'] })
     const reply = await skepd.request('GET', `/tasks?filters=${encodeURIComponent(filters)}`)

@@ -1,13 +1,13 @@
 import type { History } from './history.js'
 import type { Round } from './lab.js'
 
-/** What users may expect of three managers. */
+/** Targets for the time until three managers accept writes again. */
 const writableP50Ms = 1500
 const writableP99Ms = 3000
-/** With heartbeats of 1 s, which the lab sets before it kills a worker. */
+/** Target for the time until a dead worker's tasks have moved, with the 1 s heartbeat that the lab sets. */
 const tasksElsewhereMs = 6000
 
-/** Nearest rank. */
+/** Returns a percentile by the nearest-rank method. */
 function percentile(values: readonly number[], share: number): number {
   const sorted = values.toSorted((a, b) => a - b)
   return sorted[Math.max(0, Math.ceil(sorted.length * share) - 1)] ?? 0
@@ -21,7 +21,7 @@ export function describeRound(round: Round): string {
   return `${number}. ${fault.name}: ${writable}${tasks}; ${calls}${note === undefined ? '' : `; ${note}`}`
 }
 
-/** The distributions of all rounds, and what calls were refused with. */
+/** Summarizes the recovery times of all rounds, and the errors that clients got. */
 export function summary(rounds: readonly Round[], history: History): string {
   const lost = rounds.filter(({ fault }) => fault.losesLeader)
   const kept = rounds.filter(({ fault }) => !fault.losesLeader)
@@ -46,7 +46,7 @@ export function summary(rounds: readonly Round[], history: History): string {
   ].join('\n')
 }
 
-/** Whether the times are what users may expect. Only on a machine that has nothing else to do. */
+/** Whether the recovery times meet the targets. This is only meaningful on an idle machine. */
 export function isOnTarget(rounds: readonly Round[]): boolean {
   const lost = rounds.filter(({ fault }) => fault.losesLeader).map(({ writableMs }) => writableMs)
   const tasks = rounds.flatMap((round) => round.tasksElsewhereMs ?? [])

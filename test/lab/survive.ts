@@ -5,7 +5,7 @@ import { faults } from './faults.js'
 import { Lab } from './lab.js'
 import { describeRound } from './report.js'
 
-/** Some faults, once each, as a test: what clients saw must be right. Times are printed and prove nothing here. */
+/** Injects each of the given faults once, and checks the clients' history. Times are only printed. */
 export async function surviveFaults(
   t: TestContext,
   names: readonly string[],

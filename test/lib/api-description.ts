@@ -1,13 +1,13 @@
 import { Compile, type Validator } from 'typebox/schema'
 
-/** The parts of an HTTP answer that a description has a say in. */
+/** The parts of an HTTP response that an API description specifies. */
 export interface Answer {
   readonly status: number
   readonly headers: { readonly 'content-type'?: string | undefined }
   readonly text: string
 }
 
-/** A way in which answers may differ from a description. */
+/** An accepted difference between responses and an API description. */
 export interface AcceptedFault {
   readonly name: string
   readonly reason: string
@@ -23,23 +23,26 @@ export interface Operation {
   readonly method: string
   /** Such as `/secrets/{id}`. */
   readonly path: string
-  /** By status. */
+  /** The documented responses, by HTTP status. */
   readonly answers: Readonly<Record<string, ExpectedResponse>>
 }
 
 export interface ExpectedResponse {
-  /** Empty = no body. */
+  /** Empty if the response has no body. */
   readonly mediaTypes: readonly string[]
   readonly schema: Schema
 }
 
-/** Finds out whether answers are as an OpenAPI document describes them. */
+/** Checks responses against an OpenAPI document. */
 export class ApiDescription {
   readonly #operations: readonly (Operation & { readonly pattern: RegExp })[]
   readonly #structs: Readonly<Record<string, Schema>>
   readonly #validators = new Map<Schema, Validator>()
 
-  /** @param structs by the reference to them. Their schemas and those of `operations` have gone through `strictly`. */
+  /**
+   * @param structs the named schemas, by `$ref`. These and the schemas of `operations` must have passed through
+   * `strictly`.
+   */
   constructor(operations: readonly Operation[], structs: Readonly<Record<string, Schema>>) {
     this.#structs = structs
     const parameter = /\{\w+\}/g
@@ -49,13 +52,13 @@ export class ApiDescription {
         ...operation,
         pattern: new RegExp(`^(/v[\\d.]+)?${operation.path.replaceAll(parameter, '.+')}$`),
       }))
-      // `/volumes/{id}` would match `/volumes/create` as well.
+      // Try the most specific path first, because `/volumes/{id}` also matches `/volumes/create`.
       .sort((a, b) => fixedLength(b) - fixedLength(a))
   }
 
   /**
-   * Every way in which an answer differs from the description: `SecretInspect 200: /Colour is not documented: "red"`.
-   * None if the description lacks the operation.
+   * Lists how a response differs from the description, such as `SecretInspect 200: /Colour is not documented: "red"`.
+   * Returns an empty list if the description lacks the operation.
    */
   faultsOf(method: string, path: string, response: Answer): readonly string[] {
     const [pathname = ''] = path.split('?')
@@ -87,14 +90,14 @@ export class ApiDescription {
     const [, errors] = validator.Errors(value)
     return errors.flatMap(({ keyword, instancePath, message, params }) => {
       const shown = JSON.stringify(valueAt(value, instancePath))
-      // Others say more: those of each unknown member, and of the form that a nullable value has when it is not null.
+      // Skip these summary errors, because more specific errors report the same problem.
       if (['additionalProperties', 'anyOf', 'const'].includes(keyword)) return []
       if (keyword === 'boolean') return [`${instancePath} is not documented: ${shown}`]
       return [`${instancePath || 'the body'} ${message} (${JSON.stringify(params)}): ${shown}`]
     })
   }
 
-  /** Compiles a schema when it is needed first. That takes some 20 ms, and makes checks a hundred times as fast. */
+  /** Compiles a schema on first use. That takes about 20 ms, and makes checks a hundred times faster. */
   #validatorOf(schema: Schema): Validator {
     const present = this.#validators.get(schema)
     if (present !== undefined) return present
@@ -113,13 +116,13 @@ function valueAt(value: unknown, pointer: string): unknown {
   }, value)
 }
 
-/** Formats of OpenAPI in terms of JSON Schema. */
+/** JSON Schema equivalents of OpenAPI's formats. */
 const formats: Readonly<Record<string, object>> = {
   int64: { minimum: -(2 ** 63), maximum: 2 ** 63 },
   byte: { pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$' },
 }
 
-/** For parsers: turns schemas of OpenAPI into JSON Schema that allows no members beyond those that it names. */
+/** A parser reviver that converts OpenAPI schemas to JSON Schema that forbids undocumented fields. */
 export function strictly(_name: unknown, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   const { type, format, properties, nullable, 'x-nullable': isNullable = nullable } = value as Schema

@@ -29,7 +29,7 @@ const recipes = {
     instructions: ['ENTRYPOINT ["traefik"]'],
     fill(root) {
       root.add(condaProgram('traefik', '3.7'), '/bin/traefik')
-      // It has no libraries but needs the loader, which `ldd` then does not list.
+      // This program has no libraries, so `ldd` does not list the loader that it needs.
       root.add('/lib64/ld-linux-x86-64.so.2')
     },
   },
@@ -103,8 +103,8 @@ const recipes = {
 export type AppImage = keyof typeof recipes
 
 /**
- * Gives the engine at `socketPath` the image `NAME:latest`. The first call on a machine builds it, which needs `apt` or
- * `conda`. The image is built again when the code that builds images changes.
+ * Imports the image `NAME:latest` into the engine at `socketPath`. The first call on a machine builds it, which needs
+ * `apt` or `conda`. The image is rebuilt when the code that builds images changes.
  */
 export async function importAppImage(socketPath: string, name: AppImage): Promise<void> {
   const { instructions, fill }: Recipe = recipes[name]
@@ -120,7 +120,10 @@ export async function importAppImage(socketPath: string, name: AppImage): Promis
   await importArchive(socketPath, readFileSync(archive), `${name}:latest`, instructions)
 }
 
-/** Programs keep their paths, because some find their data from there. A link in `/bin` puts each on the PATH. */
+/**
+ * Adds programs at their original paths, because some locate their data relative to them. Links in `/bin` put them on
+ * the PATH.
+ */
 function addPrograms(root: ImageRoot, tree: string, paths: readonly string[]): void {
   for (const path of paths) {
     root.addFrom(tree, path)

@@ -12,7 +12,7 @@ import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { SwarmDirectory } from '../../src/node/state-file.js'
 import { realEnv } from './real-env.js'
 
-/** The files of a node that has joined, and of which a program has taken hold. */
+/** Joins a node to the swarm, and returns its credentials for an attacker to use. */
 export async function stolenCredentials(target: JoinTarget): Promise<NodeCredentials> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-stolen-'))
   try {
@@ -24,46 +24,46 @@ export async function stolenCredentials(target: JoinTarget): Promise<NodeCredent
   }
 }
 
-/** A program that speaks with a manager's cluster port as no node would. What it holds open it counts. */
+/** A hostile client of a manager's cluster port. It counts the connections that it holds open. */
 export class Attacker {
   readonly #address: HostPort
   readonly #credentials: NodeCredentials | undefined
   readonly #held = new Set<{ destroy(): void }>()
 
-  /** @param credentials absent: it has no certificate. */
+  /** @param credentials if absent, the attacker has no certificate. */
   constructor(address: HostPort, credentials?: NodeCredentials) {
     this.#address = address
     this.#credentials = credentials
   }
 
-  /** How many of its connections the manager has not ended. */
+  /** The number of the attacker's connections that the manager has not closed. */
   get held(): number {
     return this.#held.size
   }
 
-  /** Connects, says `text` without TLS, and waits. */
+  /** Connects without TLS, sends `text`, and keeps the connection open. */
   hold(text = ''): Socket {
     return this.#keep(connect(this.#address), text)
   }
 
-  /** The same after a TLS handshake. */
+  /** Connects with TLS, sends `text`, and keeps the connection open. */
   holdTls(text = ''): Socket {
     return this.#keep(connectTls({ ...this.#address, ...this.#tls }), text)
   }
 
-  /** Makes a call with whatever body, and waits until the manager has closed the connection. */
+  /** Makes a call with an arbitrary body, and waits until the manager closes the connection. */
   async call(name: string, body: string | Buffer): Promise<void> {
     const length = `Content-Length: ${Buffer.byteLength(body)}`
     const socket = this.holdTls(
       `POST ${callPrefix}${name} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n${length}\r\n\r\n`,
     )
     socket.write(body)
-    // The end is behind the answer.
+    // Drain the response, because the close is only seen after it.
     socket.resume()
     await closed(socket)
   }
 
-  /** A WebSocket; undefined where the manager refuses it. */
+  /** Opens a WebSocket. Returns undefined if the manager refuses it. */
   async open(path: string): Promise<WebSocket | undefined> {
     try {
       const socket = await openSocket(realEnv, this.#address, path, { tls: this.#tls, timeoutMs: 20_000 })
@@ -92,7 +92,7 @@ export class Attacker {
   }
 }
 
-/** Resolves when the connection has ended, in whatever way. */
+/** Resolves when the connection has closed, for any reason. */
 export function closed(socket: WebSocket | Socket): Promise<void> {
   return new Promise((resolve) => (socket as Socket).once('close', () => resolve()))
 }

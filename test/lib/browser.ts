@@ -2,7 +2,7 @@ import axe from 'axe-core'
 import { chromium, type Browser, type Page } from 'playwright-core'
 import { findProgram } from './needs.js'
 
-/** Debian's Chromium with one page, whose errors are noted. */
+/** Debian's Chromium with one page, whose errors are recorded. */
 export class TestBrowser {
   readonly page: Page
   /** Errors in the console, and exceptions. */
@@ -21,7 +21,7 @@ export class TestBrowser {
   static async start(): Promise<TestBrowser> {
     const browser = await chromium.launch({
       executablePath: findProgram('chromium') ?? 'chromium',
-      // The tests run as root, for whom Chromium has no sandbox.
+      // Chromium's sandbox does not work for root, and the tests run as root.
       args: ['--no-sandbox'],
     })
     return new TestBrowser(browser, await browser.newPage())

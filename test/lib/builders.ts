@@ -2,7 +2,7 @@ import { latestClusterVersion } from '../../src/model/cluster-version.js'
 import type { Network, Node, Service, Task } from '../../src/model/objects.js'
 import { TaskState } from '../../src/model/task-state.js'
 
-/** Objects for tests: whole and plain, with what the test is about given. */
+/** Builders for complete test objects. Tests pass only the fields that matter to them. */
 
 const meta = { version: 1, createdAtMs: 0, updatedAtMs: 0 }
 
@@ -55,7 +55,7 @@ export function aNetwork(fields: Partial<Network> & { readonly id: string }): Ne
   return { ...meta, spec: { Name: fields.id, Driver: 'overlay' }, ...fields }
 }
 
-/** Without what the store itself fills in. */
+/** Returns the object without the fields that the store fills in. */
 export function newObject<T extends { version: number; createdAtMs: number; updatedAtMs: number }>(
   object: T,
 ): Omit<T, 'version' | 'createdAtMs' | 'updatedAtMs'> {

@@ -10,7 +10,7 @@ import { skepdPath } from './programs.js'
  * @returns the path of its program.
  */
 export function buildOfVersion(clusterVersion: number): string {
-  // Beside the original, so that it finds the same packages.
+  // Put the copy beside the original, so that it finds the same packages.
   const folder = mkdtempSync(`${dirname(skepdPath)}-`)
   process.once('exit', () => rmSync(folder, { recursive: true }))
   cpSync(dirname(skepdPath), folder, { recursive: true, filter: (path) => !path.endsWith('.map') })

@@ -2,8 +2,8 @@ import { request } from './http-client.js'
 import { ImageRoot } from './image.js'
 
 /**
- * Makes images in the engine at `socketPath` from the static busybox of the host: all applets linked in
- * `/bin`, default command `sh`. Several tags (default `busybox:latest`) are several images of equal content.
+ * Imports images of the host's static busybox into the engine at `socketPath`, with all applets in `/bin` and the
+ * default command `sh`. Each tag (default `busybox:latest`) is a separate image.
  */
 export async function importBusybox(socketPath: string, tags: readonly string[]): Promise<void> {
   const archive = new ImageRoot().pack()
@@ -12,7 +12,7 @@ export async function importBusybox(socketPath: string, tags: readonly string[])
   }
 }
 
-/** Makes an image from a tar of its root file system, and Dockerfile instructions such as `CMD`. */
+/** Imports an image from a tar archive of its root file system, with Dockerfile instructions such as `CMD`. */
 export async function importArchive(
   socketPath: string,
   archive: Buffer,

@@ -12,7 +12,7 @@ interface Answer {
   readonly error?: string
 }
 
-/** A process of ours in a place of its own, whose functions are called over Node's IPC channel. */
+/** A helper process, usually in another namespace, whose functions a test calls over Node's IPC channel. */
 export class CallProcess<C extends Calls> {
   readonly #child: ChildProcess
   readonly #waiting = new Map<number, { resolve: (value: never) => void; reject: (error: Error) => void }>()
@@ -66,7 +66,7 @@ export class CallProcess<C extends Calls> {
   }
 }
 
-/** Answers the calls of the test, until it ends. */
+/** Serves the test's calls until the test ends. */
 export function serveCalls(calls: Calls): void {
   process.on('message', (message) => {
     const { id, name, args } = message as { id: number; name: string; args: never[] }

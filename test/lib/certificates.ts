@@ -33,7 +33,7 @@ export interface CertificateWish {
   readonly subject: Parameters<typeof distinguishedName>[0]
   readonly publicKeyDer: Uint8Array
   readonly isCa?: boolean
-  /** How many CAs may follow below this one. Default: any number. */
+  /** The number of intermediate CAs that may follow this one. Default: any number. */
   readonly maxPathLength?: number
   /** DNS names and IPv4 addresses. */
   readonly hosts?: readonly string[]
@@ -41,7 +41,7 @@ export interface CertificateWish {
   readonly expiryMs?: number
 }
 
-/** An X.509 certificate as any CA would make it, which the product's own code to issue some has no part in. */
+/** Signs an X.509 certificate as a third-party CA would, without using Skep's own code for issuing certificates. */
 export function signCertificate(wish: CertificateWish, root: Root | { readonly selfKey: KeyObject }): string {
   const { subject, isCa = false, hosts = [], nowMs = Date.now(), expiryMs = 10 * yearMs } = wish
   const key = 'selfKey' in root ? root.selfKey : createPrivateKey(root.keyPem)
@@ -74,8 +74,8 @@ export function signCertificate(wish: CertificateWish, root: Root | { readonly s
 }
 
 /**
- * A root as users bring them: named by themselves, and without an identifier of its key.
- * @param keyPem default: a new one.
+ * Creates a root CA like those that users supply: with a custom name, and without a key identifier.
+ * @param keyPem default: a new key.
  */
 export function newImportedRoot(
   kind: 'rsa' | 'ec' = 'ec',
@@ -101,7 +101,7 @@ export function newIntermediate(issuer: Root, commonName: string): Root {
 const privateKeyEncoding = { type: 'pkcs8', format: 'pem' } as const
 const publicKeyEncoding = { type: 'spki', format: 'pem' } as const
 
-/** By way of PEM, as the product's own keys go by way of DER. */
+/** Generates a key and round-trips it through PEM, as Skep does with its own keys through DER. */
 function newKey(kind: 'rsa' | 'ec'): KeyObject {
   const [modulusLength, namedCurve] = [2048, 'P-384']
   const rsa = { modulusLength, privateKeyEncoding, publicKeyEncoding }

@@ -23,9 +23,9 @@ interface SignRequest {
  */
 export class CfsslServer {
   readonly url: string
-  /** Common names that it has signed, in order. */
+  /** The common names of the certificates that the server has signed, in order. */
   readonly signed: string[] = []
-  /** What it answers instead of a certificate. */
+  /** If set, the server sends this response instead of a certificate. */
   refusal: { readonly status: number; readonly body: string } | undefined
   readonly #server: Server
   readonly #root: Root
@@ -46,7 +46,7 @@ export class CfsslServer {
     })
   }
 
-  /** @param clientRoots PEM of the roots whose nodes may ask. */
+  /** @param clientRoots the root CAs, as PEM, whose nodes may request certificates. */
   static async start(root: Root, clientRoots: readonly string[] = [root.certPem]): Promise<CfsslServer> {
     const server = createServer({ requestCert: true, rejectUnauthorized: false }).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -54,7 +54,7 @@ export class CfsslServer {
     return new CfsslServer(root, clientRoots, server, typeof address === 'object' ? (address?.port ?? 0) : 0)
   }
 
-  /** Takes clients of these roots from now on. */
+  /** Replaces the root CAs whose clients the server accepts. */
   trust(clientRoots: readonly string[]): void {
     this.#clientRoots = clientRoots
     const cert = signCertificate(

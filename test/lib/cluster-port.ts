@@ -28,7 +28,7 @@ import { SwarmDirectory, type SavedNodeState } from '../../src/node/state-file.j
 
 const anyPort = '127.0.0.1:0'
 
-/** Managers of one swarm in this process: real ports, raft and stores, without agents or engines. */
+/** Runs the managers of one swarm in this process, with real ports, Raft and stores, but without agents or engines. */
 export class PortCluster {
   readonly #env: IoEnv
   readonly #folder = mkdtempSync(join(tmpdir(), 'skep-port-'))
@@ -40,7 +40,7 @@ export class PortCluster {
     this.#env = env
   }
 
-  /** A swarm of one manager. */
+  /** Creates a swarm with one manager. */
   static async found(env: IoEnv): Promise<PortCluster> {
     const cluster = new PortCluster(env)
     const directory = cluster.#directory()
@@ -64,7 +64,7 @@ export class PortCluster {
     return this.run.ownAddress
   }
 
-  /** One more manager, which follows. */
+  /** Adds a follower. */
   async addManager(): Promise<ManagerServer> {
     const directory = this.#directory()
     const { keys } = await joinCluster(this.#env, directory, this.#target('manager'), neverAborted)
@@ -86,14 +86,14 @@ export class PortCluster {
     return run
   }
 
-  /** A node that joined with the token of `role`, and runs nothing. */
+  /** Joins a node with the token of `role`. The node gets a certificate, but runs nothing. */
   async join(role: 'worker' | 'manager', more: Pick<JoinTarget, 'witness'> = {}): Promise<ClusterPeer> {
     const target = { ...this.#target(role), ...more }
     const { keys } = await joinCluster(this.#env, this.#directory(), target, neverAborted)
     return new ClusterPeer(this.#env, this.address, keys)
   }
 
-  /** Makes a node a member of raft, though nobody there will ever answer. @returns the member's ID. */
+  /** Adds a node to Raft, although it will never respond. Returns its member ID. */
   async enrol(peer: ClusterPeer): Promise<string> {
     const { nodeId, clusterId } = peer.identity
     const server = new ClusterServer(this.#env, clusterId, peer.keys.credentials, {
@@ -108,7 +108,7 @@ export class PortCluster {
     return memberId
   }
 
-  /** As a client without a certificate. */
+  /** A client without a certificate. */
   get stranger(): ClusterPeer {
     return new ClusterPeer(this.#env, this.address, undefined, this.leader.caServer.rootPem())
   }
@@ -167,13 +167,13 @@ export class PortCluster {
 
 const neverAborted = new AbortController().signal
 
-/** A program with a node's certificate, or without one, that speaks with a manager's cluster port. */
+/** A test client of a manager's cluster port, with or without a node certificate. */
 export class ClusterPeer {
   readonly #env: IoEnv
   readonly #address: HostPort
   readonly #keys: KeyReadWriter | undefined
   readonly #rootPem: string
-  /** Handshakes are most of what a call costs. */
+  /** Reuses connections, because the TLS handshake is most of a call's cost. */
   readonly #agent = new Agent({ keepAlive: true })
 
   constructor(env: IoEnv, address: HostPort, keys?: KeyReadWriter, rootPem = '') {
@@ -183,7 +183,7 @@ export class ClusterPeer {
     this.#rootPem = rootPem
   }
 
-  /** The same at another manager's port. */
+  /** Returns a client with the same credentials for another manager's port. */
   at({ ownAddress }: ManagerServer): ClusterPeer {
     return new ClusterPeer(this.#env, ownAddress, this.#keys, this.#rootPem)
   }
@@ -202,7 +202,7 @@ export class ClusterPeer {
     return openSocket(this.#env, this.#address, path, { tls: this.#tls(), timeoutMs: 5000 })
   }
 
-  /** @throws {SwarmError} what the manager threw. */
+  /** @throws {SwarmError} the manager's error. */
   async call(name: string, args: unknown): Promise<unknown> {
     const options = { tls: this.#tls(), agent: this.#agent }
     return (await callNode(this.#env, this.#address, name, args, options)).result

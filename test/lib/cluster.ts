@@ -2,39 +2,39 @@ import { DockerCli } from './docker-cli.js'
 import { eventually } from './eventually.js'
 import { Skepd, type SkepdOptions } from './skepd.js'
 
-/** Where a node of a cluster lives. */
+/** The network location of a test node. */
 export interface Site {
   readonly address: string
-  /** Puts the daemon there. */
+  /** Wraps the daemon's command line, so that it runs at this site. */
   readonly wrap?: SkepdOptions['wrap']
 }
 
 export interface ClusterOptions extends Pick<SkepdOptions, 'program'> {
   /** Default: 127.0.0.1, 127.0.0.2, … */
   readonly sites?: readonly Site[]
-  /** Cluster port of all nodes. Default: one that no other cluster of the tests has. */
+  /** The cluster port of all nodes. Default: a port that no other test cluster uses. */
   readonly port?: number
   /** `--engine` of each node. Default: simulated. */
   readonly engines?: readonly (string | undefined)[]
-  /** The daemons find out their addresses by themselves, as most users have it. */
+  /** Whether the daemons auto-detect their addresses, as they do for most users. */
   readonly detectAddresses?: boolean
 }
 
-/** A daemon of a cluster whose nodes differ by their address. */
+/** One daemon of a test cluster. Each has its own IP address. */
 export interface ClusterNode {
   readonly name: string
-  /** `127.0.0.2`. */
+  /** The node's IP address, such as `127.0.0.2`. */
   readonly address: string
-  /** Where its cluster port is, or would be. */
+  /** The host and port of the node's cluster port, whether or not it is listening. */
   readonly clusterAddr: string
   readonly skepd: Skepd
   readonly docker: DockerCli
 }
 
-/** Below the ports that the system hands out, and 16 for each test process: others run at the same time. */
+/** Each test process gets 16 ports below the ephemeral range, because several run at the same time. */
 let nextPort = 10_000 + (process.pid % 1300) * 16
 
-/** Daemons on addresses of their own, all with the same cluster port. */
+/** A group of daemons, each on its own address, with the same cluster port. */
 export class TestCluster {
   readonly nodes: readonly ClusterNode[]
   readonly port: number
@@ -67,14 +67,14 @@ export class TestCluster {
     return new TestCluster(await Promise.all(starting), port, options.detectAddresses === true)
   }
 
-  /** From 1. */
+  /** Returns a node by its number, starting at 1. */
   node(number: number): ClusterNode {
     const node = this.nodes[number - 1]
     if (node === undefined) throw new Error(`there is no node ${number}`)
     return node
   }
 
-  /** stdout of the CLI. */
+  /** Runs `docker swarm init` on a node, and returns its stdout. */
   async init(number = 1, flags: readonly string[] = []): Promise<string> {
     return this.node(number).docker.ok(['swarm init', ...this.#addressFlags(number), ...flags].join(' '))
   }
@@ -83,18 +83,21 @@ export class TestCluster {
     return (await this.node(from).docker.ok(`swarm join-token -q ${role}`)).trim()
   }
 
-  /** The command line that makes a node join at `via`. */
+  /** Returns the docker command line that joins a node through the node `via`. */
   joinLine(number: number, token: string, via = 1, flags = ''): string {
     const addresses = this.#addressFlags(number).map((flag) => `${flag} `)
     return `swarm join --token ${token} ${addresses.join('')}${flags}${this.node(via).clusterAddr}`
   }
 
-  /** Joins; stdout of the CLI. */
+  /** Runs `docker swarm join` on a node, and returns its stdout. */
   async join(number: number, role: 'worker' | 'manager', via = 1): Promise<string> {
     return this.node(number).docker.ok(this.joinLine(number, await this.token(role, via), via))
   }
 
-  /** `node-1 ready active leader` of every node, by name, as one of the managers shows them. */
+  /**
+   * Returns a line such as `node-1 ready active leader` for each node, sorted by name, as the manager `from` shows
+   * them.
+   */
   async list(from = 1): Promise<string[]> {
     const out = await this.node(from).docker.ok(
       'node ls --format {{.Hostname}}_{{.Status}}_{{.Availability}}_{{.ManagerStatus}}',
@@ -107,7 +110,7 @@ export class TestCluster {
   }
 
   /**
-   * Makes a node whose connection breaks down after 3 s instead of 15 s.
+   * Shortens the heartbeat, so that a disconnected node is marked as down after 3 s instead of 15 s.
    * @returns a function that restores the default, which is safer on a busy machine.
    */
   async shortenHeartbeats(via = 1): Promise<() => Promise<unknown>> {
@@ -135,7 +138,7 @@ export class TestCluster {
 
   async stop(): Promise<void> {
     for (const { docker } of this.nodes) docker.dispose()
-    // In an orderly stop, the last daemons would wait for a leader to tell.
+    // Kill isolated daemons, because in a graceful stop the last ones would wait for a leader.
     await Promise.all(this.nodes.filter(({ skepd }) => skepd.isIsolated).map(({ skepd }) => skepd.kill()))
     await Promise.all(this.nodes.map(({ skepd }) => skepd.stop()))
   }

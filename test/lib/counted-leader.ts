@@ -19,17 +19,17 @@ import {
 } from '../../src/wire/index.js'
 import { aNode, newObject } from './builders.js'
 
-/** What a leader has done so far, of all that costs time for each object. */
+/** Counters for the per-object work that a leader has done so far. */
 export interface Counts {
-  /** Entries of the log. */
+  /** The number of Raft log entries. */
   entries: number
   logBytes: number
-  /** Statements that write objects and events to the database, and what they write. */
+  /** The number of statements that write objects and events to the database. `rowBytes` is the size of their data. */
   statements: number
   rowBytes: number
   /** Calls of `JSON.stringify`. */
   encodings: number
-  /** Between the leader and its nodes, in both directions, without heartbeats. */
+  /** The number of messages between the leader and its nodes, in both directions, excluding heartbeats. */
   messages: number
 }
 
@@ -37,8 +37,8 @@ export interface Counts {
 const startMs = 300
 
 /**
- * All that works on a leader's store, with a log and a database that only count, and with nodes whose containers always
- * start. Counts encodings for the whole process, so a test file has this for itself.
+ * Runs a leader's store and control loops, with a log and a database that only count, and with nodes whose containers
+ * always start. It counts JSON encodings for the whole process, so use only one per test file.
  */
 export class CountedLeader {
   readonly store: Store
@@ -72,7 +72,7 @@ export class CountedLeader {
     })
   }
 
-  /** Begins to lead `nodeCount` nodes, which register at the next turns. */
+  /** Starts leading `nodeCount` nodes, which register during the next event-loop turns. */
   async start(nodeCount: number): Promise<void> {
     const ids = Array.from({ length: nodeCount }, (_, index) => `node-${index}`)
     await this.store.update((tx) => {
@@ -102,7 +102,7 @@ export class CountedLeader {
   }
 }
 
-/** A node's end of its session: has new tasks running soon. */
+/** A fake node session that soon reports each assigned task as running. */
 class QuickNode implements Connection {
   readonly bufferedAmount = 0
   readonly #env: Env
@@ -139,11 +139,11 @@ class QuickNode implements Connection {
   }
 
   close(): void {
-    // Nobody is at this end who would care.
+    // The fake node ignores this.
   }
 
   onClose(): void {
-    // It never closes by itself.
+    // The fake node's connection never closes by itself.
   }
 
   #beat(periodMs: number): void {

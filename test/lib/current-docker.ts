@@ -2,9 +2,9 @@ import { join } from 'node:path'
 import { unpackDebian } from './debian-packages.js'
 
 /**
- * The `/usr` of a current Docker engine (that of Debian sid), unpacked when no test has done it before.
- * Everything in it works where it is mounted over the `/usr` of a Debian machine.
- * @throws when the packages cannot be fetched.
+ * Returns the `/usr` of a current Docker engine (from Debian sid), and unpacks it on first use. Its programs work when
+ * it is mounted over the `/usr` of a Debian machine.
+ * @throws if the packages cannot be fetched.
  */
 export function currentDockerUsr(): string {
   const folder = unpackDebian('docker', {
@@ -15,14 +15,14 @@ export function currentDockerUsr(): string {
   return join(folder, 'usr')
 }
 
-/** The file in which that Docker describes its API. */
+/** Returns the path of the current Docker's API description. */
 export function currentDockerDescription(): string {
   return join(currentDockerUsr(), 'share/gocode/src/github.com/docker/docker/api/swagger.yaml')
 }
 
-/** The command line that starts a current dockerd, beside the machine's own. It works in any namespaces. */
+/** Returns the command line that starts a current dockerd instead of the installed one. It works in any namespaces. */
 export function currentDockerd(args: readonly string[]): [command: string, ...args: string[]] {
-  // Containers that it starts see its `/run`: named namespaces appear here and there.
+  // Keep mount propagation, so that named network namespaces are visible both inside and outside.
   const enter = 'unshare --mount --propagation unchanged env PATH=/usr/sbin:/usr/bin:/sbin:/bin sh -c'
   const [command = '', ...words] = enter.split(' ')
   return [command, ...words, 'mount --bind "$0" /usr && exec dockerd "$@"', currentDockerUsr(), ...args]

@@ -3,11 +3,11 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { waitTimeoutMs } from './eventually.js'
 
-/** A child process whose output is kept, and that must not outlive its test. */
+/** A child process whose output is recorded, and which must not outlive its test. */
 export class DaemonProcess {
   readonly child: ChildProcess
   readonly #name: string
-  /** `nsenter --pid` stays the parent of what it runs, and passes no signals on. */
+  /** True under `nsenter --pid`, which remains the parent of its command and does not forward signals. */
   readonly #hasParent: boolean
   readonly #chunks: Buffer[] = []
   readonly #exited: Promise<unknown>
@@ -31,12 +31,12 @@ export class DaemonProcess {
     })
   }
 
-  /** All that it has written to stdout and stderr, in the order of arrival. */
+  /** Returns everything that the process has written to stdout and stderr, in order of arrival. */
   log(): string {
     return Buffer.concat(this.#chunks).toString('utf8')
   }
 
-  /** @throws if the process has ended, because another one may have its number by now. */
+  /** @throws if the process has exited, because its PID may have been reused. */
   get pid(): number {
     const { pid } = this.child
     if (pid === undefined) throw new Error(`${this.#name} did not start: ${this.log()}`)
@@ -44,7 +44,10 @@ export class DaemonProcess {
     return (this.#hasParent ? childrenOf(pid)[0] : undefined) ?? pid
   }
 
-  /** The first process that it has started, such as the one in the namespaces of `unshare`. @throws if there is none. */
+  /**
+   * The PID of the process's first child, such as the one inside the namespaces of `unshare`.
+   * @throws if there is none.
+   */
   get childPid(): number {
     return firstChildOf(this.pid)
   }
@@ -53,7 +56,7 @@ export class DaemonProcess {
     return this.child.pid !== undefined && this.child.exitCode === null && this.child.signalCode === null
   }
 
-  /** Throws with the log when the process is gone: for loops that wait for it to answer. */
+  /** Throws with the log if the process has exited. Call it in loops that wait for the process to respond. */
   assertRunning(): void {
     if (!this.running) throw new DaemonExited(`${this.#name} exited (${this.#how()}):\n${tail(this.log())}`)
   }
@@ -61,12 +64,12 @@ export class DaemonProcess {
   signal(signal: NodeJS.Signals): void {
     if (!this.running) return
     const { pid } = this
-    // nsenter stops with what it runs, and has to be woken, too.
+    // nsenter is suspended together with its command, so it must be resumed too.
     if (pid === this.child.pid || signal === 'SIGCONT') this.child.kill(signal)
     if (pid !== this.child.pid) endProcess(pid, signal)
   }
 
-  /** Resolves with the exit code (null = by a signal) once it is gone and its output is complete. */
+  /** Resolves with the exit code (null after a signal) once the process has exited and its output is complete. */
   async exit(): Promise<number | null> {
     const timeout = AbortSignal.timeout(waitTimeoutMs)
     await Promise.race([
@@ -110,12 +113,12 @@ export function checkedPid(pid: number | undefined): number {
   return pid
 }
 
-/** Sends a signal to a process that may have ended since the caller looked it up, in the same turn of the event loop. */
+/** Signals a process, and ignores that it may have just exited. Look up `pid` in the same event-loop turn. */
 export function endProcess(pid: number, signal: NodeJS.Signals): void {
   signalIfThere(checkedPid(pid), signal)
 }
 
-/** The same for a process group. Its number may be reused once it is empty, so call this in a test's own PID namespace. */
+/** Signals a process group. An empty group's ID may be reused, so call this only in a test's own PID namespace. */
 export function endGroup(leaderPid: number, signal: NodeJS.Signals): void {
   signalIfThere(-checkedPid(leaderPid), signal)
 }
@@ -131,7 +134,7 @@ function signalIfThere(pid: number, signal: NodeJS.Signals): void {
 const isGone = (error: unknown): boolean =>
   ['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')
 
-/** A daemon ended while a test waited for it. */
+/** Thrown when a daemon exits while a test waits for it. */
 export class DaemonExited extends Error {}
 
 function tail(text: string): string {

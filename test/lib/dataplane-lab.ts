@@ -23,8 +23,8 @@ export const network = dualStackNetwork
 export const service = aService('web', ['10.0.2.2', 'fd00:2::2'])
 
 /**
- * Hosts whose data path runs for real, each in its own network; containers are namespaces with a veth pair, attached as
- * an engine's plugin does. Needs `nftables`.
+ * Hosts with a real data path, each in its own network namespace. Containers are namespaces with a veth pair, attached
+ * as an engine's plugin would do it. Needs `nftables`.
  */
 export class DataPathLab {
   readonly hosts: CallProcess<DataPathCalls>[]
@@ -54,12 +54,12 @@ export class DataPathLab {
     }
   }
 
-  /** Another process for a host, not opened yet. */
+  /** Starts a second data path process for a host, without opening it. */
   second(host: number): CallProcess<DataPathCalls> {
     return this.#start(host)
   }
 
-  /** Kills a host's process and starts another one, not opened yet. */
+  /** Kills a host's data path process, and starts a new one without opening it. */
   async restart(host: number): Promise<CallProcess<DataPathCalls>> {
     await this.hosts[host - 1]?.kill()
     const started = this.#start(host)
@@ -80,7 +80,7 @@ export class DataPathLab {
     )
   }
 
-  /** Tables of one network with one service, `web`, whose endpoints are given. */
+  /** Returns the tables of one network with one service, `web`, which has the given endpoints. */
   tables(host: number, endpoints: readonly DataPathEndpoint[], service: DataPathService): NetworkTables {
     return {
       nodeId: `node${host}`,
@@ -110,7 +110,7 @@ export class DataPathLab {
     )
   }
 
-  /** A container with 10.0.2.`last` and fd00:2::`last`, in which `traffic-process` runs. */
+  /** Creates a container with the addresses 10.0.2.`last` and fd00:2::`last`, which runs `traffic-process`. */
   async container(host: number, last: number): Promise<TrafficClient> {
     const name = `c${last}`
     const addresses = [`10.0.2.${last}`, `fd00:2::${last}`]
@@ -162,7 +162,7 @@ export class DataPathLab {
   }
 }
 
-/** The endpoint of `container(host, last)` as managers tell it. */
+/** Returns the endpoint of `container(host, last)`, as managers would send it. */
 export function endpoint(host: number, last: number, serving = true): DataPathEndpoint {
   return {
     id: `task${last}`,

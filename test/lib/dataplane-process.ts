@@ -17,7 +17,7 @@ const log: Logger = { debug: write, info: write, warn: write, error: write, chil
 
 const system = systemEnv(log)
 let clockAheadMs = 0
-/** The kernel is compared only when the test says so: else the timer would find the damage first. */
+/** Timers never fire, because the periodic kernel comparison would repair damage before the test sees it. */
 const env: Env = { ...system, nowMs: () => system.nowMs() + clockAheadMs, after: () => () => undefined }
 
 let opened: DataPath | undefined
@@ -28,13 +28,13 @@ function dataplane(): DataPath {
 }
 
 const calls = {
-  /** @returns why this host cannot carry networks. */
+  /** Opens the data path. Returns the reason if this host cannot run overlay networks. */
   async open(): Promise<string | undefined> {
     opened = await openDataPath({ env, stateDir: process.argv[2] ?? '', addr: '' })
     return opened.description.problem
   },
   description: () => dataplane().description,
-  /** Wall clock only. */
+  /** Reads the wall clock. `advanceClock` does not affect the monotonic clock. */
   now: () => env.nowMs(),
   advanceClock(ms: number): void {
     clockAheadMs += ms

@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { cacheFolder } from './cache.js'
 
 /**
- * Unpacks the packages into $1, which appears only when it is complete. apt works on folders of its own, so it neither
- * sees nor changes what the machine has installed, but follows the machine's proxies and mirror.
+ * Unpacks the packages into $1, which appears only when it is complete. apt uses private folders, so it ignores the
+ * machine's installed packages, but it still uses the machine's proxies and mirror.
  */
 const script = `
 [ ! -e "$1" ] || exit 0
@@ -35,11 +35,11 @@ rm -rf "$1.part"
 `
 
 export interface DebianPackages {
-  /** `trixie`, `sid` */
+  /** The Debian suite, such as `trixie` or `sid`. */
   readonly suite: string
-  /** With all that they depend on. One of them brings iptables. */
+  /** Packages to unpack with all their dependencies. They must include iptables, directly or as a dependency. */
   readonly packages: readonly string[]
-  /** Without what they depend on. */
+  /** Packages to unpack without their dependencies. */
   readonly alone?: readonly string[]
 }
 

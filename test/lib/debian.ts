@@ -13,7 +13,7 @@ const execute = promisify(execFile)
 
 /** `bookworm` is Debian 12, and `trixie` is Debian 13. */
 const suite = process.env['SKEP_TEST_DEBIAN'] ?? 'trixie'
-/** Kept for the next run: it takes a minute to make, and 470 MB. */
+/** The cached Debian installation. It takes a minute to create, and uses 470 MB. */
 const installed = () => join(cacheFolder(), `debian-${suite}`)
 const docker = suite === 'bookworm' ? 'docker.io' : 'docker.io,docker-cli'
 const packages = `systemd,dbus,${docker},iptables,iproute2,nftables,conntrack,procps`
@@ -71,10 +71,7 @@ export container=skep
 exec /lib/systemd/systemd
 `
 
-/**
- * A newly installed Debian with Docker, booted in namespaces of its own: nothing of it is seen or left outside.
- * Needs `debian`.
- */
+/** A fresh Debian with Docker, booted in its own namespaces, so that it leaves nothing on the host. Needs `debian`. */
 export class Debian {
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-debian-'))
   #process = this.#spawn()
@@ -111,7 +108,7 @@ export class Debian {
     await this.#booted()
   }
 
-  /** Lets systemd stop all services in order. */
+  /** Shuts down gracefully through systemd. */
   async powerOff(): Promise<void> {
     await this.run('systemctl --no-block start poweroff.target')
     await this.#process.exit()
@@ -124,7 +121,10 @@ export class Debian {
     })
   }
 
-  /** Runs a shell script there as root. @returns what it printed. @throws with that when it fails. */
+  /**
+   * Runs a shell script in the Debian system as root, and returns its output.
+   * @throws with the output if the script fails.
+   */
   async run(script: string): Promise<string> {
     const environment = ['PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'HOME=/root', 'DEBIAN_FRONTEND=noninteractive']
     const line = ['--target', String(this.#initPid), '--all', 'env', '-i', ...environment, 'sh', '-euc']
@@ -132,7 +132,7 @@ export class Debian {
     return stdout
   }
 
-  /** A file there, as it is found from here. */
+  /** Converts a path in the Debian system to a path that this process can open. */
   path(path: string): string {
     return join('/proc', String(this.#initPid), 'root', path)
   }

@@ -47,7 +47,10 @@ const openSockets: Socket[] = []
 
 const calls = {
   ask,
-  /** Answers `*.example` with `answer` at port 53 of `address`, and other names with NXDOMAIN. */
+  /**
+   * Serves DNS on port 53 of `address`. Resolves `*.example` to the given address, and returns NXDOMAIN for other
+   * names.
+   */
   async serve(address: string, answer: string): Promise<void> {
     const respond = (message: Buffer) => {
       const { id, questions = [] } = decode(message)
@@ -65,9 +68,9 @@ const calls = {
     const server = createServer((socket) => void serveConnection(socket)).listen(53, address)
     await Promise.all([once(socket, 'listening'), once(server, 'listening')])
   },
-  /** The names that `serve` was asked for. */
+  /** Returns the names that `serve` has received queries for. */
   seen: () => seen,
-  /** Asks for the names over both transports, again and again. */
+  /** Starts querying the names continuously, over UDP and TCP. */
   startLoad(names: readonly string[]): void {
     const run = async () => {
       for (; load.isRunning; load.rounds++) {
@@ -81,7 +84,7 @@ const calls = {
     load.done = run()
   },
   rounds: () => load.rounds,
-  /** @returns the distinct results. */
+  /** Stops the queries, and returns their distinct results. */
   async stopLoad(): Promise<readonly string[]> {
     load.isRunning = false
     await load.done

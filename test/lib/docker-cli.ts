@@ -11,17 +11,17 @@ export interface CliResult {
   readonly stderr: string
 }
 
-/** The stock `docker` CLI pointed at one daemon, with a configuration folder of its own. */
+/** The stock `docker` CLI for one daemon, with its own configuration folder. */
 export class DockerCli {
   readonly #host: string
-  /** Its DOCKER_CONFIG. */
+  /** The CLI's DOCKER_CONFIG folder. */
   readonly config = mkdtempSync(join(tmpdir(), 'skep-cli-'))
 
   constructor(host: string) {
     this.#host = host
   }
 
-  /** Runs a command, whatever its exit code. */
+  /** Runs a command, and returns its result even if it fails. */
   run(
     args: readonly string[],
     options: {
@@ -47,13 +47,16 @@ export class DockerCli {
       child.stderr.setEncoding('utf8').on('data', (text: string) => (stderr += text))
       child.once('error', reject)
       child.once('close', (code) => resolve({ code, stdout, stderr }))
-      // A command that reads no input may be gone before it is written.
+      // Ignore EPIPE, because a command that reads no input may exit before the input is written.
       child.stdin.on('error', (error: NodeJS.ErrnoException) => error.code === 'EPIPE' || reject(error))
       child.stdin.end(options.input ?? '')
     })
   }
 
-  /** Runs a command line (split at spaces; use `run` where an argument has some) that must succeed; stdout. */
+  /**
+   * Runs a command line that must succeed, and returns its stdout. Splits it at spaces, so use `run` if an argument has
+   * any.
+   */
   async ok(line: string, input?: string): Promise<string> {
     const result = await this.run(line.split(' '), input === undefined ? {} : { input })
     if (result.code !== 0)
@@ -61,7 +64,7 @@ export class DockerCli {
     return result.stdout
   }
 
-  /** Runs a command line that must fail; stderr. */
+  /** Runs a command line that must fail, and returns its stderr. */
   async fails(line: string): Promise<string> {
     const result = await this.run(line.split(' '))
     if (result.code === 0) throw new Error(`docker ${line} succeeded:\n${result.stdout}`)

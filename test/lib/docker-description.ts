@@ -37,7 +37,7 @@ export function readDockerDescription(): ApiDescription {
   return new ApiDescription(operations, Object.fromEntries(structs))
 }
 
-/** A struct that extends another one, with the members of both: neither part allows those of the other. */
+/** Flattens `allOf` into one schema, because with strict validation each part would reject the other's fields. */
 function whole(schema: Schema, definitions: DockerDocument['definitions']): Schema {
   if (schema.allOf === undefined) return schema
   const parts = (schema.allOf as readonly Schema[]).map((part) =>

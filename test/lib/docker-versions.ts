@@ -5,7 +5,7 @@ import type { Need } from './needs.js'
 export const dockerVersions = ['28.5', '20.10'] as const
 export type DockerVersion = (typeof dockerVersions)[number]
 
-/** For tests that take a minute with each: the older one has its turn in long runs. */
+/** The versions for tests that take a minute per version. Only soak runs include the older one. */
 export const usualDockerVersions: readonly DockerVersion[] = isSoak ? dockerVersions : ['28.5']
 
 export const needOf = (version: DockerVersion): Need => (version === '28.5' ? 'current-docker' : 'engine')

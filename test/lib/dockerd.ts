@@ -22,17 +22,16 @@ export interface DockerdOptions {
 /**
  * A private dockerd for one test file, with its own containerd, data root and socket. Needs `engine`.
  *
- * How it is kept apart from the machine and from its sisters:
- * - its own network namespace, with `lo` and an `eth0` at 10.200.0.2/24 (one end of a veth pair; the other
- *   end is up in the same namespace), so that any number of daemons have ports 2377, 7946 and 4789, the
- *   `docker0` bridge and iptables rules to themselves. There is no way out to the internet.
- * - its own PID namespace under `docker-init`, which dies with the test process (`setpriv --pdeathsig`,
- *   `unshare --kill-child`) and takes containerd, shims and containers along, even after a SIGKILL.
- * - its own mount namespace (propagation slave: what the host mounts later is seen inside, not the reverse),
- *   so that no overlay or netns mount is left behind.
+ * It is isolated from the machine and from other test daemons by its own:
+ * - network namespace, with `lo` and an `eth0` at 10.200.0.2/24 (a veth pair with both ends inside). Each daemon has
+ * its own ports, `docker0` bridge and iptables rules, and no internet access.
+ * - PID namespace under `docker-init`, which dies with the test process (`setpriv --pdeathsig`, `unshare
+ * --kill-child`). That also ends containerd, shims and containers, even after a SIGKILL.
+ * - mount namespace (propagation `slave`: the host's later mounts are visible inside, but not the reverse), so that no
+ * overlay or netns mount is left behind.
  *
- * It runs on cgroup v1 and v2 as they are. IPVS (VIPs, routing mesh) and pulls do not work where the kernel
- * or the network lack them; dockerd only logs that.
+ * It works with cgroup v1 and v2. IPVS (VIPs, routing mesh) and pulls fail if the kernel or the network lacks them, and
+ * dockerd only logs that.
  */
 export class Dockerd {
   readonly dir: string
@@ -49,9 +48,9 @@ export class Dockerd {
   }
 
   /**
-   * Starts one and waits until it answers.
-   * @param options `args` are added to dockerd's command line; `diskBytes`: its data root is a disk of that size;
-   *   `here`: it shares this process's namespaces.
+   * Starts a dockerd, and waits until it responds.
+   * @param options `args` are added to dockerd's command line. `diskBytes` puts its data root on a disk of that size.
+   * With `here`, it shares this process's namespaces.
    */
   static async start(options: DockerdOptions = {}): Promise<Dockerd> {
     const dir = mkdtempSync(join(tmpdir(), 'skep-dockerd-'))
@@ -66,7 +65,7 @@ export class Dockerd {
       ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]),
       ...(options.args ?? []),
     ]
-    // Ends with dockerd, unless `kill` ended it: then it may be started again.
+    // This shell loop exits with dockerd, except after `kill`, when it waits to start dockerd again.
     const loop = [
       ...(options.diskBytes === undefined ? [] : ownDisk(flags['data-root'], options.diskBytes)),
       'while :; do',
@@ -103,33 +102,30 @@ export class Dockerd {
     return ['nsenter', [`--net=/proc/${this.initPid}/ns/net`, command, ...args]]
   }
 
-  /** The same in all of the daemon's namespaces: a skepd there can serve its network plugin. */
+  /** Wraps a command to run in all of the daemon's namespaces, where a skepd can serve the network plugin. */
   inside(command: string, ...args: string[]): [command: string, args: string[]] {
     return ['nsenter', ['--target', String(this.initPid), '--net', '--mount', '--pid', command, ...args]]
   }
 
-  /** One API call. */
+  /** Makes one API call. */
   request(method: string, path: string, options?: RequestOptions): Promise<Reply> {
     return request({ socketPath: this.socketPath }, method, path, options)
   }
 
-  /** What dockerd and containerd have written. */
+  /** Returns the output of dockerd and containerd. */
   log(): string {
     return this.#process.log()
   }
 
-  /**
-   * Makes images from the static busybox of the host, all applets linked in `/bin`, default command `sh`.
-   * Tags default to `busybox:latest`; several tags are several images of equal content.
-   */
+  /** Imports an image of the host's static busybox for each tag. Default: `busybox:latest`. */
   async importBusybox(...tags: string[]): Promise<void> {
     await importBusybox(this.socketPath, tags)
   }
 
   /**
-   * `kill -9` of dockerd; containers run on, as they do until another dockerd finds them.
-   * @param what `machine`: of every process, and what is in memory only is lost with it.
-   * @param signal SIGTERM: dockerd ends in order.
+   * Kills dockerd. Its containers keep running until the next dockerd finds them.
+   * @param what `machine` kills every process, and discards everything that is only in memory.
+   * @param signal SIGTERM stops dockerd gracefully.
    */
   async kill(
     what: 'dockerd' | 'machine' = 'dockerd',
@@ -146,14 +142,14 @@ export class Dockerd {
     rmSync(join(this.dir, 'docker.pid'), { force: true })
   }
 
-  /** Ends a process of a container, by the number that the engine gives for it. */
+  /** Signals a container's process, by the PID that the engine reports. */
   signalContainer(pid: number | undefined, signal: 'TERM' | 'KILL'): void {
     const line = ['--target', String(this.initPid), '--pid', 'sh', '-c', `kill -${signal} ${checkedPid(pid)}`]
     const { status, stderr } = spawnSync('nsenter', line, { encoding: 'utf8' })
     if (status !== 0) throw new Error(`nsenter: ${stderr}`)
   }
 
-  /** Leaves no room on the disk that `diskBytes` asked for. @returns what makes room again. */
+  /** Fills the disk that `diskBytes` created. Returns a function that frees the space. */
   fillDisk(): () => void {
     const path = `/proc/${this.initPid}/root${this.dir}/data/filler`
     const file = openSync(path, 'w')
@@ -168,7 +164,7 @@ export class Dockerd {
     return () => rmSync(path)
   }
 
-  /** Starts dockerd again after `kill`, on the same data root, and waits until it answers. */
+  /** Starts dockerd again after `kill`, on the same data root, and waits until it responds. */
   async startAgain(): Promise<void> {
     rmSync(join(this.dir, `${killedFile}.seen`))
     await this.#answers()
@@ -182,10 +178,9 @@ export class Dockerd {
     this.#process.assertRunning()
   }
 
-  /** Ends it with all that it started, and removes its files. Safe to call twice. */
+  /** Kills dockerd and everything that it started, and removes its files. Safe to call twice. */
   async stop(): Promise<void> {
-    // All at once: no container needs a grace period here, and an orderly stop of dockerd takes ten seconds with a
-    // container that ignores SIGTERM.
+    // Kill everything at once, because a graceful stop takes ten seconds if a container ignores SIGTERM.
     await endTree(this.#process, this.dir)
     await removeCgroups(cgroupParent(this.dir))
     rmSync(this.dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 })
@@ -193,8 +188,8 @@ export class Dockerd {
 }
 
 /**
- * Ends an engine with all that it started, and the mounts below its folder: one that shared this process's namespaces
- * would leave both.
+ * Kills an engine and its descendants, and unmounts everything below its folder. An engine that shares this process's
+ * namespaces would otherwise leave both behind.
  */
 export async function endTree(engine: DaemonProcess, dir: string): Promise<void> {
   if (engine.running) for (const pid of descendantsOf(engine.pid)) endProcess(pid, 'SIGKILL')
@@ -205,26 +200,28 @@ export async function endTree(engine: DaemonProcess, dir: string): Promise<void>
   for (const path of paths.reverse()) spawnSync('umount', ['--lazy', path])
 }
 
-/** Says that dockerd is to stay away when it has ended. Its shell renames it, and waits until that file is gone. */
+/**
+ * Marker file that keeps dockerd down after it exits. Its shell loop renames the file, and waits until it is deleted.
+ */
 const killedFile = 'killed'
 
-/** Lines of a script that puts a folder on a disk of its own. */
+/** Returns script lines that mount a tmpfs of the given size at `path`. */
 function ownDisk(path: string, bytes: number): readonly string[] {
   return [`mkdir ${path} && mount -t tmpfs -o size=${bytes} tmpfs ${path} || exit 1`]
 }
 
-/** Runs a command line in this process's namespaces, with the same parents as `isolated`. */
+/** Runs a command line in this process's namespaces, under the same supervising processes as `isolated`. */
 export function started(name: string, line: readonly string[]): DaemonProcess {
   const words = '--pdeathsig KILL unshare --fork --kill-child docker-init -s --'
   return new DaemonProcess(name, 'setpriv', [...words.split(' '), ...line])
 }
 
-/** Runs a command line in namespaces of its own, as said above. */
+/** Runs a command line in its own namespaces, as described for `Dockerd`. */
 export function isolated(name: string, line: readonly string[]): DaemonProcess {
   const script = [
     'set -e',
     'mount -t proc proc /proc',
-    // Network plugins and namespaces of other daemons are not seen.
+    // Hide the network plugins and namespaces of other daemons.
     'mkdir -p /run/docker /run/netns',
     'mount -t tmpfs tmpfs /run/docker',
     'mount -t tmpfs tmpfs /run/netns',

@@ -4,8 +4,8 @@ import { buffer } from 'node:stream/consumers'
 import type { Skepd } from './skepd.js'
 
 /**
- * Stands between the Docker CLI and skepd, so that the answers to the CLI are checked, too: the CLI gets an error in
- * place of an answer that is not as documented. For calls whose answers end: it passes on whole answers.
+ * A proxy between the Docker CLI and skepd that replaces any undocumented response with an error. It buffers whole
+ * responses, so it cannot handle endless streams.
  */
 export class DocumentedProxy {
   readonly socketPath: string
@@ -37,7 +37,7 @@ export class DocumentedProxy {
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '' } = request
-    // The body goes on in one piece.
+    // Drop `Transfer-Encoding`, because the body is forwarded in one piece.
     const { 'transfer-encoding': _encoding, ...headers } = request.headers
     try {
       const {

@@ -53,14 +53,14 @@ interface DocumentedOperation {
 
 interface DocumentedBody {
   readonly schema: Schema
-  /** Of each value in a stream. */
+  /** The schema of each value in a streamed response. */
   readonly 'x-itemSchema'?: Schema
 }
 
 /**
- * Returns an answer of skepd that is as openapi/openapi.json describes it: the status, the media type and every member
- * of the body, at every level. Operations that the document lacks are not checked.
- * @throws {Error} that lists everything else.
+ * Checks a response of skepd against openapi/openapi.json (status, media type and every field), and returns it.
+ * Operations that the document lacks are not checked.
+ * @throws {Error} with a list of the differences.
  */
 export function documented<A extends Answer>(method: string, path: string, response: A): A {
   const faults = description

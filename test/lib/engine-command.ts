@@ -4,7 +4,7 @@ import { currentDockerd } from './current-docker.js'
 import { cgroupParent } from './dockerd.js'
 import { findProgram } from './needs.js'
 
-/** `docker` and `podman` are the machine's; `docker-current` is Debian sid's. */
+/** `docker` and `podman` are the installed engines. `docker-current` comes from Debian sid. */
 export type EngineKind = 'docker' | 'docker-current' | 'podman'
 
 export interface EngineCommand {
@@ -13,8 +13,8 @@ export interface EngineCommand {
 }
 
 /**
- * How to start an engine that listens on `engine.sock` in `dir`, and keeps there what survives a reboot. The rest
- * is in `/run`, where it is by default.
+ * Returns the command for an engine that listens on `dir/engine.sock`, and keeps its persistent data in `dir`. Its
+ * runtime files stay in `/run`.
  */
 export function engineCommand(kind: EngineKind, dir: string, args: readonly string[] = []): EngineCommand {
   const socket = `unix://${join(dir, 'engine.sock')}`

@@ -12,20 +12,22 @@ import { join } from 'node:path'
 interface Trap {
   readonly call: RegExp
   readonly moment: 'before' | 'after'
-  /** Calls that match and pass before one is caught. */
+  /** The number of matching calls to let through before one is intercepted. */
   passing: number
   readonly caught: () => void
 }
 
-/** Stands between skepd and its engine: delays calls, and catches one just before or after the engine does it. */
+/**
+ * A proxy between skepd and its engine. It can delay calls, and intercept one just before or after the engine runs it.
+ */
 export class EngineProxy {
   /** For `skepd --engine`. */
   readonly host: string
-  /** Each call waits so long. */
+  /** The delay that is added to each call. */
   delayMs = 0
-  /** Calls that never get an answer. */
+  /** Matches the calls that never get a response. */
   hanging: RegExp | undefined
-  /** `GET /containers/web.1.x/json`, in order. */
+  /** The calls so far, in order, such as `GET /containers/web.1.x/json`. */
   readonly calls: string[] = []
   readonly #target: string
   readonly #dir: string
@@ -52,9 +54,9 @@ export class EngineProxy {
   }
 
   /**
-   * Resolves when the `nth` call that matches has come (`before`), or when the engine has done it (`after`).
-   * It is never answered; all other calls are.
-   * @param call of `METHOD /path`, without version and query.
+   * Resolves when the `nth` matching call arrives (`before`), or when the engine has run it (`after`). That call never
+   * gets a response.
+   * @param call matched against `METHOD /path`, without version and query.
    */
   catch(call: RegExp, moment: 'before' | 'after', nth = 1): Promise<void> {
     return new Promise((resolve) => {

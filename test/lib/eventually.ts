@@ -2,15 +2,14 @@ const firstPauseMs = 20
 const maxPauseMs = 250
 
 /**
- * How long tests wait for what has to happen, in ms. It only ends a hang: how busy the machine is must not decide
- * whether a test passes.
+ * How long tests wait for a condition. It is long because it only detects hangs: machine load must not decide whether a
+ * test passes.
  */
 export const waitTimeoutMs = 300_000
 
 /**
- * Tries `attempt` again and again until it neither throws nor returns undefined or false, and resolves
- * with what it returned. After `waitTimeoutMs` it fails, naming `what` and the last error. What takes long is asked for
- * more rarely, so that those who are waited for have the processor.
+ * Retries `attempt` until it returns a value other than undefined or false without throwing, and resolves with that
+ * value. After `waitTimeoutMs`, fails with `what` and the last error. The interval grows, to save CPU time.
  */
 export async function eventually<T>(
   what: string,

@@ -12,18 +12,18 @@ import type { ContainerStatus } from '../../src/model/objects.js'
 import type { NodeDescription } from '../../src/model/spec/index.js'
 import type { FakeLog } from './fake-log.js'
 
-/** How the containers of a task behave; by the image's name. */
+/** The behaviour of a task's fake container, which is selected by image name. */
 export interface Behaviour {
   readonly prepareMs?: number
   readonly startMs?: number
   /** Time from the start of the container until it accepts connections. */
   readonly listenMs?: number
   readonly stopMs?: number
-  /** Runs without the networks between the nodes. */
+  /** Whether the container runs without overlay networks. */
   readonly isIsolated?: boolean
-  /** Ends by itself. */
+  /** Makes the container exit by itself. */
   readonly exit?: { readonly code: number; readonly afterMs: number }
-  /** So many temporary failures of `prepare` before it works. */
+  /** The number of times that `prepare` fails temporarily before it succeeds. */
   readonly prepareFailures?: number
   readonly prepareError?: string
   readonly removeFailures?: number
@@ -39,17 +39,17 @@ export interface FakeContainer {
   startedAtMs: number
 }
 
-/** An engine in memory that outlives the agents that drive it. */
+/** An in-memory executor whose containers outlive the agents that use it. */
 export class FakeExecutor implements Executor {
   readonly containers = new Map<string, FakeContainer>()
   readonly behaviours = new Map<string, Behaviour>()
-  /** Logs that grow, by task ID. */
+  /** The containers' logs, by task ID. */
   readonly logs = new Map<string, FakeLog>()
-  /** `<task ID> <what>` in order. */
+  /** The calls so far, in order, as `<task ID> <operation>`. */
   readonly calls: string[] = []
-  /** Task IDs in the order in which containers were made. */
+  /** Task IDs in the order in which their containers were created. */
   readonly made: string[] = []
-  /** What `prepare` found of each task's secrets. */
+  /** The secrets that `prepare` received, by task ID. */
   readonly secretsSeen = new Map<string, string[]>()
   description: NodeDescription = {
     Hostname: 'engine',
@@ -59,7 +59,7 @@ export class FakeExecutor implements Executor {
   readonly env: Env
   readonly #onRunning = new Set<(taskId: string) => void>()
 
-  /** @param engine what an earlier executor left: containers outlive the daemon. */
+  /** @param engine an earlier executor whose containers this one takes over, as after a daemon restart. */
   constructor(env: Env, engine?: FakeExecutor) {
     this.env = env
     if (engine === undefined) return
@@ -111,7 +111,7 @@ export class FakeExecutor implements Executor {
     return () => this.#onRunning.delete(listener)
   }
 
-  /** Somebody starts the task's container by hand. */
+  /** Simulates a user who starts the task's container manually. */
   revive(taskId: string): void {
     const container = this.containers.get(taskId)
     if (container === undefined) throw new Error(`no container of ${taskId}`)
@@ -119,7 +119,7 @@ export class FakeExecutor implements Executor {
     for (const listener of this.#onRunning) listener(taskId)
   }
 
-  /** The task's process ends by itself. */
+  /** Simulates the task's process exiting by itself. */
   ends(taskId: string, exitCode: number): void {
     const container = this.containers.get(taskId)
     if (container === undefined) throw new Error(`no container of ${taskId}`)

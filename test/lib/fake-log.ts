@@ -1,6 +1,6 @@
 import type { LogMessage, LogOptions } from '../../src/model/logs.js'
 
-/** A container's log as engines keep it: what is there is found from its end or by a time, and it grows. */
+/** A growing container log that, like an engine's, can be read by `tail` or `since`. */
 export class FakeLog {
   readonly messages: LogMessage[] = []
   readonly #readers = new Set<() => void>()

@@ -26,7 +26,7 @@ export interface ShownContainer {
   readonly Labels: Readonly<Record<string, string>>
 }
 
-/** One skepd with a cluster of its own, on a dockerd that it may share; what it asks of it can be caught. */
+/** A single-node swarm on a dockerd that may be shared. Tests can intercept skepd's calls to the engine. */
 export class FaultyNode {
   readonly dockerd: Dockerd
   readonly proxy: EngineProxy
@@ -41,8 +41,8 @@ export class FaultyNode {
 
   static async start(dockerd: Dockerd, options: SkepdOptions = {}): Promise<FaultyNode> {
     const proxy = await EngineProxy.start(dockerd.socketPath)
-    // In a network of its own: the proxy's socket is here, but the engine is not, which skepd would have to find out.
-    // With its own folder of plugins, because several nodes would race for one socket.
+    // Run skepd in its own network namespace, because the engine behind the proxy is not in this one. Give it its own
+    // plugin folder, because several nodes would race for one socket.
     const plugins = '/run/docker/plugins'
     const script = `ip link set lo up; mkdir -p ${plugins}; mount -t tmpfs tmpfs ${plugins}; exec "$@"`
     const enter = ['--net', '--mount', '--propagation', 'slave', 'sh', '-ec', script, 'sh']
@@ -74,14 +74,14 @@ export class FaultyNode {
     return this.#create(container, { RestartPolicy, Networks }, { Replicated: { Replicas } })
   }
 
-  /** Makes an overlay network. The subnet is the test's to choose: other nodes may use the same engine. */
+  /** Creates an overlay network. The test chooses the subnet, because other nodes may use the same engine. */
   async network(name: string, Subnet: string): Promise<void> {
     const body = { Name: name, Driver: 'overlay', IPAM: { Config: [{ Subnet }] } }
     const { status, text } = await this.skepd.request('POST', '/networks/create', { body })
     assert.equal(status, 201, text)
   }
 
-  /** Those of `names` that the engine has. */
+  /** Returns the `names` that exist as networks in the engine. */
   async networksOfEngine(names: readonly string[]): Promise<string[]> {
     const all = (await this.dockerd.request('GET', '/networks')).json() as { Name: string }[]
     return all.map(({ Name }) => Name).filter((name) => names.includes(name))
@@ -141,7 +141,7 @@ export class FaultyNode {
     return reply.json() as ShownContainer[]
   }
 
-  /** Waits until exactly one task runs, and nothing else is there, with exactly one container. */
+  /** Waits until the service has exactly one task, which is running, and exactly one container. */
   async runsOnce(name: string): Promise<ShownTask> {
     const task = await eventually(`${name} to run`, async () => {
       const [running, ...more] = await this.running(name)

@@ -3,7 +3,7 @@ import type { WebSocket } from 'ws'
 import { encodeLogFrame } from '../../src/wire/index.js'
 import { closed, type Attacker } from './attacker.js'
 
-/** Keeps the leader busy with messages of a worker. Each flood lasts until `signal` aborts. */
+/** Floods the leader with a worker's messages until `signal` aborts. */
 export type Flood = (attacker: Attacker, signal: AbortSignal) => Promise<void>
 
 export const evilHello = {
@@ -23,7 +23,10 @@ const logFrame = (count: number, bytes: number) =>
     messages: Array.from({ length: count }, () => ({ source, timestampNs: 0n, data: Buffer.alloc(bytes) })),
   })
 
-/** Sends `count` times every `everyMs`, unless the manager has not read the last ones. Reconnects if it is sent away. */
+/**
+ * Sends `count` messages every `everyMs`, unless the manager has not read the last ones. Reconnects if the session is
+ * closed.
+ */
 function onSession(send: (socket: WebSocket, turn: number) => void, count: number, everyMs = 10): Flood {
   return async (attacker, signal) => {
     let socket: WebSocket | undefined
@@ -42,7 +45,7 @@ function onSession(send: (socket: WebSocket, turn: number) => void, count: numbe
 const saying = (message: string | Buffer, count: number, everyMs?: number) =>
   onSession((socket) => socket.send(message), count, everyMs)
 
-/** Calls on ten connections that stay open. */
+/** Makes calls continuously on ten keep-alive connections. */
 const calls: Flood = async (attacker, signal) => {
   const body = '{"id":"none"}'
   const call = `POST /call/detach-network HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n${body}`

@@ -7,10 +7,13 @@ import { systemEnv } from '../../src/env/system.js'
 /** `quiet` ignores longer timers, because those repeat forever. */
 const settleMs = 200
 
-/** A real environment whose long timers fire only when the test says so. It proves time limits without a stopwatch. */
+/**
+ * A real environment whose long timers fire only when the test triggers them. It tests timeouts without measuring real
+ * time.
+ */
 export class HeldTimers {
   readonly env: Env
-  /** Each message with its fields. */
+  /** The log messages so far, each with its fields. */
   readonly logged: string[] = []
   readonly #held = new Set<{ readonly delayMs: number; readonly fn: () => void }>()
   readonly #running = new Set<object>()
@@ -56,14 +59,14 @@ export class HeldTimers {
     for (const timer of due) if (this.#held.delete(timer)) timer.fn()
   }
 
-  /** Resolves when no short timer is pending and this process has no child, some turns in a row. */
+  /** Resolves once no short timer is pending and this process has no child, for several turns in a row. */
   async quiet(): Promise<void> {
     for (let calm = 0; calm < 5; calm = this.#running.size + workInProgress() > 0 ? 0 : calm + 1)
       await sleep(5)
   }
 }
 
-/** Programs, which threads of libuv's pool start, and requests that those threads send to the kernel. */
+/** Counts the child processes that libuv's pool threads have started, and those threads' pending kernel requests. */
 function workInProgress(): number {
   const parents = readdirSync('/proc/self/task').filter((thread) => {
     try {

@@ -26,8 +26,8 @@ export interface HostOptions {
 }
 
 /**
- * The Debian suite whose network tools a host has; undefined: the machine's own. Every second host has the newest, unless
- * SKEP_TEST_TOOLS names a suite for all.
+ * Returns the Debian suite of a host's network tools, or undefined for the machine's own. Every second host has the
+ * newest, unless SKEP_TEST_TOOLS sets a suite for all.
  */
 function toolsSuite(host: number): string | undefined {
   return (
@@ -35,17 +35,17 @@ function toolsSuite(host: number): string | undefined {
   )
 }
 
-/** A machine at a switch, on which an engine can be started. */
+/** A `Machine` that is connected to a switch, and can run an engine. */
 export class Host implements Site {
-  /** From 1. Its port on the switch has it, too. */
+  /** The host's number, starting at 1. Its switch port has the same number. */
   readonly number: number
   readonly name: string
   readonly address: string
   readonly address6: string
-  /** What survives a reboot. */
+  /** A folder that survives a reboot of the host. */
   readonly dir = mkdtempSync(join(tmpdir(), 'skep-host-'))
   readonly socketPath = join(this.dir, 'engine.sock')
-  /** The docker CLI of this machine, speaking to the engine. */
+  /** A docker CLI that is connected directly to the host's engine. */
   readonly docker = new DockerCli(`unix://${this.socketPath}`)
   readonly #options: HostOptions
   readonly #switch: Switch
@@ -62,7 +62,7 @@ export class Host implements Site {
     this.#switch = at
   }
 
-  /** As `Machine`'s, as are the other methods that say nothing. */
+  /** This and the other undocumented methods delegate to `Machine`. */
   readonly wrap = (command: string, ...args: string[]): [command: string, args: string[]] =>
     this.#booted.wrap(command, ...args)
 
@@ -80,7 +80,8 @@ export class Host implements Site {
       `ip route add default via ${gateway}`,
       `ip -6 route add default via ${gateway6}`,
       `ln -s ${this.socketPath} /run/${usual}`,
-      // As dockerd sets it on a real host. Here it might find forwarding enabled, and leave it.
+      // Set the forwarding policy as dockerd does on a real host. Here, dockerd may find forwarding enabled and skip
+      // that.
       ...(this.#options.engine === undefined
         ? []
         : ['iptables -P FORWARD DROP', 'ip6tables -P FORWARD DROP']),
@@ -116,7 +117,7 @@ export class Host implements Site {
     return this.#booted.load(address, port, protocol)
   }
 
-  /** A client in the network of a container. Stop it before the container's network is to go. */
+  /** Starts a client in a container's network namespace. Stop it before that namespace must be removed. */
   async clientIn(container: string): Promise<TrafficClient> {
     const pid = (await this.docker.ok(`inspect --format {{.State.Pid}} ${container}`)).trim()
     return new TrafficClient((command, ...args) =>
@@ -124,7 +125,7 @@ export class Host implements Site {
     )
   }
 
-  /** Starts the engine and waits until it answers. The first time, it gets `busybox:latest` and `whoami:latest`. */
+  /** Starts the engine, and waits until it responds. The first start imports `busybox:latest` and `whoami:latest`. */
   async startEngine(): Promise<void> {
     const { engine, args = [] } = this.#options
     if (engine === undefined) throw new Error(`${this.name} has no engine`)
@@ -144,13 +145,13 @@ export class Host implements Site {
     this.#hasImages = true
   }
 
-  /** Ends the engine's daemon; containers run on after SIGKILL, or with `--live-restore`. */
+  /** Ends the engine's daemon. Containers keep running after SIGKILL, or with `--live-restore`. */
   async killEngine(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     this.#engine?.signal(signal)
     await this.#engine?.exit()
   }
 
-  /** As a service manager restarts it. */
+  /** Restarts the engine gracefully, as a service manager would. */
   async restartEngine(): Promise<void> {
     await this.killEngine('SIGTERM')
     await this.startEngine()
@@ -161,30 +162,34 @@ export class Host implements Site {
     return request({ socketPath: this.socketPath }, method, path, options)
   }
 
-  /** What the engine has written since it was started last. */
+  /** Returns the engine's output since its last start. */
   log(): string {
     return this.#engine?.log() ?? ''
   }
 
-  /** Ends all processes, at once. What is in memory is lost, and the network. Then boots; no daemon is started. */
+  /**
+   * Simulates a power loss: kills all processes, and discards memory and network state. Then boots without starting any
+   * daemon.
+   */
   async reboot(): Promise<void> {
-    // Afterwards the port would vanish at some moment, together with the host's end of the link.
+    // Disconnect first. Otherwise, the port would disappear at an unpredictable time, together with the host's end of
+    // the link.
     this.#switch.disconnect(this.number)
     await this.#halt()
     await this.boot()
   }
 
-  /** From now on the switch drops its packets, or those between it and `peer`, in addition to earlier cuts. */
+  /** Makes the switch drop the host's packets, or only those between it and `peer`. Earlier cuts stay in effect. */
   cut(what: Cut, peer?: Host): void {
     this.#switch.cut(this.number, what, peer?.number)
   }
 
-  /** Ends all its cuts. */
+  /** Undoes all cuts of this host. */
   heal(): void {
     this.#switch.heal(this.number)
   }
 
-  /** Its link loses the carrier. */
+  /** Takes the host's link down, as if its cable were unplugged. */
   unplug(): void {
     this.#switch.setPort(this.number, 'down')
   }

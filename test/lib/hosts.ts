@@ -3,8 +3,8 @@ import type { Machine } from './machine.js'
 import { Switch } from './switch.js'
 
 /**
- * Hosts with a network of their own, joined by a switch: 10.201.0.1 and fd77::1, 10.201.0.2 and fd77::2, …
- * Each is a `Machine`: nothing of it is seen or left behind outside, and all may use the same ports.
+ * Isolated hosts on one switch, with the addresses 10.201.0.1 and fd77::1, 10.201.0.2 and fd77::2, and so on. Each is a
+ * `Machine`, so it leaves nothing behind, and all can use the same ports.
  */
 export class Hosts {
   readonly all: readonly Host[]
@@ -15,7 +15,7 @@ export class Hosts {
     this.#switch = at
   }
 
-  /** Boots them. No engine is started yet: a network driver has to be there before. */
+  /** Boots the hosts. It starts no engine yet, because a network driver must be running first. */
   static async create(options: readonly HostOptions[]): Promise<Hosts> {
     const at = await Switch.create()
     const hosts = new Hosts(
@@ -29,14 +29,14 @@ export class Hosts {
     throw failed.reason
   }
 
-  /** From 1. */
+  /** Returns a host by its number, starting at 1. */
   host(number: number): Host {
     const host = this.all[number - 1]
     if (host === undefined) throw new Error(`there is no host ${number}`)
     return host
   }
 
-  /** A client in the hosts' network that is none of them, at 10.201.0.254 and fd77::fe. */
+  /** A separate client machine in the hosts' network, at 10.201.0.254 and fd77::fe. */
   get outside(): Machine {
     return this.#switch.machine
   }

@@ -16,12 +16,15 @@ export interface Reply {
 
 export interface RequestOptions {
   readonly headers?: OutgoingHttpHeaders
-  /** A string or Buffer goes out as it is (no Content-Type added); anything else as JSON. */
+  /** A string or Buffer is sent unchanged, without a Content-Type. Anything else is sent as JSON. */
   readonly body?: unknown
   readonly timeoutMs?: number
 }
 
-/** One HTTP call on a connection of its own. Rejects on a broken connection or after `timeoutMs` (`waitTimeoutMs`). */
+/**
+ * Makes one HTTP call on a new connection. Rejects if the connection breaks, or after `timeoutMs` (default:
+ * `waitTimeoutMs`).
+ */
 export function request(
   endpoint: Endpoint,
   method: string,
@@ -33,10 +36,10 @@ export function request(
   const payload = raw ? body : JSON.stringify(body)
   const headers: OutgoingHttpHeaders = { ...options.headers }
   if (!raw) headers['Content-Type'] ??= 'application/json'
-  // dockerd answers an image import at the end of the archive, before the end of the body. If it then closed the
-  // connection, the rest of the body would fail, and the answer would be lost.
+  // dockerd responds to an image import before the request body ends. If it then closed the connection, writing the
+  // rest would fail, and the response would be lost.
   headers['Connection'] ??= 'keep-alive'
-  // An explicit length: dockerd tells a body of length 0 from a chunked one.
+  // Set an explicit length, because dockerd treats an empty body differently from a chunked one.
   if (payload !== undefined) headers['Content-Length'] ??= Buffer.byteLength(payload)
   return new Promise((resolve, reject) => {
     const call = httpRequest(

@@ -44,7 +44,7 @@ export class ImageLab {
     const folder = join(host.dir, 'context')
     mkdirSync(folder, { recursive: true })
     await shell(`${content} > ${folder}/version`)
-    // The two copies are the same layer twice, which archives store once.
+    // Copy the file twice to create two identical layers, which image archives store only once.
     const copies = content.includes('urandom') ? 1 : 2
     const dockerfile = `FROM busybox\n${'COPY version /version\n'.repeat(copies)}CMD ["sleep", "9999"]\n`
     writeFileSync(join(folder, 'Dockerfile'), dockerfile)

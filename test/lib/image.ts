@@ -13,7 +13,7 @@ import { machine, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { findProgram } from './needs.js'
 
-/** The root file system of an image, made from programs of this machine: no registry can be reached. */
+/** Builds an image's root file system from this machine's programs, because tests cannot reach a registry. */
 export class ImageRoot {
   readonly path: string
 
@@ -35,13 +35,16 @@ export class ImageRoot {
     writeFileSync(join(this.path, 'etc/group'), 'root:x:0:\n')
   }
 
-  /** Copies a program or another file, by default to the same place, and the libraries that it loads. */
+  /** Copies a program or another file, by default to the same path, together with the libraries that it loads. */
   add(path: string, target = path): void {
     this.#copy(path, target)
     for (const library of librariesOf(path)) this.#copy(library, library)
   }
 
-  /** As `add`, for a file of packages that are unpacked in `tree`. Libraries come from there, or else from the machine. */
+  /**
+   * Like `add`, for a file from packages that are unpacked in `tree`. Libraries come from there, or else from the
+   * machine.
+   */
   addFrom(tree: string, path: string): void {
     this.#copy(join(tree, path), path)
     const folders = ['lib', 'usr/lib'].map((folder) => join(tree, folder, `${machine()}-linux-gnu`))
@@ -54,7 +57,7 @@ export class ImageRoot {
     copyFileSync(realpathSync(path), join(this.path, target))
   }
 
-  /** A tar of it. The folder is gone afterwards. */
+  /** Returns the file system as a tar archive, and deletes its folder. */
   pack(): Buffer {
     try {
       const args = ['-C', this.path, '--owner=0', '--group=0', '-cf', '-', '.']

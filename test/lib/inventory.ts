@@ -9,7 +9,7 @@ interface Listed {
   readonly Spec?: { readonly Name?: string }
 }
 
-/** What users have in a swarm, with their IDs, as one of the managers shows it. */
+/** Returns the user-created objects of a swarm, with their IDs, as one manager shows them. */
 export async function inventory({ skepd }: ClusterNode): Promise<Readonly<Record<string, unknown>>> {
   const get = async (path: string) => {
     const reply = await skepd.request('GET', path)
@@ -33,7 +33,7 @@ export async function inventory({ skepd }: ClusterNode): Promise<Readonly<Record
   }
 }
 
-/** Something of each kind that users make. */
+/** Creates one object of each kind that users can create. */
 export async function fill({ docker }: ClusterNode): Promise<void> {
   await docker.ok('config create settings -', 'settings')
   await docker.ok('secret create password -', 'hunter2')

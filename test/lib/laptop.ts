@@ -26,7 +26,7 @@ export async function managersOn(hosts: Hosts): Promise<TestCluster> {
 
 /** A project folder that only one machine has, and a shell there with `skep` and `docker`. */
 export class Laptop {
-  /** `/run` is the machine's own. */
+  /** The project folder. It is below `/run`, which is private to each machine. */
   readonly folder = '/run/project'
   /** The address of the manager in DOCKER_HOST. */
   manager = '10.201.0.1'
@@ -43,7 +43,7 @@ export class Laptop {
     writeFileSync(path, content, { mode })
   }
 
-  /** Runs a shell command in the folder, whatever its exit code. */
+  /** Runs a shell command in the project folder, and returns its result even if it fails. */
   async run(line: string): Promise<CliResult> {
     const script = `skep() { '${process.execPath}' '${skepPath}' "$@"; }; cd ${this.folder} && ${line}`
     const env = {

@@ -9,8 +9,8 @@ import { whoamiScript } from './whoami.js'
 const execute = promisify(execFile)
 
 /**
- * What the first process of a machine does before it waits for the others: `/proc`, `/sys`, `/run` and `/dev/shm` are
- * this machine's, and so is the ID of its boot. Nobody answers at the name server, so that names unknown here fail at once.
+ * The boot script of a machine's first process. It gives the machine its own `/proc`, `/sys`, `/run`, `/dev/shm` and
+ * boot ID. Nothing listens at its DNS server's address, so unknown names fail at once.
  */
 const boot = `
 hostname "$1"
@@ -38,8 +38,8 @@ wait
 `
 
 /**
- * Namespaces of all kinds that a machine has to itself, under one process that dies with the test: so do all processes
- * in them, and nothing is seen or left outside. Needs `netns`.
+ * A simulated machine: a full set of namespaces under one process. That process dies with the test and takes all others
+ * with it, so nothing is left behind. Needs `netns`.
  */
 export class Machine {
   readonly name: string
@@ -69,7 +69,7 @@ export class Machine {
     return machine
   }
 
-  /** The first process in the namespaces, as numbered outside. */
+  /** The PID of the machine's first process, as seen from outside. */
   get initPid(): number {
     return this.#process.childPid
   }
@@ -87,7 +87,7 @@ export class Machine {
     return stdout
   }
 
-  /** As `exec`, but waits for the end of a command that is quick. */
+  /** Like `exec`, but synchronous. Use it only for quick commands. */
   run(line: string, input = ''): string {
     const [file, args] = this.wrap(...(line.split(' ') as [string, ...string[]]))
     const { status, stdout, stderr } = spawnSync(file, args, { encoding: 'utf8', input })
@@ -100,12 +100,14 @@ export class Machine {
     return new DaemonProcess(name, ...this.wrap(command, ...args), { ...process.env, ...env })
   }
 
-  /** A file of the machine, as it is found from here. */
+  /** Converts a path on the machine to a path that this process can open. */
   path(path: string): string {
     return join('/proc', String(this.initPid), 'root', path)
   }
 
-  /** Answers at `port` from now on, TCP and UDP, IPv4 and IPv6, with a line `<host name> <client address>`. */
+  /**
+   * Starts a server on `port` (TCP and UDP, IPv4 and IPv6) that responds with the line `<host name> <client address>`.
+   */
   async serve(port: number): Promise<DaemonProcess> {
     const server = this.spawn('whoami', 'perl', ['-e', whoamiScript, String(port)])
     await eventually('the server to listen', () => {
@@ -115,17 +117,17 @@ export class Machine {
     return server
   }
 
-  /** As `TrafficClient.ask`. */
+  /** See `TrafficClient.ask`. */
   ask(address: string, port: number, protocol?: Protocol, timeoutMs?: number): Promise<string | undefined> {
     return this.#traffic().ask(address, port, protocol, timeoutMs)
   }
 
-  /** As `TrafficClient.load`. */
+  /** See `TrafficClient.load`. */
   load(address: string, port: number, protocol?: Protocol, options?: LoadOptions): () => Promise<LoadReport> {
     return this.#traffic().load(address, port, protocol, options)
   }
 
-  /** Ends all that runs on it. */
+  /** Kills all processes on the machine. */
   async stop(): Promise<void> {
     this.#process.signal('SIGKILL')
     await this.#process.exit()

@@ -1,10 +1,10 @@
 import { CloseCode, type Connection } from '../../src/wire/index.js'
 
-/** How a link treats what is sent over it. */
+/** Controls how an in-memory link delivers messages. */
 export interface LinkOptions {
-  /** Runs `deliver` later; never drops and never reorders: a connection that loses something breaks. */
+  /** Schedules `deliver`. It must not drop or reorder messages, because a real connection would break instead. */
   readonly later?: (deliver: () => void) => void
-  /** Messages that vanish though the connection lives, as only a fault of the other side can make them. */
+  /** Selects messages to drop while the connection stays open, to simulate a faulty peer. */
   readonly loses?: (data: string | Uint8Array) => boolean
 }
 
@@ -28,12 +28,12 @@ export class MemoryLink {
     this.#later(deliver)
   }
 
-  /** Both ends see the connection break; what is under way is lost. */
+  /** Breaks the connection at both ends. Messages in flight are lost. */
   cut(): void {
     for (const end of this.ends) end.ended(CloseCode.Broken, 'cut')
   }
 
-  /** From now on nothing arrives and nobody is told. */
+  /** Silently stops all delivery, without notifying either end. */
   freeze(): void {
     for (const end of this.ends) end.isFrozen = true
   }
@@ -43,9 +43,9 @@ export class MemoryConnection implements Connection {
   readonly #link: MemoryLink
   peer: MemoryConnection | undefined
   isFrozen = false
-  /** What tests pretend to be unsent. */
+  /** Tests set this to simulate unsent data. */
   bufferedAmount = 0
-  /** All that this end sent, decoded if it is JSON. */
+  /** Everything that this end has sent, decoded if it is JSON. */
   readonly sent: unknown[] = []
   closed: { readonly code: number; readonly reason: string } | undefined
   #early: (string | Buffer)[] = []

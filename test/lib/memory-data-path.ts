@@ -2,7 +2,7 @@ import type { LocalEndpoint } from '../../src/worker/dataplane/local-endpoint.js
 import type { DataPath } from '../../src/worker/dataplane/interface.js'
 import type { DataPathNetwork } from '../../src/model/data-path.js'
 
-/** A data path without a kernel: it keeps what it is told. */
+/** A fake data path that only stores its tables, and does not touch the kernel. */
 export class MemoryDataPath implements DataPath {
   readonly description = { addr: '' }
   readonly failures = []

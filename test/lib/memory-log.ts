@@ -9,8 +9,8 @@ interface Entry {
 }
 
 /**
- * A log of one member in memory. Commits each entry in a later turn, in order; while `held`, only when
- * `commit` is called.
+ * An in-memory Raft log with one member. It commits entries in order in a later turn or, while `held`, when `commit` is
+ * called.
  */
 export class MemoryLog implements Proposer {
   readonly entries: Entry[] = []
@@ -19,7 +19,7 @@ export class MemoryLog implements Proposer {
   leads = true
   held = false
 
-  /** Where committed entries go. */
+  /** Applies committed entries to `store`. */
   deliverTo(store: Store): void {
     this.#apply = (index, data) => store.apply(index, data)
   }
@@ -40,14 +40,14 @@ export class MemoryLog implements Proposer {
     }
   }
 
-  /** An entry that somebody else wrote. */
+  /** Simulates an entry that another leader wrote. */
   receive(data: Uint8Array): void {
     const entry = { index: this.#lastIndex() + 1, data }
     this.entries.push(entry)
     this.#apply(entry.index, data)
   }
 
-  /** Forgets what is not committed: another leader's log has won. */
+  /** Discards the uncommitted entries, as when another leader overwrites the log. */
   lose(): void {
     this.#waiting.length = 0
   }

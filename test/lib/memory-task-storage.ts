@@ -3,7 +3,7 @@ import type { AssignedTask } from '../../src/worker/executor/interface.js'
 import type { NetworkTables } from '../../src/model/data-path.js'
 import type { TaskStatus } from '../../src/model/objects.js'
 
-/** Keeps an agent's tasks as its file does, over restarts of the agent. */
+/** An in-memory replacement for an agent's task database, which survives restarts of the agent. */
 export class MemoryTaskStorage implements TaskStorage {
   readonly rows = new Map<string, StoredTask>()
   tables: NetworkTables | undefined

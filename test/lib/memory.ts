@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 
 /**
- * By how many MB the most memory that each process ever had grew while `work` was done. Garbage collectors take their
- * time: what is handed on shows only where it is much more than the growth that is allowed.
+ * Returns how much each process's peak memory grew during `work`, in MB. Garbage collection lags, so the test must move
+ * much more data than the growth that it allows.
  */
 export async function growthMb(
   pids: readonly number[],

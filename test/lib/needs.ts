@@ -73,7 +73,7 @@ function failureOf(download: () => unknown): string | undefined {
   }
 }
 
-/** What `need` lacks on this machine, as a sentence fragment, or undefined when it is there. */
+/** Returns what this machine lacks for `need`, as a sentence fragment, or undefined if nothing is missing. */
 function lacking(need: Need): string | undefined {
   const without = (...programs: string[]) => {
     const missing = programs.filter((name) => findProgram(name) === undefined)
@@ -162,8 +162,8 @@ function lacking(need: Need): string | undefined {
 }
 
 /**
- * For node:test's `skip` option: false when the machine has all `needs`, else the reason.
- * A need that SKEP_TEST_REQUIRE names (comma separated; `all` = every need) must be there: this throws.
+ * Returns a value for node:test's `skip` option: false if the machine meets all `needs`, or else the reason.
+ * @throws if a missing need is listed in SKEP_TEST_REQUIRE (comma-separated, or `all`).
  */
 export function needs(...needed: readonly Need[]): string | false {
   const required = (process.env['SKEP_TEST_REQUIRE'] ?? '').split(',')

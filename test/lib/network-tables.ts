@@ -50,7 +50,7 @@ export function networkTables(networks: readonly NetworkTable[]): NetworkTables 
   }
 }
 
-/** A serving container on `node-1`, found by its ID. */
+/** Returns a serving endpoint on `node-1`, whose DNS name is its ID. */
 export function endpoint(
   id: string,
   addresses: readonly string[],

@@ -9,8 +9,8 @@ export function networkTools(suite: string): string {
 }
 
 /**
- * A shell script for a `Machine`. It covers each of the machine's tools with a script that starts the one in the folder
- * $1, with that suite's own loader and libraries.
+ * A shell script for a `Machine`. It replaces each network tool with a wrapper that runs the version in the folder $1,
+ * with that suite's own loader and libraries.
  */
 export const mountNetworkTools = `
 triplet=$(uname -m)-linux-gnu

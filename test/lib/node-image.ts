@@ -5,15 +5,15 @@ import type { Dockerd } from './dockerd.js'
 import { ImageRoot } from './image.js'
 import { findProgram } from './needs.js'
 
-/** Of `node_modules`, what no build needs, which is half of it. */
+/** The packages that no build needs. They make up half of `node_modules`. */
 const notForBuilds = /node_modules\/(@oxlint|@oxlint-tsgolint|oxlint|prettier|typescript|@typescript)$/
 
-/** Where the Dockerfile looks for dependencies that the build image brings. */
+/** The path at which the Dockerfile expects the build image's preinstalled dependencies. */
 const packagesPath = 'opt/skep/node_modules'
 
 /**
- * Makes two images out of this machine's own Node.js, since no registry can be reached: `runtime` has Node.js, its
- * libraries and busybox; `build` has npm and `packages` (this project's `node_modules`) besides.
+ * Builds two images from this machine's Node.js, because tests cannot reach a registry. `runtime` has Node.js, its
+ * libraries and busybox. `build` adds npm and `packages` (this project's `node_modules`).
  */
 export async function importNodeImages(
   dockerd: Dockerd,
@@ -23,7 +23,7 @@ export async function importNodeImages(
   const root = new ImageRoot()
   try {
     root.add(process.execPath, '/usr/bin/node')
-    // What scripts ask for by its full path.
+    // Shebang lines need `/usr/bin/env`.
     symlinkSync('/bin/env', join(root.path, 'usr/bin/env'))
     for (const folder of ['usr/local/bin', 'usr/lib/node_modules']) {
       mkdirSync(join(root.path, folder), { recursive: true })

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 
 const inside = 'SKEP_TEST_OWN_NETWORK'
 
-/** `/run` is empty, so that names of network namespaces and plugins collide with nothing. */
+/** Mounts an empty `/run`, so that the names of network namespaces and plugins cannot collide. */
 const script = [
   'set -e',
   'mount -t proc proc /proc',
@@ -17,8 +17,8 @@ const script = [
 ].join('\n')
 
 /**
- * Runs a test file in network, mount and PID namespaces of its own, for code that changes the host's network. Needs
- * `netns`. Its first call starts the file again in there, and ends this process with the result.
+ * Runs a test file in its own network, mount and PID namespaces, for code that changes the host's network. The first
+ * call restarts the file there, and exits this process with its result. Needs `netns`.
  * @param url `import.meta.url` of the test file.
  */
 export function enterOwnNetwork(url: string): void {

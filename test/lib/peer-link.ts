@@ -1,11 +1,11 @@
 import type { PeerConnection } from '../../src/raft/transport/index.js'
 
-/** One direction's way through the network. */
+/** One end of an in-memory connection between Raft members. */
 class End implements PeerConnection {
   other: End | undefined
-  /** Takes nothing more from the sender: `onSent` waits. */
+  /** Simulates backpressure: while true, `onSent` is not called. */
   isClogged = false
-  /** Neither data nor the end of the connection arrive at the other side. */
+  /** While true, neither data nor the close reaches the other end. */
   isFrozen = false
   readonly sent: Buffer[] = []
   sentBytes = 0

@@ -12,11 +12,11 @@ import { request, type Reply, type RequestOptions } from './http-client.js'
 /**
  * A private `podman system service` for one test file, with its own storage and socket. Needs `podman`.
  *
- * It is kept apart as `Dockerd` is: own network, PID and mount namespaces that die with the test process, and
- * a `/run` of its own, where the network's state is kept. `/dev/shm` is the host's: tasks' secrets are there.
+ * It is isolated like `Dockerd`, and has its own `/run` for the network's state. It shares the host's `/dev/shm`, which
+ * holds the tasks' secrets.
  *
- * There is no systemd in it: cgroups by `cgroupfs`, events in a file, and no timers that run health checks.
- * `runc` runs the containers: `crun` refuses hosts with both versions of cgroups.
+ * It runs without systemd, so it uses `cgroupfs`, logs events to a file, and runs no health checks. It uses `runc`,
+ * because `crun` refuses hosts with both cgroup versions.
  */
 export class Podman {
   readonly dir: string
@@ -32,7 +32,7 @@ export class Podman {
     this.#process = process
   }
 
-  /** @param options `here`: it shares this process's namespaces. */
+  /** @param options with `here`, Podman shares this process's namespaces. */
   static async start(options: { readonly here?: true } = {}): Promise<Podman> {
     const dir = mkdtempSync(join(tmpdir(), 'skep-podman-'))
     const script = [
@@ -65,17 +65,17 @@ export class Podman {
     }
   }
 
-  /** One API call. */
+  /** Makes one API call. */
   request(method: string, path: string, options?: RequestOptions): Promise<Reply> {
     return request({ socketPath: this.socketPath }, method, path, options)
   }
 
-  /** What Podman has written. */
+  /** Returns Podman's output. */
   log(): string {
     return this.#process.log()
   }
 
-  /** Makes `busybox:latest`, as `Dockerd` does, and gives it more tags: imports know none on Podman. */
+  /** Imports `busybox:latest`, then adds the other tags, because Podman's import ignores tags. */
   async importBusybox(...tags: string[]): Promise<void> {
     await importBusybox(this.socketPath, ['busybox:latest'])
     for (const tag of tags.filter((name) => name !== 'busybox:latest')) {
@@ -86,7 +86,7 @@ export class Podman {
     }
   }
 
-  /** Ends it with all that it started, and removes its files. Safe to call twice. */
+  /** Kills Podman and everything that it started, and removes its files. Safe to call twice. */
   async stop(): Promise<void> {
     await endTree(this.#process, this.dir)
     await removePodmanCgroups(join(this.dir, 'root'))
@@ -94,7 +94,7 @@ export class Podman {
   }
 }
 
-/** Of all containers in a storage, whose names Podman chooses. */
+/** Removes the cgroups of all containers in a Podman storage folder. Podman chooses their names. */
 export async function removePodmanCgroups(storage: string): Promise<void> {
   const containers = join(storage, 'overlay-containers')
   const folders = existsSync(containers) ? readdirSync(containers, { withFileTypes: true }) : []

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Host } from './host.js'
 
-/** Marks the counted processes. Their children inherit it, even if the parent ends first. */
+/** The group ID that marks the counted processes. Children inherit it, even if their parent exits first. */
 const groupId = 4242
 /** Numbers of the system call `acct`. */
 const acctCalls: Readonly<Record<string, number>> = { x64: 163, arm64: 89 }
@@ -23,7 +23,7 @@ export class ProcessAccounting {
     this.#path = join(host.dir, 'accounting')
   }
 
-  /** It lasts until the host stops. */
+  /** Turns on process accounting until the host stops. */
   static async start(host: Host): Promise<ProcessAccounting> {
     const accounting = new ProcessAccounting(host)
     writeFileSync(accounting.#path, '')

@@ -8,11 +8,11 @@ import { eventually } from './eventually.js'
 import { findProgram } from './needs.js'
 
 /**
- * A registry on a loopback port in a dockerd's network, which takes it without TLS there. It can ask for a password
+ * A registry on a loopback port in a dockerd's network, where dockerd accepts it without TLS. It can require a password
  * (bcrypt, as `htpasswd` writes it). Needs `registry`.
  */
 export class Registry {
-  /** What images of it begin with. */
+  /** The prefix of image names in this registry. */
   readonly host = '127.0.0.1:5000'
   readonly #dockerd: Dockerd
   readonly #dir = mkdtempSync(join(tmpdir(), 'skep-registry-'))
@@ -34,7 +34,7 @@ export class Registry {
         auth: { htpasswd: { realm: 'private images', path: registry.#usersPath } },
       }),
     }
-    // YAML, of which JSON is a part.
+    // The registry reads YAML, and JSON is valid YAML.
     writeFileSync(registry.#settingsPath, JSON.stringify(settings))
     await registry.startAgain()
     return registry
@@ -48,7 +48,7 @@ export class Registry {
     return join(this.#dir, 'config.yml')
   }
 
-  /** Who may push and pull from now on. */
+  /** Replaces the users who may push and pull. */
   setUsers(users: Readonly<Record<string, string>>): void {
     const lines = Object.entries(users).map(([name, password]) => {
       const done = spawnSync('htpasswd', ['-inB', '-C', '4', name], { input: password, encoding: 'utf8' })
@@ -58,7 +58,7 @@ export class Registry {
     writeFileSync(this.#usersPath, `${lines.join('\n')}\n`)
   }
 
-  /** After `kill`: with the same images. */
+  /** Starts the registry again after `kill`, with the same images. */
   async startAgain(): Promise<void> {
     const [command, args] = this.#dockerd.inNetwork(
       findProgram('docker-registry') ?? 'docker-registry',
@@ -73,7 +73,7 @@ export class Registry {
     })
   }
 
-  /** From now on nobody listens. */
+  /** Kills the registry, so that connections to it are refused. */
   async kill(): Promise<void> {
     this.#process?.signal('SIGKILL')
     await this.#process?.exit()

@@ -1,11 +1,11 @@
 import { settle, type SimulatedEnv } from './simulated-env.js'
 
-/** Turns that a chain of messages takes at most from one end to the other and back. */
+/** The largest number of event-loop turns that a round trip of messages takes. */
 const turns = 10
 
 /**
- * Moves time by `ms`, from due timer to due timer, and lets whole conversations end in between, not only
- * what waits for promises.
+ * Advances time by `ms`, one due timer at a time. Unlike `advanceAsync`, lets whole message exchanges finish in
+ * between.
  */
 export async function runFor(env: SimulatedEnv, ms: number): Promise<void> {
   const untilMs = env.monotonicMs() + ms

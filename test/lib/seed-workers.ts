@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 
-/** What one thread plays: every `step`th seed from `first` up to `end`, exclusive. */
+/** The seeds that one thread runs: every `step`th from `first` up to, but excluding, `end`. */
 export interface SeedShare {
   readonly first: number
   readonly end: number
@@ -9,8 +9,8 @@ export interface SeedShare {
 }
 
 /**
- * Plays seeds in threads of `script`, each core its share, which the thread finds in its `workerData` along with
- * `data`. Resolves with the messages of all threads; rejects with the first failure, which names its seed.
+ * Runs `script` in one thread per core. Each finds its share of the seeds, and `data`, in `workerData`. Resolves with
+ * the messages of all threads. Rejects with the first failure, which names its seed.
  */
 export async function playSeeds(
   script: URL,

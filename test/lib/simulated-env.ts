@@ -72,7 +72,7 @@ export class SimulatedEnv implements IoEnv {
   }
 
   measure(): void {
-    // Only metrics want to know.
+    // Nothing to do, because only metrics use this.
   }
 
   /** When the next timer is due, or undefined. */
@@ -81,8 +81,8 @@ export class SimulatedEnv implements IoEnv {
   }
 
   /**
-   * Moves time by `ms`, from due timer to due timer; each sees its own due time as "now".
-   * Timers due at once run in the order of their creation.
+   * Advances time by `ms`, one due timer at a time. Each timer sees its due time as the current time. Timers with the
+   * same due time run in the order of their creation.
    */
   advance(ms: number): void {
     const untilMs = this.#monotonicMs + ms
@@ -94,12 +94,12 @@ export class SimulatedEnv implements IoEnv {
     this.#monotonicMs = untilMs
   }
 
-  /** Somebody sets the wall clock. */
+  /** Steps the wall clock, without changing the monotonic clock. */
   stepClock(ms: number): void {
     this.#startMs += ms
   }
 
-  /** The process stood still for so long: what was due meanwhile fires late. */
+  /** Simulates a process pause of `ms`. Timers that were due during it fire late. */
   jump(ms: number): void {
     this.#monotonicMs += ms
   }
@@ -132,12 +132,12 @@ export class SimulatedEnv implements IoEnv {
   }
 }
 
-/** A machine's wall clock: what it is ahead of the right time. */
+/** The offset of a machine's wall clock from the true time. */
 export interface WallClock {
   aheadMs: number
 }
 
-/** The same world as another machine sees it, by a wall clock of its own. */
+/** Returns `env` with a wall clock that has its own offset, as on another machine. */
 export function withWallClock(env: Env, clock: WallClock): Env {
   return {
     nowMs: () => env.nowMs() + clock.aheadMs,
@@ -151,7 +151,7 @@ export function withWallClock(env: Env, clock: WallClock): Env {
   }
 }
 
-/** Lets everything that only waits for promises (not for I/O) run to its next real wait. */
+/** Waits until all pending promise callbacks have run. It does not wait for I/O. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

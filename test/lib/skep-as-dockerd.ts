@@ -11,7 +11,7 @@ import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { skepdPath } from './programs.js'
 
-/** The skepd of one test file under the name `dockerd`, with namespaces that outlive it. Needs `engine`. */
+/** Runs skepd under the name `dockerd` for one test file, in namespaces that survive its restarts. Needs `engine`. */
 export class SkepAsDockerd {
   readonly dir: string
   readonly dataRoot: string
@@ -37,7 +37,7 @@ export class SkepAsDockerd {
     ])
   }
 
-  /** Makes the namespaces; no daemon yet. */
+  /** Creates the namespaces, without starting a daemon. */
   static async create(): Promise<SkepAsDockerd> {
     const made = new SkepAsDockerd()
     await eventually('the namespaces', () => {
@@ -48,7 +48,7 @@ export class SkepAsDockerd {
     return made
   }
 
-  /** The daemon's command line as one would give it to dockerd. */
+  /** Launches the daemon with dockerd's usual flags, without waiting for it. */
   launch(...args: string[]): DaemonProcess {
     const flags = {
       host: this.host,
@@ -69,7 +69,7 @@ export class SkepAsDockerd {
     ])
   }
 
-  /** Starts the daemon and waits until it answers. */
+  /** Starts the daemon, and waits until it responds. */
   async start(...args: string[]): Promise<void> {
     const started = this.launch(...args)
     this.#process = started
@@ -80,7 +80,7 @@ export class SkepAsDockerd {
     started.assertRunning()
   }
 
-  /** Ends the daemon alone. Resolves with its exit code, null for a kill. */
+  /** Signals only the daemon, not its engine. Resolves with its exit code, or null if it was killed. */
   async end(signal: NodeJS.Signals): Promise<number | null> {
     const running = this.#process
     if (running === undefined) return null
@@ -97,18 +97,18 @@ export class SkepAsDockerd {
     await importBusybox(this.socketPath, [])
   }
 
-  /** What the present daemon has written. */
+  /** Returns the current daemon's output. */
   log(): string {
     return this.#process?.log() ?? ''
   }
 
-  /** The engine's process, as numbered in the namespaces. */
+  /** Returns the engine's PID inside the namespaces. */
   enginePid(): number {
     const path = join(this.dataRoot, 'skep/spawn/engine.json')
     return (JSON.parse(readFileSync(path, 'utf8')) as { pid: number }).pid
   }
 
-  /** Kills a process by its number in the namespaces. */
+  /** Kills a process by its PID inside the namespaces. */
   kill(pid: number): void {
     const done = spawnSync('nsenter', [
       `--target=${this.#namespaces.childPid}`,
@@ -121,7 +121,7 @@ export class SkepAsDockerd {
     if (done.status !== 0) throw new Error(`kill ${pid}: ${done.stderr.toString('utf8')}`)
   }
 
-  /** Ends it with all that it started, and removes its files. */
+  /** Kills the daemon and everything that it started, and removes its files. */
   async stop(): Promise<void> {
     this.#process?.signal('SIGKILL')
     this.#namespaces.signal('SIGKILL')

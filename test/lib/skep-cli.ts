@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import type { CliResult } from './docker-cli.js'
 import { skepPath } from './programs.js'
 
-/** Runs `skep` against one daemon, whatever its exit code. */
+/** Runs `skep` against one daemon, and returns its result even if it fails. */
 export function skep(
   { skepd }: { readonly skepd: { readonly host: string } },
   args: readonly string[],

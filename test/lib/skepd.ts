@@ -40,7 +40,7 @@ export class Skepd {
     this.#process = this.#spawn()
   }
 
-  /** Starts one and waits until it answers. */
+  /** Starts a skepd, and waits until it responds. */
   static async start(options: SkepdOptions = {}): Promise<Skepd> {
     const skepd = new Skepd(mkdtempSync(join(tmpdir(), 'skep-skepd-')), options)
     try {
@@ -67,50 +67,50 @@ export class Skepd {
     return this.#process.running
   }
 
-  /** Resolves with the exit code (null = by a signal) when the process ends by itself. */
+  /** Resolves with the exit code (null after a signal) when the process exits by itself. */
   exit(): Promise<number | null> {
     return this.#process.exit()
   }
 
-  /** One API call. */
+  /** Makes one API call, and checks the response against the OpenAPI document. */
   async request(method: string, path: string, options?: RequestOptions): Promise<Reply> {
     return documented(method, path, await request({ socketPath: this.socketPath }, method, path, options))
   }
 
-  /** What the present process has written to stdout and stderr. */
+  /** Returns the current process's stdout and stderr. */
   log(): string {
     return this.#process.log()
   }
 
-  /** Ends the process with `signal`, then starts it again on the same data root and waits until it answers. */
+  /** Ends the process with `signal`, restarts it on the same data root, and waits until it responds. */
   async restart(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     await this.#end(signal)
     this.#process = this.#spawn()
     await this.#answers()
   }
 
-  /** Restarts it as another build, as an upgrade of the package does. */
+  /** Restarts skepd with another build, as a package upgrade does. */
   async install(program: string): Promise<void> {
     this.#options = { ...this.#options, program }
     await this.restart()
   }
 
-  /** Ends it, by default at once, as a crash does; the data root stays. */
+  /** Kills skepd, by default with SIGKILL to simulate a crash. The data root stays. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
     await this.#end(signal)
   }
 
-  /** SIGSTOP and SIGCONT, say. */
+  /** Sends a signal, such as SIGSTOP or SIGCONT, without waiting. */
   signal(signal: NodeJS.Signals): void {
     this.#process.signal(signal)
   }
 
-  /** Ends it in order; the data root stays. Resolves with the exit code. */
+  /** Stops skepd gracefully, and resolves with its exit code. The data root stays. */
   async terminate(): Promise<number | null> {
     return this.#end('SIGTERM')
   }
 
-  /** Ends it with SIGTERM, removes its files, and resolves with the exit code. Safe to call twice. */
+  /** Stops skepd with SIGTERM, removes its files, and resolves with its exit code. Safe to call twice. */
   async stop(): Promise<number | null> {
     try {
       return await this.#end('SIGTERM')
@@ -133,7 +133,7 @@ export class Skepd {
       if (!this.#process.running) return 'exited'
       return (await this.request('GET', '/_ping')).status === 200 && 'up'
     }
-    // Several that start at once on a busy machine take long.
+    // This can take long if several daemons start at once on a busy machine.
     await eventually('skepd to answer', answered)
     this.#process.assertRunning()
   }

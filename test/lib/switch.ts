@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process'
 import { Machine } from './machine.js'
 
-/** What a host no longer gets (`in`), no longer says (`out`), or both. */
+/** The direction in which a host's packets are dropped: incoming, outgoing, or both. */
 export type Cut = 'in' | 'out' | 'both'
 
-/** A bridge that joins hosts, on a machine that is also a client outside of their cluster. */
+/** A bridge that connects hosts. Its machine also serves as a client outside their cluster. */
 export class Switch {
   readonly gateway = '10.201.0.254'
   readonly gateway6 = 'fd77::fe'
@@ -72,7 +72,8 @@ export class Switch {
   }
 
   #run(command: string, args: string[], input = ''): void {
-    // Only the network is the switch's: hosts are named by the numbers of processes as they are seen here.
+    // Enter only the switch's network namespace, because commands refer to hosts by their PIDs as this process sees
+    // them.
     const line = ['--target', String(this.machine.initPid), '--net', command, ...args]
     const done = spawnSync('nsenter', line, { encoding: 'utf8', input })
     if (done.status !== 0) throw new Error(`${command} ${args.join(' ')}: ${done.stderr}`)

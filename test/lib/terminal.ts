@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { DaemonProcess } from './daemon-process.js'
 import { eventually } from './eventually.js'
 
-/** Runs `commands` in a terminal, against the daemon at `host`. The last one must open a shell that answers. */
+/** Runs `commands` in a terminal, against the daemon at `host`. The last one must open a working shell. */
 export async function assertOpensShell(commands: string, host: string): Promise<void> {
   const args = ['-qec', `set -e\n${commands}`, '/dev/null']
   const env = { ...process.env, DOCKER_HOST: host, SHELL: '/bin/sh' }

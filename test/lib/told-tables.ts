@@ -4,7 +4,7 @@ import { NetworkSet } from '../../src/manager/dispatcher/networks/network-set.js
 import type { NetworkTables } from '../../src/model/data-path.js'
 import type { Store } from '../../src/store/store.js'
 
-/** The tables of all that the store holds now. */
+/** Builds the network index from the store's current content. */
 export function buildIndex(store: Store): NetworkIndex {
   const index = new NetworkIndex(store.view, store.appliedIndex)
   const { networks, nodes, services, tasks } = store.view
@@ -23,7 +23,7 @@ export const nothing = (nodeId: string): NetworkTables => ({
   networks: new Map(),
 })
 
-/** What a node has once it was told what is new. */
+/** Returns a node's tables after it has applied the pending changes of `set`. */
 export function after(tables: NetworkTables, set: NetworkSet): NetworkTables {
   const changes = set.takeChanges()
   return changes === undefined
@@ -31,7 +31,7 @@ export function after(tables: NetworkTables, set: NetworkSet): NetworkTables {
     : changedTables(tables, { type: 'network-tables', appliesTo: 0, ...changes })
 }
 
-/** For comparing: the order of rows means nothing. */
+/** Sorts the tables for comparison, because the order of rows does not matter. */
 export const sorted = ({ port, nodes, networks }: NetworkTables) => ({
   port,
   nodes: [...nodes.values()].sort((a, b) => (a.id < b.id ? -1 : 1)),
@@ -44,6 +44,6 @@ export const sorted = ({ port, nodes, networks }: NetworkTables) => ({
     .sort((a, b) => (a.network.id < b.network.id ? -1 : 1)),
 })
 
-/** What a node is told that knows nothing yet. */
+/** Returns the tables that a node receives at the start of a session. */
 export const completeTables = (index: NetworkIndex, nodeId: string): NetworkTables =>
   after(nothing(nodeId), new NetworkSet(index, nodeId))

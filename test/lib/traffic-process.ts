@@ -6,24 +6,29 @@ import { connect, createServer, type Socket } from 'node:net'
 import { serveCalls } from './call-process.js'
 import type { Failure, LoadReport, Target } from './traffic.js'
 
-/** Servers and clients in one network namespace, for `CallProcess`. Its only argument is the name it answers with. */
+/**
+ * Servers and clients in one network namespace, for `CallProcess`. Its only argument is the name that its servers
+ * respond with.
+ */
 
 const name = process.argv[2] ?? ''
-/** Long enough for a lost packet to be sent again, so that only a refusal or a dead end counts. */
+/** Long enough to retransmit a lost packet, so that only a refusal or a black hole counts as a failure. */
 const waitTimeoutMs = 2_000
-/** Datagrams without an answer are sent again, because the kernel says only once a second that a port is closed. */
+/**
+ * Interval for resending datagrams without a response, because the kernel reports a closed port only once per second.
+ */
 const resendMs = 500
 
 const stepMs = 50
-/** A client that was kept from running asks at most this often at once. */
+/** The most requests that a client sends at once to catch up after a stall. */
 const maxBurst = 10
 
-/** Ends of loads, by the number that their client gave them. */
+/** Functions that stop the running loads, by load ID. */
 const loads = new Map<number, () => void>()
 let kept: Socket | undefined
 
 const calls = {
-  /** Answers each connection, and each line on it, with its name and the client's address; datagrams too. */
+  /** Responds to each connection, line and datagram with this process's name and the client's address. */
   async listen(port: number, host = '::'): Promise<void> {
     const server = createServer((socket) => {
       const answer = () => socket.write(`${name} ${socket.remoteAddress?.replace('::ffff:', '')}\n`)
@@ -51,7 +56,10 @@ const calls = {
   /** @param localPort makes several requests one flow. */
   requestUdp: (address: string, port: number, localPort?: number) =>
     askUdp(address, port, waitTimeoutMs, localPort).catch(codeOf),
-  /** Joins a multicast group at the address `own`, and answers each datagram with its name and the length. */
+  /**
+   * Joins a multicast group at the address `own`, and responds to each datagram with this process's name and the
+   * length.
+   */
   async joinGroup(own: string, group: string, port: number): Promise<void> {
     const socket = createSocket('udp4').bind(port)
     socket.on('message', ({ length }, from) => socket.send(`${name} ${length}`, from.port, from.address))
@@ -74,7 +82,7 @@ const calls = {
       .then(([message]) => String(message), codeOf)
       .finally(() => socket.close())
   },
-  /** Asks at a steady pace, however long the answers take, until `endLoad`. Reports then. */
+  /** Sends requests at a steady rate, regardless of response times. Resolves with a report after `endLoad`. */
   load(id: number, target: Target, everyMs: number): Promise<LoadReport> {
     return load(target, everyMs, new Promise((resolve) => loads.set(id, resolve)))
   },
@@ -82,7 +90,7 @@ const calls = {
     loads.get(id)?.()
     loads.delete(id)
   },
-  /** Opens a connection that stays; `say` uses it. */
+  /** Opens a persistent connection for `say` to use. */
   keep(address: string, port: number): Promise<string> {
     // A delayed acknowledgement can cause a reset between two calls. `say` reports it.
     kept = connect(port, address).on('error', () => undefined)
@@ -103,7 +111,7 @@ function request(address: string, port: number): Promise<string> {
   return ask({ address, port, protocol: 'tcp', timeoutMs: waitTimeoutMs }).catch(codeOf)
 }
 
-/** One connection, or one datagram. Resolves with the line that comes back. */
+/** Opens one connection or sends one datagram, and resolves with the response line. */
 async function ask({ address, port, protocol, timeoutMs }: Target): Promise<string> {
   if (protocol === 'udp') return askUdp(address, port, timeoutMs)
   const socket = connect(port, address)
@@ -136,14 +144,14 @@ function nextLine(socket: Socket, timeoutMs = waitTimeoutMs): Promise<string> {
     }
     const onError = (error: Error) => end(() => reject(error))
     const onClose = () => onError(new Error('closed'))
-    // In steps, so that time in which this process is kept from running hardly counts.
+    // Count the timeout in steps, so that time during which this process is stalled barely counts.
     let steps = Math.ceil(timeoutMs / stepMs)
     const timer = setInterval(() => --steps > 0 || onError(new Error('timeout')), stepMs)
     socket.on('data', onData).on('error', onError).on('close', onClose)
   })
 }
 
-/** How often connections of this network namespace had to begin again, because a packet was lost. */
+/** Returns the number of SYN retransmissions in this network namespace. */
 function resentSyns(): number {
   const [names = '', values = ''] = readFileSync('/proc/self/net/netstat', 'utf8').split('\n')
   return Number(values.split(' ')[names.split(' ').indexOf('TCPSynRetrans')])
@@ -157,7 +165,7 @@ async function load(target: Target, everyMs: number, ended: Promise<void>): Prom
   let asked = 0
   let nextMs = 0
   const timer = setInterval(() => {
-    // Timers are late on a busy machine: what was missed is made up for.
+    // Timers are late on a busy machine, so catch up on the missed requests.
     nextMs = Math.max(nextMs, performance.now() - startedMs - maxBurst * everyMs)
     for (; nextMs <= performance.now() - startedMs; nextMs += everyMs, asked++) {
       const atMs = Math.round(performance.now() - startedMs)

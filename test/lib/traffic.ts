@@ -14,39 +14,39 @@ export interface Target {
 }
 
 export interface LoadOptions {
-  /** Default: 5. */
+  /** The interval between requests. Default: 5. */
   readonly everyMs?: number
-  /** Default: 1000. */
+  /** The timeout of each request. Default: 1000. */
   readonly timeoutMs?: number
 }
 
 export interface Failure {
-  /** Since the load began. */
+  /** The time of the failure, since the load began. */
   readonly atMs: number
   readonly reason: string
 }
 
 export interface LoadReport {
-  /** Connections or datagrams. */
+  /** The number of connections or datagrams that were attempted. */
   readonly asked: number
-  /** Connections of the client's network namespace that had to begin again meanwhile, because a packet was lost. */
+  /** The number of SYN retransmissions in the client's network namespace during the load. */
   readonly resent: number
-  /** In the order in which they were asked. */
+  /** The failed requests, in the order in which they were sent. */
   readonly failures: readonly Failure[]
 }
 
 const program = fileURLToPath(new URL('traffic-process.js', import.meta.url))
 
 /**
- * A client in some network namespace, for servers that answer with one line, such as `whoami`. Its calls make it such a
- * server, too.
+ * A client in a network namespace, for servers that respond with one line, such as `whoami`. It can also act as such a
+ * server.
  */
 export class TrafficClient extends CallProcess<TrafficCalls> {
   #lastLoad = 0
 
   /**
-   * @param wrap puts a command into the namespace.
-   * @param name with which it answers when it listens itself.
+   * @param wrap runs a command in the namespace.
+   * @param name the name that it responds with when it acts as a server.
    */
   constructor(wrap: NonNullable<SkepdOptions['wrap']>, name = '') {
     super(wrap, program, name)
@@ -65,7 +65,7 @@ export class TrafficClient extends CallProcess<TrafficCalls> {
     return this.call('ask', { address, port, protocol, timeoutMs }).catch(() => undefined)
   }
 
-  /** @returns whether the address refuses connections or datagrams at once, instead of keeping silent. */
+  /** Whether the address refuses connections or datagrams at once, instead of dropping them silently. */
   isRefused(address: string, port: number, protocol: Protocol = 'tcp'): Promise<boolean> {
     return this.call('ask', { address, port, protocol, timeoutMs: 5000 }).then(
       () => false,
@@ -74,8 +74,8 @@ export class TrafficClient extends CallProcess<TrafficCalls> {
   }
 
   /**
-   * Asks every `everyMs` from now on, without waiting for answers.
-   * @returns what ends it and reports.
+   * Starts sending a request every `everyMs`, without waiting for responses. Returns a function that stops it and
+   * returns a report.
    */
   load(
     address: string,
@@ -85,7 +85,7 @@ export class TrafficClient extends CallProcess<TrafficCalls> {
   ): () => Promise<LoadReport> {
     const id = ++this.#lastLoad
     const report = this.call('load', id, { address, port, protocol, timeoutMs }, everyMs)
-    // The namespaces may end before the load does: then only the caller who waits for the report gets the error.
+    // The namespaces may end before the load does. Only a caller that waits for the report should see that error.
     report.catch(() => undefined)
     return async () => {
       await this.call('endLoad', id)

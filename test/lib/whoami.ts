@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { ImageRoot } from './image.js'
 
 /**
- * Answers every connection and datagram on port $1, IPv4 and IPv6, with a line: own host name and client's address.
- * After SIGTERM it still answers all clients that wait, then exits: a server that exits at once loses them.
- * It is Perl because Debian always has that, and it needs 6 MB of an image and of memory, where Node.js needs 100.
+ * Responds to every connection and datagram on port $1 (IPv4 and IPv6) with its host name and the client's address.
+ * After SIGTERM, it serves all waiting clients before it exits. It is written in Perl, which Debian always has, and
+ * which needs 6 MB instead of the 100 MB of Node.js.
  */
 export const whoamiScript = `
 use strict;

@@ -11,7 +11,7 @@ interface WitnessEvent {
   readonly memoryBytes: number
 }
 
-/** A real `skep witness` with a data root of its own. */
+/** A real `skep witness` process with its own data root. */
 export class WitnessProcess {
   readonly dataRoot = mkdtempSync(join(tmpdir(), 'skep-witness-'))
   readonly #args: readonly string[]
@@ -22,7 +22,7 @@ export class WitnessProcess {
     this.#process = this.#spawn(args)
   }
 
-  /** Starts one that joins, and waits until some manager has its session. */
+  /** Starts a witness that joins the swarm, and waits until it has a session with a manager. */
   static async join(
     address: string,
     { token, manager }: { readonly token: string; readonly manager: string },
@@ -46,7 +46,7 @@ export class WitnessProcess {
     return this.#events()[0]?.nodeId ?? ''
   }
 
-  /** Resident memory, as it told last. */
+  /** The resident memory that the witness last reported. */
   get memoryBytes(): number {
     return this.#events().at(-1)?.memoryBytes ?? 0
   }
@@ -62,24 +62,24 @@ export class WitnessProcess {
     })
   }
 
-  /** A crash; the data root stays. */
+  /** Kills the witness to simulate a crash. The data root stays. */
   async kill(): Promise<void> {
     this.#process.signal('SIGKILL')
     await this.#process.exit()
   }
 
-  /** Ends it in order. Resolves with the exit code. */
+  /** Stops the witness gracefully, and resolves with its exit code. */
   terminate(): Promise<number | null> {
     this.#process.signal('SIGTERM')
     return this.#process.exit()
   }
 
-  /** Resolves with the exit code when it ends by itself. */
+  /** Resolves with the exit code when the witness exits by itself. */
   exit(): Promise<number | null> {
     return this.#process.exit()
   }
 
-  /** Starts it again, as a service manager does: without token. */
+  /** Restarts the witness without a join token, as a service manager would. */
   startAgain(): void {
     this.#process = this.#spawn(this.#args.slice(0, this.#args.indexOf('--join-token')))
   }

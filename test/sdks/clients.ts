@@ -7,12 +7,12 @@ import { Skepd } from '../lib/skepd.js'
 
 /** A client that a generator writes from the OpenAPI document, and a program that uses it. */
 export interface Client {
-  /** Also the folder of its programs, in `test/sdks` and `examples/sdk`. */
+  /** The client's name, which is also its folder in `test/sdks` and `examples/sdk`. */
   readonly name: string
   readonly needs: readonly Need[]
-  /** The documentation says under this heading how to generate the client. */
+  /** The section of the documentation that explains how to generate the client. */
   readonly guide: { readonly file: string; readonly heading: string }
-  /** Runs the session. */
+  /** The shell command that runs the test session. */
   readonly session: string
 }
 
@@ -60,7 +60,7 @@ export const clients: readonly Client[] = [
   },
 ]
 
-/** Follows the documentation in a folder below `build/sdks`, and then runs the session. Each gets a daemon of its own. */
+/** Generates a client by following the documentation, then runs its session against a new daemon. */
 export async function tryClient({ name, guide, session }: Client): Promise<void> {
   const folder = join('build/sdks', name)
   mkdirSync(folder, { recursive: true })
@@ -68,7 +68,7 @@ export async function tryClient({ name, guide, session }: Client): Promise<void>
     if (existsSync(programs)) cpSync(programs, folder, { recursive: true })
   }
   await withSkepd(async (skepd, url) => {
-    // The examples expect a swarm. Sessions begin with its creation.
+    // The examples expect an existing swarm, whereas the sessions create their own.
     const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
     await skepd.request('POST', '/swarm/init', { body })
     await run(commandsIn(guide), folder, url)
@@ -94,7 +94,7 @@ async function withSkepd(use: (skepd: Skepd, url: string) => Promise<void>): Pro
   }
 }
 
-/** Runs commands of a shell. The error shows all that they wrote. */
+/** Runs shell commands. If they fail, the error includes all their output. */
 async function run(commands: string, folder: string, url: string): Promise<void> {
   const shell = spawn('sh', ['-euxc', commands], {
     cwd: folder,

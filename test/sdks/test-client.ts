@@ -3,8 +3,8 @@ import { needs } from '../lib/needs.js'
 import { clients, tryClient } from './clients.js'
 
 /**
- * Declares the test of one client. Each has a file of its own, and so its own timeout: the first build with Go
- * compiles Go's library, too.
+ * Declares the test of one client. Each has its own file, and so its own timeout, because Go's first build also
+ * compiles its library.
  */
 export function testClient(name: 'typescript' | 'python' | 'go'): void {
   const client = clients.find((each) => each.name === name)

@@ -9,7 +9,7 @@ import type { Action, Preview } from '../parts/dialog.js'
 
 type Availability = 'active' | 'pause' | 'drain'
 
-/** Changes the newest spec, so that nothing is lost that changed while the dialog was open. */
+/** Reads the node again before updating it, so that changes made while the dialog was open are kept. */
 async function update(id: string, change: (spec: Node['Spec']) => Partial<Node['Spec']>): Promise<void> {
   const { Spec, Version } = await get<Node>(`/nodes/${id}`)
   await call('POST', `/nodes/${id}/update?version=${Version.Index ?? 0}`, { ...Spec, ...change(Spec) })
@@ -61,7 +61,7 @@ async function previewAvailability(node: Node, availability: Availability): Prom
   }
 }
 
-/** The nodes that the tasks of one service would move to. */
+/** Predicts the nodes that one service's tasks would move to. */
 async function fateOf(
   node: Node,
   service: Service | undefined,
@@ -130,7 +130,7 @@ export function setRole(node: Node, role: 'worker' | 'manager'): Action {
   }
 }
 
-/** How many managers may fail once there is one more, or one less. */
+/** Describes how many managers may fail after one is added or removed. */
 function quorumAfter(difference: number): Omit<Preview, 'changes'> {
   const { managers } = swarm.value ?? {}
   if (managers === undefined) return {}

@@ -7,7 +7,7 @@ import type { Revision, Service } from '../api/types.js'
 import { count, quoted } from '../model/format.js'
 import type { Action } from '../parts/dialog.js'
 
-/** Replaces the newest spec, so that nothing is lost that changed while the dialog was open. */
+/** Reads the service again before updating it, so that changes made while the dialog was open are kept. */
 async function update(id: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
   const { Spec, Version } = await get<Service>(`/services/${id}`)
   await call(
@@ -63,7 +63,7 @@ export function changeImage(service: Service): Action {
   }
 }
 
-/** @param memoryBytes what the scheduler shall set aside for each task. */
+/** @param memoryBytes the memory that the scheduler reserves for each task. */
 export function reserve(service: Service, nanoCpus: number, memoryBytes: number): Action {
   const name = serviceName(service)
   return {

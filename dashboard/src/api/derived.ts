@@ -23,12 +23,15 @@ export const stateOf = computed(
 )
 
 export const hostname = ({ ID, Description }: Node): string => Description.Hostname ?? ID
-/** Address at which other nodes reach it. A manager's own session comes from 127.0.0.1. */
+/**
+ * The address at which other nodes reach a node. Prefers a manager's advertised one, because its session comes from
+ * 127.0.0.1.
+ */
 export const nodeAddress = ({ Status, ManagerStatus }: Node): string =>
   ManagerStatus?.Addr?.replace(/:\d+$/, '') ?? Status.Addr ?? ''
 export const serviceName = ({ ID, Spec }: Service): string => Spec.Name ?? ID
 
-/** Its name, or its ID where the node is gone. */
+/** Returns a node's name, or its ID if the node no longer exists. */
 export function nodeName(id: string | undefined): string {
   if (id === undefined) return '–'
   const node = tables.node.value.get(id)
@@ -59,18 +62,18 @@ const newest = (objects: Iterable<{ readonly Version: { readonly Index?: number 
   return version
 }
 
-/** Grows whenever somebody changed the swarm, or a node came or went. Tasks change all the time. */
+/** Increases when a user changes the swarm, or a node joins or leaves. It ignores tasks, which change constantly. */
 export const lastChange = computed(
   () =>
     `${newest(tables.service.value.values())} ${newest(tables.node.value.values())} ` +
     [tables.network, tables.secret, tables.config, tables.service].map((table) => table.value.size).join(' '),
 )
-/** The same for tasks that died. */
+/** Increases whenever a task fails. */
 export const lastFailure = computed(() =>
   newest([...tables.task.value.values()].filter(({ Status }) => hasFailed(Status.State))),
 )
 
-/** The present, for texts such as "2 min ago". */
+/** The current time, for texts such as "2 min ago". */
 export const now = signal(Date.now())
 const clockMs = 5000
 setInterval(() => (now.value = Date.now()), clockMs)

@@ -1,4 +1,4 @@
-/** A refusal of the daemon, in its own words. */
+/** An error response from the daemon, with the daemon's message. */
 export class ApiError extends Error {
   override readonly name = 'ApiError'
   readonly status: number
@@ -9,7 +9,7 @@ export class ApiError extends Error {
   }
 }
 
-/** `skep ui` leaves a secret under this name, and wants it with every call. skepd itself needs none. */
+/** The name under which `skep ui` stores a secret that it requires with every call. skepd itself needs none. */
 const sessionName = 'skep-ui-session'
 
 function session(): string | null {
@@ -21,7 +21,7 @@ function session(): string | null {
   }
 }
 
-/** A WebSocket of the public API, at the address that served this page. */
+/** Opens a WebSocket to the public API, at the address that served this page. */
 export function openSocket(path: string): WebSocket {
   const address = new URL(path, location.href)
   address.protocol = address.protocol.replace('http', 'ws')
@@ -30,8 +30,8 @@ export function openSocket(path: string): WebSocket {
 }
 
 /**
- * One call of the public API, at the address that served this page.
- * @param signal ends the call, also while its answer is read.
+ * Calls the public API, at the address that served this page.
+ * @param signal aborts the call, even while its response is being read.
  * @throws {ApiError}
  */
 export async function open(
@@ -60,7 +60,7 @@ export async function open(
   throw new ApiError(response.status, messageOf(text) ?? `${response.status} ${response.statusText}`)
 }
 
-/** The same with a JSON answer, which the API's description vouches for. */
+/** Calls the API and parses its JSON response. The type is not checked, because the API description guarantees it. */
 export async function call<T>(method: string, path: string, body?: unknown): Promise<T> {
   const text = await (await open(method, path, body)).text()
   return (text === '' ? undefined : JSON.parse(text)) as T
@@ -73,7 +73,7 @@ function messageOf(text: string): string | undefined {
     const { message } = JSON.parse(text) as { readonly message?: unknown }
     return typeof message === 'string' ? message : undefined
   } catch {
-    // A proxy's page, for one.
+    // The body is not JSON. It may be a proxy's error page.
     return undefined
   }
 }

@@ -2,7 +2,7 @@ import { batch, signal, type Signal } from '@preact/signals'
 import { ApiError, get, openSocket } from './http.js'
 import type { Kind, Objects, SwarmState, Volume, WatchMessage } from './types.js'
 
-/** The swarm as this page knows it: all objects, kept up to date over one WebSocket. */
+/** The page's copy of all swarm objects, kept up to date over one WebSocket. */
 
 type Table<K extends Kind> = ReadonlyMap<string, Objects[K]>
 
@@ -16,12 +16,12 @@ export const tables: { readonly [K in Kind]: Signal<Table<K>> } = {
   volume: signal(new Map()),
 }
 
-/** Undefined until the first answer. */
+/** The swarm's overall status. Undefined until the first response. */
 export const swarm = signal<SwarmState | undefined>(undefined)
 
 /**
- * `lost`: what the page shows is as old as `since`. `refused`: the daemon has nothing to show, and says why.
- * `denied`: this browser may not use the API.
+ * The state of the connection. `lost`: the data is stale since `since`. `refused`: the daemon cannot serve swarm data,
+ * and gives a reason. `denied`: this browser may not use the API.
  */
 export type Connection =
   | { readonly state: 'connecting' | 'live' }
@@ -30,14 +30,14 @@ export type Connection =
 
 export const connection = signal<Connection>({ state: 'connecting' })
 
-/** The daemon sends something every five seconds. */
+/** Silence of this length means a lost connection, because the daemon sends a message every five seconds. */
 const silenceMs = 12_000
 const longestRetryMs = 5000
 const statusPauseMs = 500
-/** Failures are forgotten as time passes, which changes no object. */
+/** Interval for polling the status, because failures expire over time without any object changing. */
 const statusAgeMs = 10_000
 
-/** Up to which version of the swarm's state the tables are complete. */
+/** The version of the swarm's state up to which the tables are complete. */
 let version: number | undefined
 let retryMs = 250
 /** The latest socket. Messages of earlier ones are ignored. */
@@ -60,7 +60,7 @@ export function connect(): void {
     retryMs = 250
     expectMore()
     const message = JSON.parse(data) as WatchMessage
-    // Changes that come while the lists are read wait for them.
+    // Changes that arrive while the lists are loading are applied afterwards.
     if (message.listAgain) listing = listAll(isCurrent)
     listing = listing.then(() => (isCurrent() ? apply(message) : undefined))
     listing.catch(() => socket.close())
@@ -82,7 +82,8 @@ async function explainLoss(wasOpen: boolean): Promise<void> {
   } catch (error) {
     if (error instanceof ApiError && error.status === 403)
       connection.value = { state: 'denied', reason: error.message }
-    // No manager, or a locked one: what was known may belong to another swarm.
+    // 503 means that the node is no manager or is locked. Discard the version, because the next data may come from
+    // another swarm.
     if (!(error instanceof ApiError) || error.status !== 503) return
     version = undefined
     connection.value = { state: 'refused', reason: error.message }
@@ -140,7 +141,7 @@ async function listAll(isWanted: () => boolean): Promise<void> {
 let statusTimer: ReturnType<typeof setTimeout> | undefined
 let statusDue = Infinity
 
-/** Asks for the states of the services again, soon, and from then on now and then. */
+/** Reloads the services' states after `delayMs`, and periodically from then on. */
 export function refreshStatus(delayMs = statusPauseMs): void {
   const due = Date.now() + delayMs
   if (due >= statusDue) return
@@ -156,7 +157,7 @@ export function refreshStatus(delayMs = statusPauseMs): void {
         swarm.value = state
         again()
       },
-      // The connection tells about its loss.
+      // Just retry after an error, because the WebSocket already reports a lost connection.
       again,
     )
   }, delayMs)

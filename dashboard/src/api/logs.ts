@@ -1,7 +1,7 @@
 import { open } from './http.js'
 
 export interface LogLine {
-  /** With nine digits behind the point, so that texts sort as times do. */
+  /** The timestamp has nine fractional digits, so that it sorts correctly as a string. */
   readonly time: string
   readonly taskId: string
   readonly isError: boolean
@@ -14,7 +14,7 @@ const stderr = 2
 const escapes = /\u001b\[[0-9;?]*[A-Za-z]/g
 
 /**
- * Reads the logs of a service or task as they come, until they end or `signal` aborts.
+ * Streams the logs of a service or task, until they end or `signal` aborts.
  * @param target `services/ID` or `tasks/ID`
  * @throws {ApiError}
  */
@@ -54,7 +54,7 @@ export async function readLogs(
   }
 }
 
-/** With its header; undefined while it is incomplete. */
+/** Returns the length of the first frame, including its header, or undefined if it is incomplete. */
 function frameLength(bytes: Uint8Array): number | undefined {
   if (bytes.length < headerLength) return undefined
   const length = headerLength + new DataView(bytes.buffer, bytes.byteOffset).getUint32(4)
@@ -68,7 +68,7 @@ function join(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
   return joined
 }
 
-/** Each line begins with its time and where it comes from: `2026-… com.docker.swarm.node.id=…,…task.id=… text`. */
+/** Parses log lines, which start with their time and origin: `2026-… com.docker.swarm.node.id=…,…task.id=… text`. */
 function linesOf(content: string, isError: boolean): readonly LogLine[] {
   return content
     .replace(/\n$/, '')

@@ -1,6 +1,6 @@
 import type { NodeSpec, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 
-/** The parts of the API's answers that the dashboard reads. See openapi/openapi.json. */
+/** The parts of the API's responses that the dashboard reads. See openapi/openapi.json. */
 
 interface Stored {
   readonly ID: string

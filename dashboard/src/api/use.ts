@@ -5,7 +5,7 @@ export interface Loaded<T> {
   readonly error?: string
 }
 
-/** Loads something again whenever `key` changes. The former data stay until the new ones are there. */
+/** Reloads data whenever `key` changes. The previous data stays until the new data has arrived. */
 export function useLoaded<T>(key: string, load: () => Promise<T>): Loaded<T> {
   const [loaded, setLoaded] = useState<Loaded<T>>({})
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** How values look. */
+/** Functions that format values for display. */
 
 export function bytes(count: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
@@ -6,14 +6,14 @@ export function bytes(count: number): string {
   return `${Math.round((count / 2 ** (10 * power)) * 10) / 10} ${units[power]}`
 }
 
-/** `1.5` for 1,500,000,000. */
+/** Formats nano-CPUs as CPUs: 1,500,000,000 becomes `1.5`. */
 export const cpus = (nanoCpus: number): string => String(Math.round(nanoCpus / 1e7) / 100)
 
-/** `1 task`, `3 tasks` */
+/** Formats a count with its noun: `1 task`, `3 tasks`. */
 export const count = (number: number, noun: string): string =>
   `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`
 
-/** `just now`, `40 s ago`, `3 days ago` */
+/** Formats a relative time: `just now`, `40 s ago`, `3 days ago`. */
 export function ago(time: number | string, now: number): string {
   const seconds = Math.round((now - new Date(time).getTime()) / 1000)
   if (seconds < 5) return 'just now'
@@ -23,13 +23,13 @@ export function ago(time: number | string, now: number): string {
   return `${Math.round(seconds / 86_400)} days ago`
 }
 
-/** `nginx:1.27` for `docker.io/library/nginx:1.27@sha256:…` */
+/** Shortens `docker.io/library/nginx:1.27@sha256:…` to `nginx:1.27`. */
 export function shortImage(image: string): string {
   const [name = ''] = image.split('@')
   return name.replace(/^docker\.io\/(library\/)?/, '')
 }
 
-/** `Image: nginx:1.26 → nginx:1.27` */
+/** Shortens a spec path for display: `TaskTemplate.ContainerSpec.Image` becomes `Image`. */
 export function pathName(path: string): string {
   return path.replace(/^TaskTemplate\.(ContainerSpec\.)?/, '').replace('Mode.Replicated.Replicas', 'Replicas')
 }
@@ -39,9 +39,9 @@ export function value(of: unknown): string {
   return typeof of === 'string' ? of : JSON.stringify(of)
 }
 
-/** Why a task ended, without the word that agents begin with. */
+/** Returns a task's error without the `task: ` prefix that agents add. */
 export const errorOf = (err = ''): string => err.replace(/^task: /, '')
 
-/** A shell word. */
+/** Quotes a word for a shell, if needed. */
 export const quoted = (word: string): string =>
   /^[\w./:@=%+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`

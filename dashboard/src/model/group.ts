@@ -1,4 +1,4 @@
-/** Items by key, in their order. Those without a key are left out. */
+/** Groups items by key, and keeps their order. Omits items without a key. */
 export function group<T>(
   items: Iterable<T>,
   keyOf: (item: T) => string | undefined,

@@ -1,7 +1,7 @@
 import type { StateName, Task } from '../api/types.js'
 import { lastFailureOf, type Slot } from './slots.js'
 
-/** A shape and a colour. A word always stands beside it, or in its title. */
+/** A status icon with its own shape and colour. It always has a word beside it, or in its title. */
 export type Mark = 'ok' | 'done' | 'busy' | 'wait' | 'fail' | 'pause' | 'back' | 'off'
 
 export const markOfState: Readonly<Record<StateName, Mark>> = {
@@ -25,12 +25,12 @@ const marksOfTasks: Readonly<Record<string, Mark>> = {
   remove: 'off',
 }
 
-/** States on the way to running: the task is `pending` until it has a node, and then `busy`. */
+/** Returns a task's status icon. Before it runs, a task shows `wait` until it has a node, and then `busy`. */
 export function markOfTask({ NodeID, Status }: Pick<Task, 'NodeID' | 'Status'>): Mark {
   return marksOfTasks[Status.State] ?? (NodeID === undefined ? 'wait' : 'busy')
 }
 
-/** A replica that crashes again and again is failing, though its next task is about to start. */
+/** Returns a replica's status icon. A replica in a crash loop shows as failing, even if its next task is starting. */
 export function markOfSlot(slot: Slot): Mark {
   return lastFailureOf(slot) === undefined ? markOfTask(slot.current) : 'fail'
 }

@@ -9,8 +9,9 @@ export type Remedy =
 const labelConstraint = /^\s*node\.labels\.(\S+?)\s*==\s*(\S+)\s*$/
 
 /**
- * The changes that are enough by themselves. None where several things are in the way of each node.
- * @param waiting tasks of the service that have no node.
+ * Returns the changes that would each be enough to let the tasks run. There are none if every node has several
+ * obstacles.
+ * @param waiting the service's tasks that have no node.
  */
 export function remedies(
   { nodes }: Pick<Explanation, 'nodes'>,
@@ -55,7 +56,7 @@ interface Reservation {
 const step = 0.97
 const smallest = 0.01
 
-/** The largest reservation with which all waiting tasks find a place. */
+/** Finds the largest reservation with which all waiting tasks fit on a node. */
 function smallerReservation(
   nodes: readonly NodeVerdict[],
   { Spec }: Pick<Service, 'Spec'>,
@@ -65,7 +66,7 @@ function smallerReservation(
   const now = { nanoCpus: NanoCPUs, memoryBytes: MemoryBytes }
   const fit = (reservation: Reservation) =>
     nodes.reduce((sum, node) => sum + placesOn(node, reservation), 0) >= waiting
-  // There may be enough of one resource; generic ones are not changed here.
+  // Reduce only the resource that is scarce. Generic resources are never changed.
   const isCpuScarce = !fit({ ...now, memoryBytes: 0 })
   const isMemoryScarce = !fit({ ...now, nanoCpus: 0 })
   if (nodes.length === 0 || fit(now)) return []

@@ -1,8 +1,8 @@
 import type { Task } from '../api/types.js'
 
-/** One replica of a service, with the task that fills it and those before. */
+/** One replica of a service, with its current task and its earlier tasks. */
 export interface Slot {
-  /** Number of the replica, or the ID of its node where the service runs on every node. */
+  /** The replica's number, or the node ID for a global service. */
   readonly key: string
   readonly current: Task
   /** Newest first. */
@@ -13,7 +13,7 @@ const ended = new Set(['complete', 'failed', 'rejected', 'orphaned', 'shutdown',
 
 export const hasFailed = (state: string): boolean => ['failed', 'rejected', 'orphaned'].includes(state)
 
-/** Is meant to run, or runs. */
+/** Whether a task is running, or is meant to run. */
 export function isActive({ DesiredState, Status }: Task): boolean {
   return !ended.has(Status.State) && DesiredState !== 'shutdown' && DesiredState !== 'remove'
 }
@@ -22,7 +22,7 @@ export function slotKey({ Slot: slot, NodeID, ID }: Task): string {
   return slot === undefined ? (NodeID ?? ID) : String(slot)
 }
 
-/** Leaves out tasks that were stopped because they were no longer needed. */
+/** Groups tasks by replica. Omits tasks that were stopped because they were no longer needed. */
 export function slotsOf(tasks: readonly Task[]): readonly Slot[] {
   const byKey = new Map<string, Task[]>()
   for (const task of tasks) {
@@ -44,14 +44,14 @@ export function slotsOf(tasks: readonly Task[]): readonly Slot[] {
   return slots.sort((a, b) => a.key.localeCompare(b.key, 'en', { numeric: true }))
 }
 
-/** Why the task before died, as long as the present one does not run. */
+/** Returns the previous task if it failed and the current task is not running yet. */
 export function lastFailureOf({ current, earlier }: Slot): Task | undefined {
   const [last] = earlier
   const isStarting = isActive(current) && current.Status.State !== 'running' && current.NodeID !== undefined
   return isStarting && last !== undefined && hasFailed(last.Status.State) ? last : undefined
 }
 
-/** `web.3`, or `agent` on a node of its own. */
+/** Returns a replica's name, such as `web.3`, or just the service name for a global service. */
 export function slotName(serviceName: string, task: Task): string {
   return task.Slot === undefined ? serviceName : `${serviceName}.${task.Slot}`
 }

@@ -3,23 +3,23 @@ import { errorOf, shortImage } from './format.js'
 import type { Mark } from './marks.js'
 import { hasFailed } from './slots.js'
 
-/** One thing that happened. */
+/** One entry of the timeline. */
 export interface Moment {
-  /** Unix ms, of the last time. */
+  /** The time of the latest occurrence, in Unix milliseconds. */
   readonly time: number
   readonly mark: Mark
   readonly text: string
   readonly detail: string
-  /** The object's page. */
+  /** The link to the affected object's page. */
   readonly href?: string
-  /** How often it happened in a row. */
+  /** The number of consecutive occurrences. */
   readonly times: number
-  /** A task died. Those that crash again and again would hide all the rest. */
+  /** True for a task failure. Failures are marked because a crash loop would otherwise hide all other entries. */
   readonly isFailure?: boolean
   readonly revision?: Revision
 }
 
-/** Undefined for what nobody has to know. */
+/** Converts an event to a timeline entry. Returns undefined for events that do not matter to users. */
 export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment | undefined {
   const { ID, Attributes: attributes } = Actor
   const made = (mark: Mark, text: string, detail = '', href?: string): Moment => ({
@@ -35,7 +35,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
     case 'service': {
       if (Action !== 'update') return made('off', `${name} ${Action}d`, '', linkOf('services', ID, Action))
       const detail = serviceDetail(attributes)
-      // The managers also write their own notes into it.
+      // Skip updates without a visible change, because managers also update services internally.
       return detail === '' ? undefined : made(markOfUpdate(attributes), name, detail, `/ui/services/${ID}`)
     }
     case 'node': {
@@ -48,7 +48,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
         )
       const isDown = attributes['state.new'] === 'down'
       const isBack = attributes['state.old'] === 'down'
-      // Other states only say that a new leader waits to hear from the node.
+      // Other node states only mean that a new leader is waiting to hear from the node.
       const state = isDown ? 'is down' : isBack ? 'is back' : ''
       const detail = [state, changed(attributes, ['availability', 'role'])].filter(Boolean).join(', ')
       return detail === ''
@@ -67,7 +67,7 @@ export function momentOf({ Type, Action, Actor, timeNano }: SwarmEvent): Moment 
     case 'network':
     case 'secret':
     case 'config':
-      // The managers add what they chose, such as a subnet.
+      // Skip updates, which managers cause when they fill in values such as a subnet.
       return Action === 'update' ? undefined : made('off', `${Type} ${name} ${Action}d`)
     default:
       return undefined
@@ -80,7 +80,7 @@ const linkOf = (kind: string, id: string, action: string) =>
 function serviceDetail(attributes: Readonly<Record<string, string>>): string {
   const state = attributes['updatestate.new'] ?? ''
   const update = state.startsWith('rollback') ? state.replaceAll('_', ' ') : `update ${state}`
-  // That an update began is plain from what it changed.
+  // Omit the state `updating`, because the listed changes already show that an update began.
   return [changed(attributes, ['image', 'replicas']), state === '' || state === 'updating' ? '' : update]
     .filter((text) => text !== '')
     .join(', ')
@@ -91,7 +91,7 @@ function markOfUpdate({ 'updatestate.new': state = '' }: Readonly<Record<string,
   return state === 'paused' ? 'pause' : 'busy'
 }
 
-/** `image nginx:1 → nginx:2, replicas 2 → 3` */
+/** Describes changed attributes, such as `image nginx:1 → nginx:2, replicas 2 → 3`. */
 function changed(attributes: Readonly<Record<string, string>>, names: readonly string[]): string {
   return names
     .filter((name) => attributes[`${name}.new`] !== undefined)
@@ -104,7 +104,7 @@ function changed(attributes: Readonly<Record<string, string>>, names: readonly s
     .join(', ')
 }
 
-/** The newest first. Equal failures with no change between them stand there once, with a count. */
+/** Sorts entries newest first. Equal failures with no change between them are merged into one, with a count. */
 export function timeline(moments: readonly Moment[]): readonly Moment[] {
   const merged: Moment[] = []
   const failures = new Map<string, number>()

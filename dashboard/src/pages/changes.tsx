@@ -10,7 +10,7 @@ import { Timeline } from '../parts/timeline.js'
 const weekMs = 7 * 86_400_000
 const shown = 300
 
-/** All that happened to the swarm, the newest first. */
+/** The page with the swarm's event history, newest first. */
 export function ChangesPage() {
   const [withFailures, setWithFailures] = useState(true)
   const types = ['service', 'node', 'network', 'secret', 'config', ...(withFailures ? ['task'] : [])]

@@ -6,7 +6,7 @@ import { CpuBar, MemoryBar } from '../parts/node-bars.js'
 import { State } from '../parts/mark.js'
 import { Table, type Column } from '../parts/table.js'
 
-/** Whether it takes tasks, and if not, why. */
+/** Returns the icon and text that show whether a node accepts tasks, and if not, why. */
 export function nodeState({ Status, Spec }: Node): { readonly mark: Mark; readonly text: string } {
   if (Status.State === 'disconnected') return { mark: 'wait', text: Status.State }
   if (Status.State !== 'ready') return { mark: 'fail', text: Status.State }

@@ -17,7 +17,7 @@ const shownChanges = 10
 const dayMs = 86_400_000
 const busiestNodes = 8
 
-/** The first page: what is not as it should be, and why. */
+/** The home page, which shows current problems and their causes. */
 export function NowPage() {
   const state = swarm.value
   const troubled = (state?.services ?? []).filter((service) => !isSettled(service.state))
@@ -85,7 +85,7 @@ function Trouble({
   )
 }
 
-/** How many tasks run, wait or start. */
+/** Shows how many tasks are running, waiting or starting. */
 function TaskCounts() {
   const active = [...tables.task.value.values()].filter(isActive)
   const running = active.filter(({ Status }) => Status.State === 'running').length
@@ -124,7 +124,7 @@ const capacityColumns: readonly Column<Node>[] = [
   { title: 'Memory reserved', cell: (node) => <MemoryBar node={node} /> },
 ]
 
-/** The fullest nodes. */
+/** Shows the nodes with the highest share of reserved resources. */
 function Capacity() {
   const share = ({ ID, Description: { Resources } }: Node) => {
     const { nanoCpus, memoryBytes } = reservedOn(ID)

@@ -15,7 +15,7 @@ interface Item {
   readonly name: string
   readonly created: string
   readonly users: readonly Service[]
-  /** A volume that each node makes for itself: it cannot be removed from here. */
+  /** True for a volume that each node creates for itself. The dashboard cannot remove it. */
   readonly isLocal?: boolean
 }
 
@@ -39,7 +39,7 @@ function dataItems(
 const mountedVolumes = (service: Service) =>
   (containerOf(service)?.Mounts ?? []).filter(({ Type }) => Type === 'volume' || Type === 'cluster')
 
-/** Volumes of the cluster, and those that services name: each node has its own of those. */
+/** Lists the cluster volumes, and the node-local volumes that services mount. */
 function volumeItems(): readonly Item[] {
   const shared = [...tables.volume.value.values()].map(({ Name, CreatedAt = '' }) => ({
     name: Name,
@@ -98,7 +98,7 @@ const columns: readonly Column<Item>[] = [
   },
 ]
 
-/** Unused ones first: they are what can go. */
+/** Lists unused objects first, because they can be removed. */
 const sorted = (items: readonly Item[]) =>
   items
     .filter(({ name, users }) => matchesFilter(name, ...users.map(serviceName)))

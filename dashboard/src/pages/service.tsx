@@ -150,7 +150,10 @@ interface HistoryProps {
   readonly revisions: readonly Revision[]
 }
 
-/** Specs, deaths of tasks and changes of nodes on one line: the cause often stands right below the trouble. */
+/**
+ * Shows spec changes, task failures and node changes in one timeline, so that a cause often appears right below its
+ * effect.
+ */
 function History({ service, revisions }: HistoryProps) {
   const { ID } = service
   const dead = (tasksByService.value.get(ID) ?? []).filter(({ Status }) => hasFailed(Status.State))

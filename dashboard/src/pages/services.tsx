@@ -36,7 +36,7 @@ const columns: readonly Column<Service>[] = [
   },
 ]
 
-/** `web` for `shop_web` below the heading `shop`. */
+/** Returns a service's name without its stack prefix: `shop_web` becomes `web`. */
 function nameInStack(service: Service): string {
   const name = serviceName(service)
   const stack = stackOf(service)

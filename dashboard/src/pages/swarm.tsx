@@ -82,7 +82,7 @@ export function SwarmPage() {
   )
 }
 
-/** The tokens let anyone join: they are only fetched for those who want to see them. */
+/** Shows the join commands. The tokens are fetched only on request, because they let anyone join. */
 function Join({ address }: { readonly address: string }) {
   const [isOpen, setOpen] = useState(false)
   const { data, error } = useLoaded(String(isOpen), () =>
@@ -126,7 +126,7 @@ const findingColumns: readonly Column<Examined>[] = [
   },
 ]
 
-/** Certificates, raft's lag, clocks, disks and the rest: what `skep doctor --all` finds. */
+/** Shows the findings of `skep doctor --all`, such as those about certificates, Raft lag, clocks and disks. */
 function Examination() {
   const [all, setAll] = useState(false)
   const { data, error } = useLoaded(String(all), () =>

@@ -5,7 +5,7 @@ interface BarProps {
   readonly text: (amount: number) => string
 }
 
-/** Reserved part of a resource. The text says the same as the bar. */
+/** A bar that shows the reserved share of a resource, with the same value as text. */
 export function Bar({ label, used, total, text }: BarProps) {
   const percent = total === 0 ? 0 : Math.min(100, (used / total) * 100)
   return (

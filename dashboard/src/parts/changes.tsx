@@ -9,14 +9,14 @@ function shown(path: string, member: unknown): string {
 
 interface ChangesProps {
   readonly changes: readonly SpecChange[]
-  /** The changes to show. */
+  /** The largest number of changes to show. */
   readonly most?: number
 }
 
-/** The most frequent changes come first. */
+/** Ranks image and replica changes first, because they are the most common. */
 const rank = ({ path }: SpecChange) => (/\.(Image|Replicas)$/.test(path) ? 0 : 1)
 
-/** The differences between two specs: the old value struck out, the new one behind it. */
+/** Shows the differences between two specs: each old value struck out, followed by the new one. */
 export function Changes({ changes, most = Infinity }: ChangesProps) {
   const sorted = changes.toSorted((a, b) => rank(a) - rank(b))
   const more = changes.length - most

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 
 const shownMs = 1500
 
-/** A command for the terminal that does the same. */
+/** Shows an equivalent terminal command, with a button to copy it. */
 export function Command({ text, label = 'Copy' }: { readonly text: string; readonly label?: string }) {
   const [isCopied, setCopied] = useState(false)
   const copy = async () => {

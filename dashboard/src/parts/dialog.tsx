@@ -4,18 +4,18 @@ import type { SpecChange } from '../api/types.js'
 import { Changes } from './changes.js'
 import { Command } from './copy.js'
 
-/** Something that changes the swarm. It first shows what it will do. */
+/** A user action that changes the swarm. A dialog previews its effect first. */
 export interface Action {
   readonly title: string
   readonly fields?: readonly Field[]
-  /** On the button: what it does. */
+  /** The label of the confirmation button. */
   readonly verb: string
   readonly isDangerous?: boolean
   readonly preview: (values: Values) => Preview | Promise<Preview>
-  /** Does the same in a terminal. */
+  /** Returns the equivalent terminal command. */
   readonly command: (values: Values) => string
   readonly run: (values: Values) => Promise<unknown>
-  /** Said when it has begun. */
+  /** The notice that is shown once the daemon has accepted the action. */
   readonly done: string
 }
 
@@ -33,16 +33,16 @@ export interface Preview {
   /** Consequences of the action. */
   readonly notes?: readonly string[]
   readonly warnings?: readonly string[]
-  /** Why it cannot be done, or not yet. */
+  /** The reason why the action is not possible now. */
   readonly refusal?: string
 }
 
 const current = signal<Action | undefined>(undefined)
-/** The last thing that was done, for some seconds. */
+/** The notice about the last action, which is shown for a few seconds. */
 const notice = signal('')
 const noticeMs = 6000
 
-/** The dashboard was started with `--ui read`. */
+/** False if the dashboard is read-only (`--ui read`). */
 export const mayAct = document.documentElement.dataset['mode'] === 'full'
 
 export function ask(action: Action): void {
@@ -150,7 +150,7 @@ function Outcome({ changes = [], notes = [], warnings = [], refusal }: Preview) 
   )
 }
 
-/** Undefined while it is worked out. Answers for earlier values are ignored. */
+/** Returns the action's preview, or undefined while it is loading. Ignores responses for earlier values. */
 function usePreview(action: Action, values: Values): Preview | undefined {
   const [preview, setPreview] = useState<Preview | undefined>()
   useEffect(() => {

@@ -14,7 +14,7 @@ const words: Readonly<Record<Mark, string>> = {
   off: 'stopped',
 }
 
-/** One shape per replica, or how many there are of each. */
+/** Shows one status icon per replica or, for many replicas, a count per icon. */
 export function Dots({ slots }: { readonly slots: readonly Slot[] }) {
   const marks = slots.map(markOfSlot)
   const counts = new Map<Mark, number>()

@@ -34,7 +34,7 @@ export function showLogs(of: { readonly service: string } | { readonly task: Tas
   }
 }
 
-/** @param containerId of the task. */
+/** Opens a terminal in the task's container. */
 export function showTerminal(task: Task, containerId: string): void {
   content.value = { kind: 'terminal', containerId, name: taskTitle(task) }
 }
@@ -44,7 +44,7 @@ function taskTitle(task: Task): string {
   return `${slotName(name, task)} on ${nodeName(task.NodeID)}`
 }
 
-/** Logs or a terminal, over the lower half of any page. */
+/** A panel for logs or a terminal, which covers the lower half of the page. */
 export function Drawer() {
   const shown = content.value
   const box = useRef<HTMLElement>(null)
@@ -62,7 +62,7 @@ export function Drawer() {
       tabIndex={-1}
       aria-label={`${shown.kind === 'logs' ? 'Logs' : 'Terminal'} of ${shown.name}`}
       onKeyDown={({ key }) => {
-        // In a terminal, the key belongs to the program.
+        // Escape closes only logs, because a terminal passes the key to its program.
         if (key === 'Escape' && shown.kind === 'logs') close()
       }}
     >
@@ -86,7 +86,7 @@ export function Drawer() {
 
 type TerminalComponent = ComponentType<{ readonly containerId: string }>
 
-/** Few visitors need it, and it is larger than all the rest. */
+/** Loads the terminal on demand, because few users need it and it is larger than the rest of the dashboard. */
 function LazyTerminal({ containerId }: { readonly containerId: string }) {
   const [loaded, setLoaded] = useState<{ readonly Terminal?: TerminalComponent; readonly error?: string }>({})
   useEffect(() => {

@@ -6,7 +6,7 @@ const minutes = 60
 const minuteMs = 60_000
 const height = 28
 
-/** When tasks failed in the last hour: a bar for each minute. */
+/** A chart of task failures in the last hour, with one bar per minute. */
 export function Failures({ moments }: { readonly moments: readonly Moment[] }) {
   const perMinute = Array.from({ length: minutes }, () => 0)
   for (const { time, isFailure } of moments) {

@@ -1,6 +1,6 @@
 import { route, setQuery } from '../router.js'
 
-/** Narrows a list. The text stands in the address, so that it can be shared. */
+/** A text field that filters a list. The text is kept in the URL, so that it can be shared. */
 export function Filter({ label }: { readonly label: string }) {
   return (
     <input

@@ -49,7 +49,7 @@ export function Logs({ target }: { readonly target: string }) {
         aria-label="Logs"
         aria-live="off"
         onScroll={({ currentTarget: { scrollHeight, scrollTop, clientHeight } }) => {
-          // Only a person scrolls up.
+          // Scrolling up can only come from the user, so it stops following the log.
           const isUp = scrollTop < lastTop.current
           isAtEnd.current = !isUp && (isAtEnd.current || scrollHeight - scrollTop - clientHeight < 30)
           lastTop.current = scrollTop
@@ -64,7 +64,7 @@ export function Logs({ target }: { readonly target: string }) {
   )
 }
 
-/** Nodes send what they have at their own pace. */
+/** Sorts lines by time, because each node sends its lines at its own pace. */
 const inOrder = (lines: readonly Numbered[]) =>
   lines.toSorted((a, b) => (a.time === b.time ? a.number - b.number : a.time < b.time ? -1 : 1))
 

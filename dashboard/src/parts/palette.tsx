@@ -65,7 +65,7 @@ function allEntries(): readonly Entry[] {
   ]
 }
 
-/** Entries that have every word; those that begin with the text first. */
+/** Returns the entries that contain every word. Entries that start with the text come first. */
 function search(text: string): readonly Entry[] {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean)
   if (words.length === 0) return entriesOfPages()

@@ -7,7 +7,7 @@ import { MarkIcon } from './mark.js'
 
 const namedNodes = 3
 
-/** Whether all is well, in one sentence. Each part leads to what it is about. */
+/** Summarizes the swarm's health in one sentence. Each part links to its details. */
 export function Sentence() {
   const state = swarm.value
   if (state === undefined) return <p class="sentence">Asking the managers…</p>
@@ -46,7 +46,7 @@ function nodeParts(nodes: SwarmState['downNodes'], state: string) {
 
 const spareText = (spare: number) => (spare <= 0 ? 'can lose none' : `can lose ${spare}`)
 
-/** How many services are in each state that needs a look, the worst first. */
+/** Counts the services in each state that needs attention, worst first. */
 export function unsettled({ services }: SwarmState): readonly (readonly [StateName, number])[] {
   const worstFirst: readonly StateName[] = ['failing', 'paused', 'rolled-back', 'pending', 'updating']
   return worstFirst

@@ -8,7 +8,7 @@ import { showLogs, showTerminal } from './drawer.js'
 import { State } from './mark.js'
 import { Table, type Column } from './table.js'
 
-/** The replicas of a service, each with what ran in its place before. */
+/** Shows the replicas of a service, each with its earlier tasks. */
 export function Slots({ name, slots }: { readonly name: string; readonly slots: readonly Slot[] }) {
   const columns: readonly Column<Slot>[] = [
     { title: 'Task', cell: ({ current }) => slotName(name, current) },

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 export interface Column<T> {
   readonly title: string
   readonly cell: (row: T) => ComponentChildren
-  /** `number`, `narrow`, `wide` */
+  /** The column's CSS class: `number`, `narrow` or `wide`. */
   readonly kind?: string
 }
 
@@ -13,14 +13,14 @@ interface TableProps<T> {
   readonly columns: readonly Column<T>[]
   readonly rows: readonly T[]
   readonly keyOf: (row: T) => string
-  /** Rows under the same heading follow each other. */
+  /** Returns a row's group heading. Rows with the same heading must be adjacent. */
   readonly headingOf?: (row: T) => string
   readonly empty: string
 }
 
-/** Longer tables have only those rows in the page that can be seen. */
+/** Tables with this many rows or more render only the visible rows. */
 const virtualFrom = 200
-/** As in style.css. */
+/** The row height in pixels. It must match style.css. */
 const rowHeight = 37
 const rowsAround = 20
 
@@ -83,7 +83,7 @@ function linesOf<T>(
   })
 }
 
-/** Holds the place of rows that are not in the page. */
+/** A spacer that takes up the height of the rows that are not rendered. */
 function Space({ rows }: { readonly rows: number }) {
   return rows === 0 ? null : <tr class="space" aria-hidden style={{ height: `${rows * rowHeight}px` }} />
 }

@@ -7,7 +7,7 @@ import { MarkIcon } from './mark.js'
 
 interface TimelineProps {
   readonly moments: readonly Moment[]
-  /** Offers to go back to a revision. */
+  /** If set, the timeline offers a rollback to each revision. */
   readonly onRollBack?: ((revision: Revision) => void) | undefined
 }
 

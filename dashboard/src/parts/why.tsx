@@ -23,7 +23,7 @@ import { LastLines } from './logs.js'
 
 interface WhyProps {
   readonly service: Service
-  /** The newest first. */
+  /** The service's revisions, newest first. */
   readonly revisions: readonly Revision[]
   readonly state: ServiceState
   readonly slots: readonly Slot[]
@@ -82,12 +82,12 @@ function LatestChange({ service, revisions }: Pick<WhyProps, 'service' | 'revisi
 interface PlacementProps {
   readonly service: Service
   readonly task: Task
-  /** Tasks that wait like this one. */
+  /** The number of tasks that are waiting like this one. */
   readonly count: number
 }
 
 function Placement({ service, task, count }: PlacementProps) {
-  // The verdicts change with the nodes, and with the reservations of other services.
+  // Reload on every change, because the explanation depends on the nodes and on other services' reservations.
   const key = `${task.ID} ${task.Version.Index ?? 0} ${lastChange.value}`
   const { data, error } = useLoaded(key, () => get<Explanation>(`/skep/v1/tasks/${task.ID}/explain`))
   if (error !== undefined) return <p class="error">{error}</p>

@@ -1,6 +1,6 @@
 /**
- * Runs `open`, whose `<style>` elements become style sheets that a script adopts. xterm.js writes such elements, and the
- * content policy of this page blocks them.
+ * Runs `open`, and turns the `<style>` elements that it creates into adopted style sheets. xterm.js creates such
+ * elements, and this page's Content Security Policy blocks them.
  */
 export function withAdoptedStyles(open: () => void): void {
   const create = document.createElement.bind(document)
@@ -13,7 +13,7 @@ export function withAdoptedStyles(open: () => void): void {
   }
 }
 
-/** An element that browsers do not show, and a style sheet with its text. */
+/** Returns an inert stand-in for a `<style>` element, whose text is copied to an adopted style sheet. */
 function adoptedStyle(): HTMLElement {
   const element = document.createElement('template')
   const sheet = new CSSStyleSheet()

@@ -4,10 +4,10 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { call, openSocket } from '../api/http.js'
 import { withAdoptedStyles } from './styles.js'
 
-/** The best shell that the image has. */
+/** Starts bash if the image has it, and otherwise sh. */
 const shell = ['/bin/sh', '-c', 'command -v bash >/dev/null && exec bash || exec sh']
 
-/** A shell in a container, on whatever node it runs. */
+/** A terminal with a shell in a container, on any node. */
 export default function Terminal({ containerId }: { readonly containerId: string }) {
   const place = useRef<HTMLDivElement>(null)
   const [error, setError] = useState('')
@@ -50,7 +50,7 @@ export default function Terminal({ containerId }: { readonly containerId: string
   )
 }
 
-/** @throws {ApiError} when no process can be started there. */
+/** @throws {ApiError} if no process can be started in the container. */
 async function connect(terminal: Xterm, containerId: string, signal: AbortSignal): Promise<void> {
   const { Id } = await call<{ readonly Id: string }>('POST', `/containers/${containerId}/exec`, {
     AttachStdin: true,
@@ -71,7 +71,7 @@ async function connect(terminal: Xterm, containerId: string, signal: AbortSignal
   terminal.onResize(() => void resize())
   let isSized = false
   socket.addEventListener('message', ({ data }: MessageEvent<ArrayBuffer>) => {
-    // Only a process that runs has a size.
+    // Set the size after the first output, because only a running process can be resized.
     if (!isSized) void resize()
     isSized = true
     terminal.write(new Uint8Array(data))

@@ -16,13 +16,13 @@ const images: Readonly<Record<string, readonly string[]>> = {
   wrapped: ['ENTRYPOINT ["env", "WRAPPED=yes"]', 'CMD ["sleep", "1d"]'],
 }
 
-/** `get NAME` prints the host name of the container that answers there, or `nothing`. */
+/** `get NAME` prints the host name of the container that responds at NAME, or `nothing`. */
 const functions = 'get() { busybox timeout 5 busybox wget -Y off -qO- "http://$1/hostname" || echo nothing; }'
 
-/** One way to run Compose projects. */
+/** Describes one of the two ways to run Compose projects: Docker Compose or Skep. */
 interface Way {
   readonly name: string
-  /** The first one has the project's folder, and the user's shell. */
+  /** The first host has the project's folder and the user's shell. */
   readonly hosts: readonly [Host, ...Host[]]
   readonly dockerHost: string
   readonly up: string

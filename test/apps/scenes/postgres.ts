@@ -22,7 +22,7 @@ export const postgres: Scene = {
   },
   async probes(swarm) {
     const app = await swarm.task('postgres_app')
-    // The same server process shows that the standby's connection has never broken.
+    // An unchanged sender PID proves that the standby's connection has never broken.
     const sender = sql('db', 'SELECT pid FROM pg_stat_replication')
     return [app.probe(`${sender} | grep -x ${await app.run(sender)}`)]
   },

@@ -5,7 +5,7 @@ import { outsideRecord, type AppSwarm } from '../swarm.js'
 const libraries = ['glibc', 'musl', 'go']
 const service = 'resolvers_client'
 
-/** Names, and their sorted addresses. */
+/** Returns the sorted addresses that each DNS name must resolve to. */
 async function expectedRecords(swarm: AppSwarm): Promise<Record<string, readonly string[]>> {
   const clients = await swarm.tasks(service, 3)
   const tasks = (await Promise.all(clients.map((client) => client.run('hostname -i')))).sort()

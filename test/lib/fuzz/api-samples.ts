@@ -9,7 +9,7 @@ import type { StreamProtocol } from './stream-attacks.js'
 
 type Paths = Readonly<Record<string, Readonly<Record<string, { readonly operationId?: string }>>>>
 
-/** Valid requests to these paths take the swarm away from the other attacks. */
+/** Requests that would end or replace the swarm, which the other attacks need. */
 const endsSwarm = /^POST .*\/(swarm\/|restore|recover)/
 
 /** A request for each operation of the API, from its example. */
@@ -49,7 +49,7 @@ export const endlessApiRequests: StreamProtocol['endless'] = {
   ],
 }
 
-/** Bodies just below each limit, for Skep's own decoder and for a request that goes on to the engine. */
+/** Returns requests with bodies just below each size limit, for Skep's own decoder and for the engine proxy. */
 export function costlyApiRequests(): Readonly<Record<string, Buffer>> {
   const lines = ['POST /services/create', ...(isSoak ? ['POST /containers/create'] : [])]
   const longest = Object.entries(costlyJson(8_000_000)).flatMap(([shape, text]) =>

@@ -6,7 +6,7 @@ import { mutateBytes, type Grammar, type Random } from './mutations.js'
 
 const longestDatagram = 65_507
 
-/** Attacks on a UDP port. The clients read nothing, and are gone when the responses come. */
+/** Attacks on a UDP port. The clients read nothing, and close before the responses arrive. */
 export function datagramAttacks(host: string, port: number, grammar: Grammar): Attacks {
   const send = async (datagrams: readonly Buffer[]) => {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4')

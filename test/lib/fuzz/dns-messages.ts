@@ -14,7 +14,7 @@ const types: readonly RecordType[] = ['A', 'A', 'AAAA', 'PTR', 'SRV', 'MX', 'TXT
 /** Names that point to themselves, point beyond the end, or have a label of a reserved kind. */
 const oddNames = ['c00c', '0161c00c', 'ffff', '4061', '3f']
 
-/** Queries, some with wrong counts or names. */
+/** Generates DNS queries, some with wrong counts or names. */
 export const dnsQuery: Grammar = (random) => {
   const udpPayloadSize = pick(random, [0, 512, 65_535])
   const options = {
@@ -38,7 +38,7 @@ export const dnsQuery: Grammar = (random) => {
   return query
 }
 
-/** A message as TCP carries it. */
+/** Adds the length prefix that a DNS message has over TCP. */
 export function dnsFrame(message: Buffer): Buffer {
   return Buffer.concat([Buffer.of((message.length >> 8) & 0xff, message.length & 0xff), message])
 }

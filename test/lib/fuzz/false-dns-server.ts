@@ -3,8 +3,8 @@ import { createInterface } from 'node:readline'
 import { closeSocket } from '../../../src/worker/dataplane/dns/channel.js'
 
 /**
- * Takes the place of a DNS server that an attacker controls. It sends the monitor each line of JSON that arrives on the
- * unix socket in its argument, and confirms the monitor's requests.
+ * Simulates a DNS server process that an attacker controls. It sends the monitor each JSON line that arrives on the
+ * Unix socket named in its argument, and acknowledges the monitor's requests.
  */
 
 process.on('message', (message: object, socket) => {
@@ -17,7 +17,7 @@ function pass(line: string): void {
   try {
     process.send?.(JSON.parse(line))
   } catch (error) {
-    // Node.js ends a process that reads anything else from its channel. So does the end of this process.
+    // Drop lines that are not JSON, because Node.js would end the process that reads them from its IPC channel.
     if (!(error instanceof SyntaxError)) throw error
   }
 }

@@ -22,7 +22,7 @@ export interface Attack {
 }
 
 export interface Attacks {
-  /** These run once. */
+  /** Attacks without randomness, which run once. */
   readonly fixed: readonly Attack[]
   readonly random: (random: Random) => Attack
 }
@@ -49,14 +49,14 @@ export interface Target {
 const maxTurnMs = 50
 const attacksPerSeed = 40
 const megabyte = 2 ** 20
-/** While a client is connected, and after all have gone. */
+/** Memory growth limits: while a client is connected, and after all clients have disconnected. */
 const maxHeldBytes = 24 * megabyte
 const maxKeptBytes = 8 * megabyte
-/** Connections that a process keeps for its own use. */
+/** The allowance for connections that a process keeps for its own use. */
 const spareFiles = 10
 
 /**
- * A test which shows that no attack ends the processes behind a socket, blocks them, or fills their memory.
+ * Defines a test that no attack crashes or blocks the processes behind a socket, or exhausts their memory.
  * @param name the socket's name in docs/sockets.md.
  */
 export function fuzz(t: TestContext, name: string, target: Target): Promise<void> {
@@ -96,7 +96,7 @@ async function watch({ gauges, keptFiles = 0 }: Target) {
   for (const gauge of gauges) bytesBefore.set(gauge, await gauge.usedBytes(true))
   const assertGrowth = async (limit: number) => {
     let grown = Infinity
-    // A collection frees buffers in the background, so only the next one shows that.
+    // Collect garbage twice, because buffers are freed in the background and only the next reading shows that.
     for (const collects of [false, true, true]) {
       if (grown < limit) break
       grown = await most(async (gauge) => (await gauge.usedBytes(collects)) - (bytesBefore.get(gauge) ?? 0))
@@ -106,7 +106,7 @@ async function watch({ gauges, keptFiles = 0 }: Target) {
   const openFiles = () => gauges.reduce((sum, gauge) => sum + gauge.openFiles, 0)
   const maxFiles = openFiles() + spareFiles + keptFiles
   const settle = async (isDone = () => false) => {
-    // A process with work of its own may never be idle.
+    // Limit the wait, because a process with background work may never be idle.
     for (let [turn, idle] = [0, 0]; turn < 500 && idle < 5 && !isDone(); turn++)
       idle = (await most((gauge) => gauge.busyMs())) < 1.5 ? idle + 1 : 0
     return isDone()
@@ -125,8 +125,8 @@ async function watch({ gauges, keptFiles = 0 }: Target) {
 }
 
 /**
- * Takes the best of some runs. The compiler, the garbage collector and the process's own work make single turns longer,
- * but an expensive input is expensive each time.
+ * Checks that an attack does not block the event loop. Uses the best of several runs, because JIT compilation and
+ * garbage collection slow down single turns, whereas an expensive input is slow every time.
  */
 async function assertNotBlocked({ run }: Attack, victim: Awaited<ReturnType<typeof watch>>): Promise<void> {
   const turnsMs: number[] = []
@@ -139,7 +139,7 @@ async function assertNotBlocked({ run }: Attack, victim: Awaited<ReturnType<type
   assert.fail(`blocked the process for ${turnsMs.join(', ')} ms`)
 }
 
-/** The time of the work in `slowness` on a small virtual machine, for which `maxTurnMs` holds. */
+/** How long the benchmark in `slowness` takes on the small virtual machine that `maxTurnMs` is calibrated for. */
 const referenceMs = 40
 
 /** How many times slower than the reference this processor is now. */

@@ -4,13 +4,13 @@ import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 import { threadMs } from './thread-time.js'
 
-/** Node.js loads this file into each program under attack. It answers the questions of `gauge.ts`. */
+/** Node.js preloads this file into each program under attack. It responds to the requests of `gauge.ts`. */
 
 export interface Reading {
-  /** Processor time of the main thread since the last reading: in all, and the most without a turn for timers. */
+  /** CPU time of the main thread since the last reading: the total, and the longest stretch in which no timer ran. */
   readonly busyMs: number
   readonly longestMs: number
-  /** Objects and buffers. */
+  /** The memory that objects and buffers use. */
   readonly bytes: number
 }
 

@@ -38,7 +38,7 @@ export class Gauge {
     return longestMs
   }
 
-  /** @param collects whether to collect garbage first, which takes long. */
+  /** @param collects whether to collect garbage first, which is slow. */
   async usedBytes(collects: boolean): Promise<number> {
     return (await this.#ask(collects ? 'collect' : 'read')).bytes
   }
@@ -54,7 +54,7 @@ export class Gauge {
 }
 
 /**
- * Puts a gauge into every program of Node.js that this process starts from now on.
+ * Installs a gauge in every Node.js program that this process starts from now on.
  * @returns a function that finds the gauge of a process, and a folder for the test's files.
  */
 export async function installGauges(t: TestContext) {

@@ -3,9 +3,9 @@ import type { StreamProtocol } from './stream-attacks.js'
 
 /** A valid request. */
 export interface HttpSample {
-  /** `GET /info` */
+  /** The method and path, such as `GET /info`. */
   readonly line: string
-  /** `Name: value` */
+  /** Header lines, as `Name: value`. */
   readonly headers?: readonly string[]
   readonly body?: unknown
   /** Makes the request a WebSocket that sends these messages as JSON. */
@@ -51,7 +51,10 @@ function head({ line, headers = [], messages }: HttpSample, ...more: readonly st
   return `${line} HTTP/1.1\r\n${all.join('\r\n')}\r\n\r\n`
 }
 
-/** A frame of a client, whose mask changes nothing. @param first the byte with the flags and the opcode. */
+/**
+ * Encodes a client's WebSocket frame with an all-zero mask.
+ * @param first the byte with the flags and the opcode.
+ */
 function frame(first: number, payload: Buffer): Buffer {
   const { length } = payload
   const size = length < 126 ? [0x80 | length] : [0xfe, length >> 8, length & 0xff]
@@ -87,7 +90,10 @@ function mutate(random: Random, sample: HttpSample): Buffer {
   )
 }
 
-/** HTTP for a server that takes these requests. The first GET and the first POST are also sent without end. */
+/**
+ * Returns the fuzzing protocol for an HTTP server that accepts these requests. The first GET and POST are also repeated
+ * endlessly.
+ */
 export function httpProtocol(samples: readonly HttpSample[]): StreamProtocol {
   const grammar: Grammar = (random) => mutate(random, pick(random, samples))
   const [first = { line: 'GET /' }] = samples

@@ -1,7 +1,7 @@
-/** Makes hostile inputs from valid ones. The same random numbers give the same input. */
+/** Derives hostile inputs from valid ones. The same random numbers produce the same input. */
 
 export type Random = () => number
-/** Makes one input that is valid, or nearly so. */
+/** Generates one input that is valid, or almost valid. */
 export type Grammar = (random: Random) => Buffer
 
 export const below = (random: Random, limit: number): number => Math.floor(random() * limit)
@@ -77,7 +77,7 @@ const oddValues: readonly unknown[] = [
   JSON.parse('{"__proto__":{"a":1}}'),
 ]
 
-/** Replaces one member of `value`, at any depth. */
+/** Replaces one field of `value`, at any depth. */
 export function mutateJson(random: Random, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || random() < 0.1) return pick(random, oddValues)
   const entries = Object.entries(value)

@@ -9,19 +9,19 @@ type Bytes = Buffer | string
 
 export interface StreamProtocol {
   readonly grammar: Grammar
-  /** By name: how an input starts, and what it then repeats while the client reads nothing. */
+  /** Endless inputs by name: a prefix, and a unit that the client repeats without reading any response. */
   readonly endless: Readonly<Record<string, readonly [start: Bytes, unit: Bytes]>>
-  /** By name: inputs that are expensive to handle. */
+  /** Inputs that are expensive to handle, by name. */
   readonly costly?: Readonly<Record<string, Bytes>>
 }
 
-/** Opens a connection. With TLS, `tcp` is the connection below it. */
+/** Opens a connection. With TLS, `tcp` is the underlying socket. */
 export type Dial = () => { readonly socket: Socket; readonly tcp?: Socket }
 
 const block = 256 * 1024
-/** More than a process may hold. */
+/** The size of an endless input. It exceeds what a process is allowed to buffer. */
 const endlessBytes = 32 * 2 ** 20
-/** Ends an input that the process works through slowly. */
+/** Time limit for an endless input that the process consumes slowly. */
 const endlessMs = isSoak ? 3000 : 100
 const fleet = 300
 
@@ -83,9 +83,9 @@ const manners: Readonly<
 }
 
 /**
- * Attacks on a TCP port or a unix socket.
- * @param maxClients with this limit, a crowd of idle clients must lose the surplus connections.
- * `no flood` is for a port that other attacks already flood.
+ * Attacks on a TCP port or a Unix socket.
+ * @param maxClients the connection limit, beyond which idle clients must be disconnected. Use `no flood` for a port
+ * that other attacks already flood.
  */
 export function streamAttacks(
   dial: Dial,
@@ -143,7 +143,7 @@ function flood(dial: Dial, maxClients: number): Attack {
         assert.ok(open() <= maxClients, `${open()} connections stay open`)
         await victim.assertBounded()
       } finally {
-        // In groups, because the process handles all that have ended in one turn.
+        // Reset the clients in groups, because the process handles all closed connections in one turn.
         for (const [at, client] of clients.entries()) {
           client.reset()
           if (at % 100 === 99) await victim.settle()

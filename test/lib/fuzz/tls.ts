@@ -24,7 +24,10 @@ export async function respondsOverTls(address: HostPort, sample: HttpSample): Pr
   assert.match(await text(socket), /^HTTP\/1\.1 200/)
 }
 
-/** The start of a TLS handshake, for a connection without TLS. The seed decides the changes, but not the key. */
+/**
+ * Returns a fuzzing protocol that mutates the start of a TLS handshake. The seed determines the mutations, but not the
+ * key.
+ */
 export async function handshakeProtocol(): Promise<StreamProtocol> {
   const [near, far] = duplexPair()
   const client = connectTls({ socket: near })

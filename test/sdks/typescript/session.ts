@@ -6,7 +6,7 @@ import type { paths } from './skep.js'
 
 const skep = createClient<paths>({ baseUrl: process.env.SKEP_URL })
 
-/** What the daemon answered. Throws its message if it refused. */
+/** Returns the response's data, or throws the daemon's error message. */
 function answerOf<T>({ data, error }: { data?: T; error?: { message: string } }): T {
   if (error !== undefined) throw new Error(error.message)
   return data as T

@@ -68,7 +68,7 @@ test('a node that lacks one label can get it', () => {
   assert.deepEqual(one, { kind: 'label', nodeId: 'a', label: 'disk', value: 'ssd' })
 })
 
-test('a smaller reservation has room for all tasks that wait, and leaves alone what is not scarce', () => {
+test('a smaller reservation fits all waiting tasks, and reduces only the scarce resource', () => {
   const nodes = [
     verdict('a', { filters: ['resources'], freeGib: 8 }),
     verdict('b', { filters: ['resources'], freeGib: 6 }),

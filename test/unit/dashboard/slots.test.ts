@@ -9,7 +9,7 @@ const task = (ID: string, Slot: number, State: string, DesiredState: string): Ta
   Slot,
   NodeID: 'node',
   Version: {},
-  // IDs are in the order of time here.
+  // In these tests, IDs sort in time order.
   CreatedAt: ID,
   UpdatedAt: '',
   Spec: {},
@@ -32,7 +32,7 @@ test('a slot whose tasks crash is failing, though the next one is about to start
   assert.deepEqual(summary(tasks), ['2: 2 fail, 1 before'])
 })
 
-test('slots that are no longer wanted disappear, and completed ones stay', () => {
+test('slots that are no longer desired disappear, and completed ones stay', () => {
   const tasks = [
     task('1', 1, 'shutdown', 'shutdown'),
     task('2', 2, 'complete', 'complete'),

@@ -25,7 +25,7 @@ const lines = (events: readonly SwarmEvent[]) =>
     ({ text, detail, times }) => `${text} ${detail} x${times}`,
   )
 
-test('services that crash again and again do not hide what changed', () => {
+test('services in a crash loop do not hide what changed', () => {
   const update = event('service', 'update', 5, { name: 'web', 'image.old': 'web:1', 'image.new': 'web:2' })
   const events = [death('db', 1), death('web', 2), update, death('web', 6), death('db', 7), death('web', 8)]
   assert.deepEqual(lines(events), [

@@ -44,7 +44,7 @@ function newRenewer(t: TestContext, options: { readonly expiryMs?: number } = {}
     rootPem: signer.certificate.pem,
     ...(state.role === 'manager' && { unlockKey: 'a2V5', unlockKeyVersion: 4 }),
   })
-  const managers = { answer: (csrPem: string) => Promise.resolve(issue(csrPem)) }
+  const managers = { respond: (csrPem: string) => Promise.resolve(issue(csrPem)) }
   const keys: RenewerOptions['keys'] = {
     get certificate() {
       return parseCertificate(state.credentials.certificatePem)
@@ -65,7 +65,7 @@ function newRenewer(t: TestContext, options: { readonly expiryMs?: number } = {}
     keys,
     request: (csrPem) => {
       state.asked.push(env.monotonicMs())
-      return managers.answer(csrPem)
+      return managers.respond(csrPem)
     },
     onRenewed: () => {
       state.renewed++
@@ -109,7 +109,7 @@ test('a certificate that expired while the node was off is renewed at once', asy
 
 test('failed renewals are retried with randomized backoff of at most an hour', async (t) => {
   const { env, state, managers, issue } = newRenewer(t, { expiryMs: -dayMs })
-  managers.answer = () => Promise.reject(new SwarmError('Unavailable', 'no manager is known'))
+  managers.respond = () => Promise.reject(new SwarmError('Unavailable', 'no manager is known'))
   await env.advanceAsync(12 * hourMs)
   const waits = state.asked.map((at, index) => at - (state.asked[index - 1] ?? 0))
   for (const [index, waitMs] of waits.entries()) {
@@ -117,7 +117,7 @@ test('failed renewals are retried with randomized backoff of at most an hour', a
     assert.ok(waitMs < boundMs, `wait ${index}: ${waitMs} of ${boundMs}`)
   }
   assert.ok(Math.max(...waits) > 30 * minuteMs)
-  managers.answer = (csrPem) => Promise.resolve(issue(csrPem))
+  managers.respond = (csrPem) => Promise.resolve(issue(csrPem))
   await env.advanceAsync(hourMs)
   assert.equal(state.renewed, 1)
 })
@@ -145,11 +145,11 @@ test('a certificate of another root, or for another key, is refused', async (t) 
   const { env, state, renewer, managers, issue, keys } = newRenewer(t)
   const before = keys.certificate.pem
   const { certPem, keyPem } = newImportedRoot('ec', { nowMs: env.nowMs() })
-  managers.answer = (csrPem) => Promise.resolve(issue(csrPem, createSigner(certPem, keyPem)))
+  managers.respond = (csrPem) => Promise.resolve(issue(csrPem, createSigner(certPem, keyPem)))
   renewer.renewNow()
   await env.advanceAsync(0)
   const { certificatePem } = newNode(env, newRoot(env))
-  managers.answer = (csrPem) => Promise.resolve({ ...issue(csrPem), certificatePem })
+  managers.respond = (csrPem) => Promise.resolve({ ...issue(csrPem), certificatePem })
   renewer.renewNow()
   await env.advanceAsync(0)
   assert.equal(state.asked.length, 2)

@@ -61,13 +61,13 @@ async function opened(peer: ClusterPeer, path: string): Promise<string> {
     return 'no'
   }
   const ended = new Promise<number>((resolve) => socket.once('close', resolve))
-  const answered = new Promise<string>((resolve) => socket.once('message', () => resolve('yes')))
+  const responded = new Promise<string>((resolve) => socket.once('message', () => resolve('yes')))
   if (path !== '/session') {
     socket.terminate()
     return 'yes'
   }
   socket.send(JSON.stringify(hello))
-  const said = await Promise.race([answered, ended])
+  const said = await Promise.race([responded, ended])
   socket.terminate()
   return said === CloseCode.NodeRemoved ? 'is told' : String(said)
 }

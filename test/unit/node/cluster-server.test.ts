@@ -276,8 +276,8 @@ test('pipelined and chunked calls get no response', async (t) => {
   const call = `${head}Content-Length: 1\r\n\r\n1`
   for (const text of [call + call, `${head}Transfer-Encoding: chunked\r\n\r\n1\r\n1\r\n0\r\n\r\n`]) {
     const socket = attacker.holdTls(text)
-    const answered = new Promise((resolve) => socket.once('data', resolve))
-    assert.equal(await Promise.race([closed(socket), answered]), undefined)
+    const responded = new Promise((resolve) => socket.once('data', resolve))
+    assert.equal(await Promise.race([closed(socket), responded]), undefined)
   }
 })
 

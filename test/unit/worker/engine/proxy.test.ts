@@ -229,10 +229,10 @@ describe('pass-through', () => {
     }
     const socket = connect(socketPath)
     socket.write('POST /v1.41/containers/a/attach HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n')
-    const answer = (await read(socket)).toString()
-    assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/)
-    assert.doesNotMatch(answer, /chunked/i)
-    assert.match(answer, /\r\n\r\nraw bytes$/)
+    const received = (await read(socket)).toString()
+    assert.match(received, /^HTTP\/1\.1 200 OK\r\n/)
+    assert.doesNotMatch(received, /chunked/i)
+    assert.match(received, /\r\n\r\nraw bytes$/)
   })
 
   const upgradeHead = (path: string, protocol = 'tcp') =>
@@ -318,8 +318,8 @@ describe('pass-through', () => {
     })
     const socket = connect({ path: socketPath, allowHalfOpen: true })
     socket.write(upgradeHead('/containers/a/attach'))
-    const answer = await until(socket, '\r\n\r\nno')
-    assert.match(answer, /^HTTP\/1\.1 404/)
+    const received = await until(socket, '\r\n\r\nno')
+    assert.match(received, /^HTTP\/1\.1 404/)
     socket.write('GET /v1.41/services HTTP/1.1\r\nHost: x\r\n\r\n')
     assert.equal((await read(socket)).toString(), '')
     socket.destroy()
@@ -359,11 +359,11 @@ describe('pass-through', () => {
     rig = new Rig()
     rig.server.removeAllListeners('request')
     rig.server.on('request', (request: IncomingMessage, response: ServerResponse) => {
-      const answer =
+      const body =
         request.url === '/version'
           ? { ApiVersion: '1.41', Version: '20' }
           : { Swarm: { LocalNodeState: 'active' } }
-      response.end(JSON.stringify(answer))
+      response.end(JSON.stringify(body))
     })
     rig.server.listen(rig.engineSocket)
     await once(rig.server, 'listening')

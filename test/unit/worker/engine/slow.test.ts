@@ -32,7 +32,7 @@ class SlowEngine {
     })
   }
 
-  answer(): void {
+  respond(): void {
     for (const response of this.waiting.splice(0)) response.end(JSON.stringify({ NCPU: this.cpus }))
   }
 
@@ -78,8 +78,8 @@ test('the previous response is used while the engine is slow', async (t) => {
   assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: true })
   assert.equal(host.waiting.length, 1)
   host.isSlow = false
-  host.answer()
-  await eventually('a new answer', async () => !(await cpusOf(engine)).isOld)
+  host.respond()
+  await eventually('a new response', async () => !(await cpusOf(engine)).isOld)
   assert.deepEqual(await cpusOf(engine), { cpus: 3, isOld: false })
 })
 
@@ -101,7 +101,7 @@ test('skepd waits for an engine that has never responded to /info', async (t) =>
   const call = () => engine.call({ method: 'GET', path: '/containers/json' })
   await assert.rejects(call(), { code: 'Unavailable', message: /has not answered GET \/info within 2 s/ })
   host.isSlow = false
-  host.answer()
+  host.respond()
   await eventually('the engine', async () => (await call()).status === 200)
   assert.deepEqual(await cpusOf(engine), { cpus: 2, isOld: false })
 })
@@ -129,7 +129,7 @@ test('a restart does not wait for a known Podman, and reads its facts later', as
     engine.onIdentified(resolve)
   })
   await eventually('the request', () => host.waiting.length > 0)
-  host.answer()
+  host.respond()
   await identified
   assert.deepEqual(engine.known.info, { NCPU: 3 })
 })

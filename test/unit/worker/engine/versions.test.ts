@@ -31,14 +31,14 @@ class VersionedEngine {
       const { url = '' } = incoming
       response.setHeader('Api-Version', max)
       response.setHeader('Builder-Version', '2')
-      const answer = (status: number, body: unknown) => response.writeHead(status).end(JSON.stringify(body))
-      if (url === '/_ping') return answer(200, 'OK')
-      if (url === '/version') return answer(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
+      const respond = (status: number, body: unknown) => response.writeHead(status).end(JSON.stringify(body))
+      if (url === '/_ping') return respond(200, 'OK')
+      if (url === '/version') return respond(200, { Version: 'x', ApiVersion: max, MinAPIVersion: min })
       this.asked.push(url)
       const version = /^\/v([\d.]+)\//.exec(url)?.[1] ?? max
-      if (compareVersions(version, max) > 0) return answer(400, { message: `${version} is too new` })
-      if (compareVersions(version, min) < 0) return answer(400, { message: `${version} is too old` })
-      return answer(200, { version })
+      if (compareVersions(version, max) > 0) return respond(400, { message: `${version} is too new` })
+      if (compareVersions(version, min) < 0) return respond(400, { message: `${version} is too old` })
+      return respond(200, { version })
     })
     this.#server = server
     await new Promise<void>((resolve) => {
