@@ -26,12 +26,12 @@ export async function startDemo({ port = 2875, workers = 4 } = {}) {
     rmSync(folder, { recursive: true, force: true })
   }
   const call = async (method, path, body) => {
-    const answer = await fetch(url + path, {
+    const response = await fetch(url + path, {
       method,
       ...(body && { headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }),
     })
-    const text = await answer.text()
-    if (!answer.ok) throw new Error(`${method} ${path}: ${text}`)
+    const text = await response.text()
+    if (!response.ok) throw new Error(`${method} ${path}: ${text}`)
     return text && !path.startsWith('/_ping') ? JSON.parse(text) : undefined
   }
   try {

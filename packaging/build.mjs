@@ -1,8 +1,8 @@
 // Builds the packages from dist/bin: `npm run package -- [OPTIONS] [deb|rpm|tar|image...]`, by default all of them. The
 // target `folder` writes the installed files, for inspection or tests.
-// --out DIR        the output folder (default build/packages)
-// --version V      overrides the version in package.json
-// --running-node   bundles the running Node.js instead of the one in node.json, which is faster for tests
+//   --out DIR        the output folder (default build/packages)
+//   --version V      overrides the version in package.json
+//   --running-node   bundles the running Node.js instead of the one in node.json, which is faster for tests
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -77,13 +77,13 @@ function libraryPackages(root) {
   writeFileSync(join(folder, 'debian/control'), 'Source: skep\n\nPackage: skep\nArchitecture: any\n')
   const skep = join(root, 'usr/lib/skep')
   const addon = join(skep, 'node_modules/better-sqlite3/build/Release/better_sqlite3.node')
-  // Ignore its warnings, which are about the addon's calls into Node.js.
-  const answer = execFileSync('dpkg-shlibdeps', ['-O', `-e${join(skep, 'bin/node')}`, `-e${addon}`], {
+  // Ignore the warnings of dpkg-shlibdeps, which are about the addon's calls into Node.js.
+  const output = execFileSync('dpkg-shlibdeps', ['-O', `-e${join(skep, 'bin/node')}`, `-e${addon}`], {
     cwd: folder,
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'ignore'],
   })
-  return answer.trim().replace('shlibs:Depends=', '')
+  return output.trim().replace('shlibs:Depends=', '')
 }
 
 /** @param {Release} release */

@@ -45,11 +45,11 @@ function download(name, integrity, folder) {
   const part = `${folder}.part`
   rmSync(part, { recursive: true, force: true })
   mkdirSync(part, { recursive: true })
-  const answer = execFileSync('npm', ['pack', name, '--json', '--pack-destination', part], {
+  const output = execFileSync('npm', ['pack', name, '--json', '--pack-destination', part], {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
   })
-  const [packed] = JSON.parse(answer)
+  const [packed] = JSON.parse(output)
   if (packed.integrity !== integrity) throw new Error(`${name} is not the one that packaging/node.json names`)
   const archive = join(part, packed.filename)
   execFileSync('tar', ['-xzf', archive, '-C', part, '--strip-components=1', '--no-same-owner'])

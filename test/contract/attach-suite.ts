@@ -14,7 +14,7 @@ import { EngineApi } from '../../src/worker/executor/dockerd/api.js'
 import { DockerExecutor, type AssignedTask, type Controller } from '../../src/worker/executor/index.js'
 import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
 import { eventually, waitTimeoutMs } from '../lib/eventually.js'
-import { openAnsweringEngine } from '../lib/open-engine.js'
+import { openReadyEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
 
@@ -100,7 +100,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       await startDaemon()
       host = await open()
       await host.importBusybox(image)
-      engine = await openAnsweringEngine(env, host.socketPath)
+      engine = await openReadyEngine(env, host.socketPath)
       openExecutor()
       assert.equal(await executor.dataPathProblem(never), undefined)
     })

@@ -10,7 +10,7 @@ import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor, TaskError, type AssignedTask } from '../../src/worker/executor/index.js'
 import { predefinedNetworkLabel } from '../../src/model/objects.js'
 import type { ContainerSpec } from '../../src/model/spec/index.js'
-import { openAnsweringEngine } from '../lib/open-engine.js'
+import { openReadyEngine } from '../lib/open-engine.js'
 import { image } from './engine-bed.js'
 import { aTask, dependencies } from './executor-suite.js'
 
@@ -41,7 +41,7 @@ export function containerSuite(
       host = await open()
       await host.importBusybox(image)
       const env = systemEnv(silentLog)
-      engine = await openAnsweringEngine(env, host.socketPath)
+      engine = await openReadyEngine(env, host.socketPath)
       dataRoot = mkdtempSync(join(tmpdir(), 'skep-executor-'))
       executor = new DockerExecutor(env, engine, {
         hostname: 'host1',

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'
 import { DockerExecutor } from '../../src/worker/executor/index.js'
-import { openAnsweringEngine } from '../lib/open-engine.js'
+import { openReadyEngine } from '../lib/open-engine.js'
 import type { Bed, Behaviours } from './executor-suite.js'
 
 export const image = 'busybox:latest'
@@ -40,7 +40,7 @@ export async function engineBed(
   close: () => Promise<void>,
 ): Promise<Bed> {
   const env = systemEnv(silentLog)
-  const engine = await openAnsweringEngine(env, socketPath)
+  const engine = await openReadyEngine(env, socketPath)
   const dataRoot = mkdtempSync(join(tmpdir(), 'skep-executor-'))
   return {
     engine,

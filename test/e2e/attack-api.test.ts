@@ -22,7 +22,7 @@ import { startUi } from '../lib/ui-process.js'
 
 const maxStrangers = 256
 const dial = (to: Endpoint) => () => ({ socket: connect('port' in to ? to : { path: to.socketPath }) })
-const answers =
+const responds =
   (to: Endpoint, path: string, headers = {}) =>
   async () =>
     assert.equal((await request(to, 'GET', path, { headers })).status, 200)
@@ -53,7 +53,7 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
       endless: { ...api.endless, ...endlessApiRequests },
       costly: costlyApiRequests(),
     }),
-    serves: answers({ socketPath: skepd.socketPath }, '/services'),
+    serves: responds({ socketPath: skepd.socketPath }, '/services'),
   })
 
   const tcp = await portAt(/tcp:\/\/127\.0\.0\.1:(\d+)/)
@@ -70,7 +70,7 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
   await fuzz(t, 'metrics', {
     ...daemon,
     attacks: streamAttacks(dial(metrics), httpProtocol([{ line: 'GET /metrics' }]), maxStrangers),
-    serves: answers(metrics, '/metrics'),
+    serves: responds(metrics, '/metrics'),
   })
 
   const relayFolder = join(folder, 'relay')
@@ -88,7 +88,7 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
       ...api,
       endless: { requests: ['', httpRequest({ line: 'GET /events' })] },
     }),
-    serves: answers(relayed, '/services'),
+    serves: responds(relayed, '/services'),
   })
 
   const { ui, code, endpoint } = await startUi(skepd.host)
@@ -111,6 +111,6 @@ test('the API and the sockets around it withstand any input', { skip: needs('sch
     gauges: [await gaugeOf(ui.pid)],
     log: () => ui.log(),
     attacks: streamAttacks(dial(endpoint), httpProtocol(samples), maxStrangers),
-    serves: answers(endpoint, '/services', { [sessionName]: secret }),
+    serves: responds(endpoint, '/services', { [sessionName]: secret }),
   })
 })

@@ -76,11 +76,11 @@ function forwarding(host: string, tcpPort: number, udpPort: number) {
   const serves = async () => {
     assert.equal(await text(connect(tcpPort, host).end('hello')), 'hello')
     const socket = createSocket('udp6')
-    let answer = ''
-    socket.on('message', (message) => (answer = message.toString()))
+    let received = ''
+    socket.on('message', (message) => (received = message.toString()))
     await eventually('an echo', () => {
       socket.send('hello', udpPort, host)
-      return answer === 'hello'
+      return received === 'hello'
     }).finally(() => socket.close())
   }
   const attacks = allOf(

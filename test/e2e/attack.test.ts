@@ -35,7 +35,7 @@ class Clients {
   readonly #managers: readonly ClusterNode[]
   readonly #working: Promise<void>[]
   #isOver = false
-  answers = 0
+  responses = 0
 
   constructor(managers: readonly ClusterNode[]) {
     this.#managers = managers
@@ -59,7 +59,7 @@ class Clients {
         honest.map(({ Status }) => Status.State),
         ['ready', 'ready', 'ready'],
       )
-      this.answers += this.#managers.length
+      this.responses += this.#managers.length
       await new Promise((resolve) => setTimeout(resolve, 20))
     }
   }
@@ -215,7 +215,7 @@ describe('a swarm under attack keeps working', { skip: needs('cli') }, () => {
 
   test('clients were not affected, and no connection is left', async () => {
     await clients.stop()
-    assert.ok(clients.answers > 10)
+    assert.ok(clients.responses > 10)
     assert.equal(await runningTasks(), tasks)
     for (const attacker of all()) attacker.release()
     for (const { skepd } of cluster.nodes)

@@ -110,7 +110,7 @@ suite('the work of a node', { skip: needs('cli', 'engine', 'nftables', 'accounti
   /** Starts a task, and waits until its virtual IP works. Otherwise, the last kernel change would count for the stop. */
   async function start(name: string): Promise<void> {
     const address = await run(name)
-    await eventually(`${name} to answer`, () => client.ask(address, 80))
+    await eventually(`${name} to respond`, () => client.ask(address, 80))
   }
 
   /** Stops a task, and waits until its container is removed. */

@@ -38,7 +38,7 @@ async function saysThatThereIsNoLeader({ docker }: ClusterNode): Promise<void> {
 /** Waits until the swarm has a leader, and every node shows `expected`. */
 async function allShow(cluster: TestCluster, expected: unknown): Promise<void> {
   for (const node of cluster.nodes) {
-    const shown = await eventually(`${node.name} to answer`, () => inventory(node))
+    const shown = await eventually(`${node.name} to respond`, () => inventory(node))
     assert.deepEqual(shown, expected, node.name)
   }
 }

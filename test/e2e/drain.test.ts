@@ -59,9 +59,9 @@ async function main() {
   let served = 0
   let refused = 0
   while (!over) {
-    let answered = false
-    for (const place of places) if (!answered) answered = await ask(place)
-    if (answered) served++
+    let responded = false
+    for (const place of places) if (!responded) responded = await ask(place)
+    if (responded) served++
     else refused++
     if (served === 1) console.error('serving')
     await new Promise((resolve) => setTimeout(resolve, 5))

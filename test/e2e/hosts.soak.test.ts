@@ -43,7 +43,7 @@ suite(
     }
     const reaches = (pairs: string) =>
       eventually(`connections ${pairs}`, async () => (await reached()) === pairs)
-    const answers = (host: Host) => eventually(`an answer of ${host.name}`, () => host.ask(host.address, 80))
+    const responds = (host: Host) => eventually(`an answer of ${host.name}`, () => host.ask(host.address, 80))
 
     test('reach each other over IPv4 and IPv6', async () => {
       await Promise.all(hosts.all.map((host) => host.serve(port)))
@@ -76,12 +76,12 @@ suite(
       const runs = hosts.all.map(async (host) => {
         await timed(t, `first start of the engine of ${host.name}`, () => host.startEngine())
         await host.docker.ok(`run -d --name web -p 80:80 whoami`)
-        await answers(host)
+        await responds(host)
         const client = await host.clientIn('web')
         assert.match((await client.ask(hosts.host(1).address, port)) ?? '', /^host-1 /)
         await client.stop()
         await host.killEngine()
-        await answers(host)
+        await responds(host)
         await timed(t, `second start on ${host.name}`, () => host.startEngine())
       })
       await Promise.all(runs)
@@ -122,7 +122,7 @@ suite(
         await timed(t, 'start of its engine', () => host.startEngine())
         assert.equal(await host.ask(host.address, 80), undefined)
         await host.docker.ok('start web')
-        await answers(host)
+        await responds(host)
       }
     })
   },

@@ -94,7 +94,7 @@ export class NetworkBed {
   async lookUp(container: string, host: Host, names: readonly string[]): Promise<readonly string[][]> {
     const script = 'for name; do nslookup "$name" 2>&1; echo end; done'
     const { stdout } = await this.at(host).run(['exec', container, 'sh', '-c', script, 'sh', ...names])
-    return stdout.split(/^end$/m).slice(0, names.length).map(answersIn)
+    return stdout.split(/^end$/m).slice(0, names.length).map(recordsIn)
   }
 
   /**
@@ -129,7 +129,7 @@ export class NetworkBed {
 }
 
 /** Returns the sorted addresses and names in `nslookup` output, whose first address is the DNS server's. */
-function answersIn(text: string): string[] {
+function recordsIn(text: string): string[] {
   const lines = [...text.matchAll(/^Address:\s+(\S+)$|\bname = (\S+)$/gm)]
   return lines
     .slice(1)

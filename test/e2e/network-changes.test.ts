@@ -87,7 +87,7 @@ suite(
       await docker(`service scale --detach web=${count}`)
       await settles(count)
       for (const { name, ask } of ways()) {
-        await eventually(`${count} tasks to answer through ${name}`, async () => {
+        await eventually(`${count} tasks to respond through ${name}`, async () => {
           const responses = await Promise.all(Array.from({ length: 2 * count }, ask))
           return new Set(responses).size === count
         })

@@ -108,7 +108,7 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
   })
 
   test('published ports and virtual IPs lead to all tasks', async () => {
-    const answering = async (ask: () => Promise<string | undefined>) => {
+    const allRespond = async (ask: () => Promise<string | undefined>) => {
       const tasks = new Set<string>()
       await eventually('an answer of every task', async () => {
         const response = await ask()
@@ -116,7 +116,7 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
         return tasks.size === 3
       })
     }
-    await answering(() => hosts.outside.ask(host.address, 8080))
+    await allRespond(() => hosts.outside.ask(host.address, 8080))
     const agent = (await host.docker.ok('ps -q --filter name=agent')).trim()
     const client = await host.clientIn(agent)
     const [service] = (await docker.json('service inspect web')) as {
@@ -124,7 +124,7 @@ suite('a node that gains its data path while tasks run', { skip: needs('cli', 'e
     }[]
     const addresses = (service?.Endpoint.VirtualIPs ?? []).map(({ Addr }) => Addr.split('/')[0] ?? '')
     const inApp = addresses.find((address) => address.startsWith('10.0.1.')) ?? ''
-    await answering(() => client.ask(inApp, 80))
+    await allRespond(() => client.ask(inApp, 80))
     await client.stop()
   })
 })

@@ -58,7 +58,7 @@ suite(
       await docker.ok('network create -d overlay --opt encrypted app')
       await docker.ok('service create -q -d --name web --mode global --network app -p 8080:80 whoami')
       for (const number of nodes) {
-        await eventually('all tasks to answer', async () => {
+        await eventually('all tasks to respond', async () => {
           const asked = nodes.map(() => hosts.outside.ask(hosts.host(number).address, 8080, 'tcp', 5000))
           const responses = await Promise.all(asked)
           return !responses.includes(undefined) && new Set(responses).size === nodes.length

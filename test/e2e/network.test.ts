@@ -76,12 +76,13 @@ suite(
           for (const address of [entry.address, entry.address6, ...local]) {
             for (const protocol of ['tcp', 'udp'] as const) {
               const asked = bed.hosts.all.map(() => client.ask.ask(address, 8080, protocol, 5000))
-              const answers = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
-              const isRight = answers.every((response, at) => {
+              const responses = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
+              const isRight = responses.every((response, at) => {
                 const [task, source = ''] = response.split(' ')
                 return task === `node-${at + 1}` && sources(client, entry).includes(source)
               })
-              if (!isRight) wrong.push(`${client.name} to ${address} over ${protocol}: ${answers.join(', ')}`)
+              if (!isRight)
+                wrong.push(`${client.name} to ${address} over ${protocol}: ${responses.join(', ')}`)
             }
           }
         }
@@ -116,14 +117,14 @@ suite(
         for (const [at, vip] of vips.entries()) {
           for (const protocol of ['tcp', 'udp'] as const) {
             const asked = numbers.map(() => client.ask(vip, 80, protocol, 5000))
-            const answers = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
+            const responses = (await Promise.all(asked)).map((response) => response ?? 'nothing').sort()
             // A task that connects to itself sees the gateway as the source. Otherwise, its replies would bypass the
             // NAT.
             const desired = numbers.map((task) =>
-              task === host.number ? answers[task - 1] : `node-${task} ${own[at]}`,
+              task === host.number ? responses[task - 1] : `node-${task} ${own[at]}`,
             )
-            assert.deepEqual(answers, desired)
-            assert.match(answers[host.number - 1] ?? '', new RegExp(`^node-${host.number} `))
+            assert.deepEqual(responses, desired)
+            assert.match(responses[host.number - 1] ?? '', new RegExp(`^node-${host.number} `))
           }
         }
       }
@@ -195,13 +196,13 @@ suite(
         assert.equal(await (await bed.clientIn(task, member)).ask(own, 80), undefined)
 
         const timeoutMs = network === 'other' ? 5000 : 1000
-        const answers = await Promise.all([
+        const responses = await Promise.all([
           client.ask(outside4, port, 'tcp', timeoutMs),
           client.ask(member.address, 8080, 'tcp', timeoutMs),
           client.ask(bed.hosts.host(1).address6, 8080, 'tcp', timeoutMs),
         ])
-        const isReached = answers.map((response) => response !== undefined)
-        assert.deepEqual(new Set(isReached), new Set([network === 'other']), answers.join())
+        const isReached = responses.map((response) => response !== undefined)
+        assert.deepEqual(new Set(isReached), new Set([network === 'other']), responses.join())
       }
     })
 
@@ -263,9 +264,9 @@ suite(
         8092: numbers.flatMap((number) => [`snat ${nodeAddress(number)}`, `snat ${nodeAddress6(number)}`]),
         8093: numbers.flatMap(() => [no, `some ${outside6}`]),
       }
-      for (const [port, answers] of Object.entries(desired)) {
-        await eventually(`the right answers at port ${port}`, async () => {
-          assert.deepEqual(await seenOutside(Number(port)), answers)
+      for (const [port, responses] of Object.entries(desired)) {
+        await eventually(`the right responses at port ${port}`, async () => {
+          assert.deepEqual(await seenOutside(Number(port)), responses)
           return true
         })
       }
@@ -308,7 +309,7 @@ suite(
         return /^(Running .*\n){4}$/.test(states)
       })
       for (const visit of commandsOf('README.md', ':8000/')) {
-        await eventually('the stack to answer', async () => {
+        await eventually('the stack to respond', async () => {
           const response = await bed.hosts.outside.exec(
             'env',
             'no_proxy=10.201.0.1',

@@ -36,7 +36,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
   t.after(() => fleet.signal('SIGKILL'))
 
   /** Applies a chaos action to nodes, and resolves with their names once it has happened. */
-  const befall = async (action: string, nodes: number | readonly string[]) => {
+  const inject = async (action: string, nodes: number | readonly string[]) => {
     const before = eventsOf(fleet).length
     fleet.child.stdin?.write(`${JSON.stringify({ action, nodes })}\n`)
     const event = await eventually(`the ${action}`, () => eventsOf(fleet)[before])
@@ -58,7 +58,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
       .filter((line) => line.includes(` ${state} `))
       .map((line) => line.split(' ')[0] ?? '')
 
-  /** The name of the node that is gone. Names are sorted as text. */
+  /** The names of the nodes that are gone, sorted as text and joined by commas. */
   let gone = ''
 
   await t.test('all nodes join with the properties that the flags set', async () => {
@@ -90,9 +90,9 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
       return nodes.length === 200 && new Set(nodes).size === 50
     })
     const restore = await cluster.shortenHeartbeats()
-    const crashed = await befall('crash', 4)
+    const crashed = await inject('crash', 4)
     assert.equal(crashed.length, 4)
-    gone = sorted([...crashed, ...(await befall('disconnect', ['sim-7', 'sim-8']))])
+    gone = sorted([...crashed, ...(await inject('disconnect', ['sim-7', 'sim-8']))])
     await restore()
     await eventually('these nodes to be down, and 200 tasks on the others', async () => {
       const down = await namesOf('down')
@@ -106,7 +106,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
   })
 
   await t.test('the nodes come back', async () => {
-    const returned = await befall('return', 50)
+    const returned = await inject('return', 50)
     assert.equal(sorted(returned), gone)
     await eventually(
       'all nodes to be ready with 200 tasks',
@@ -128,7 +128,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
         readonly SystemTime: string
       }
       const restore = await cluster.shortenHeartbeats()
-      const vanished = await befall('crash', 20)
+      const vanished = await inject('crash', 20)
       await restore()
       assert.equal(vanished.length, 20)
       await eventually('200 tasks on the other nodes', async () => {
@@ -144,7 +144,7 @@ test('a fleet of 50 workers in one process', { skip: needs('cli') }, async (t) =
       assert.equal(namesWith('held'), sorted(vanished))
       assert.equal(namesWith('released'), sorted(vanished))
       assert.doesNotMatch(await docker.ok('info'), /vanished at once/)
-      await befall('return', 50)
+      await inject('return', 50)
       await eventually('all nodes to be ready', async () => (await namesOf('ready')).length === 51)
     },
   )

@@ -3,7 +3,7 @@ import type { Reply } from '../lib/http-client.js'
 import type { History, Register, Shown } from './history.js'
 
 /** Request timeout, which limits how long a broken manager can block a client. */
-const answerMs = 4000
+const responseTimeoutMs = 4000
 const pauseMs = 15
 
 interface Config {
@@ -20,7 +20,7 @@ async function call(
   method: string,
   path: string,
   body?: unknown,
-  timeoutMs = answerMs,
+  timeoutMs = responseTimeoutMs,
 ): Promise<Reply | undefined> {
   try {
     return await skepd.request(method, path, { timeoutMs, ...(body !== undefined && { body }) })
@@ -95,7 +95,7 @@ async function raise(history: History, node: ClusterNode, register: Register): P
     return true
   }
   if (reply?.text.includes('update out of sequence') === true) return true
-  register.unanswered()
+  register.outcomeUnknown()
   if (reply !== undefined && !isRefusal(history, reply)) {
     history.report(
       `${node.name}: an update of register ${register.id} is answered ${reply.status} ${reply.text}`,
@@ -140,7 +140,7 @@ export async function verify(history: History, node: ClusterNode): Promise<void>
 /** Writes and reads at one manager until it is stopped. */
 export class Client {
   /** The number of responses that were not refusals. */
-  answered = 0
+  responded = 0
   refused = 0
   readonly #history: History
   readonly #node: ClusterNode
@@ -164,7 +164,7 @@ export class Client {
 
   async #run(): Promise<void> {
     for (let turn = 0; !this.#stopped.signal.aborted; turn++) {
-      if (await this.#turn(turn)) this.answered++
+      if (await this.#turn(turn)) this.responded++
       else this.refused++
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }

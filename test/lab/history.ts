@@ -50,7 +50,7 @@ class Register {
   }
 
   /** Records an update whose call failed, so that its outcome is unknown. */
-  unanswered(): void {
+  outcomeUnknown(): void {
     this.#open++
   }
 

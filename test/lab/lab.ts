@@ -23,7 +23,7 @@ export interface Round {
   readonly writableEverywhereMs: number
   /** Time until all tasks of the dead worker ran on other nodes. */
   readonly tasksElsewhereMs?: number
-  readonly answered: number
+  readonly responded: number
   readonly refused: number
   /** A remark about how the cluster was repaired. */
   readonly note?: string
@@ -164,9 +164,9 @@ export class Lab {
       }),
     )
     this.#clients = clients
-    const work = clients.map((client) => client.answered + 5 + Math.floor(this.random() * 20))
+    const work = clients.map((client) => client.responded + 5 + Math.floor(this.random() * 20))
     await eventually('clients at work', () =>
-      clients.every((client, index) => client.answered >= (work[index] ?? 0)),
+      clients.every((client, index) => client.responded >= (work[index] ?? 0)),
     )
     const damage = await fault.strike(this)
     const times = await this.#recovery(number, damage)
@@ -180,7 +180,7 @@ export class Lab {
       number,
       fault,
       ...times,
-      answered: sum(({ answered }) => answered),
+      responded: sum(({ responded }) => responded),
       refused: sum(({ refused }) => refused),
       ...(note !== undefined && { note }),
     }

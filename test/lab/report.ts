@@ -14,10 +14,10 @@ function percentile(values: readonly number[], share: number): number {
 }
 
 export function describeRound(round: Round): string {
-  const { number, fault, writableMs, writableEverywhereMs, answered, refused, note } = round
+  const { number, fault, writableMs, writableEverywhereMs, responded, refused, note } = round
   const writable = `writable ${ms(writableMs)}, everywhere ${ms(writableEverywhereMs)}`
   const tasks = round.tasksElsewhereMs === undefined ? '' : `, tasks elsewhere ${ms(round.tasksElsewhereMs)}`
-  const calls = `${answered} calls answered, ${refused} not`
+  const calls = `${responded} calls answered, ${refused} not`
   return `${number}. ${fault.name}: ${writable}${tasks}; ${calls}${note === undefined ? '' : `; ${note}`}`
 }
 

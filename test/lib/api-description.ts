@@ -1,7 +1,7 @@
 import { Compile, type Validator } from 'typebox/schema'
 
 /** The parts of an HTTP response that an API description specifies. */
-export interface Answer {
+export interface HttpResponse {
   readonly status: number
   readonly headers: { readonly 'content-type'?: string | undefined }
   readonly text: string
@@ -24,7 +24,7 @@ export interface Operation {
   /** Such as `/secrets/{id}`. */
   readonly path: string
   /** The documented responses, by HTTP status. */
-  readonly answers: Readonly<Record<string, ExpectedResponse>>
+  readonly responses: Readonly<Record<string, ExpectedResponse>>
 }
 
 export interface ExpectedResponse {
@@ -60,11 +60,11 @@ export class ApiDescription {
    * Lists how a response differs from the description, such as `SecretInspect 200: /Colour is not documented: "red"`.
    * Returns an empty list if the description lacks the operation.
    */
-  faultsOf(method: string, path: string, response: Answer): readonly string[] {
+  faultsOf(method: string, path: string, response: HttpResponse): readonly string[] {
     const [pathname = ''] = path.split('?')
     const operation = this.#operations.find((each) => each.method === method && each.pattern.test(pathname))
     if (operation === undefined) return []
-    const expected = operation.answers[response.status]
+    const expected = operation.responses[response.status]
     const faults =
       expected === undefined
         ? [`the status is not documented: ${response.text}`]
@@ -72,7 +72,7 @@ export class ApiDescription {
     return faults.map((fault) => `${operation.id} ${response.status}: ${fault}`)
   }
 
-  #faultsIn({ mediaTypes, schema }: ExpectedResponse, { headers, text }: Answer): readonly string[] {
+  #faultsIn({ mediaTypes, schema }: ExpectedResponse, { headers, text }: HttpResponse): readonly string[] {
     if (mediaTypes.length === 0) return text === '' ? [] : [`a body is not documented: ${text}`]
     const [type = ''] = (headers['content-type'] ?? '').split(';')
     if (!mediaTypes.includes(type)) return [`the type is ${type}: ${text}`]

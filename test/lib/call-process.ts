@@ -6,7 +6,7 @@ import { childrenOf, endProcess } from './daemon-process.js'
 /** Functions that a process offers to the test that started it. */
 export type Calls = Readonly<Record<string, (...args: never[]) => unknown>>
 
-interface Answer {
+interface CallResult {
   readonly id: number
   readonly value?: unknown
   readonly error?: string
@@ -26,7 +26,7 @@ export class CallProcess<C extends Calls> {
       execArgv: [...before],
       serialization: 'advanced',
     })
-    this.#child.on('message', (response) => this.#settle(response as Answer))
+    this.#child.on('message', (response) => this.#settle(response as CallResult))
     this.#child.on('exit', () => {
       for (const { reject } of this.#waiting.values()) reject(new Error('the process has ended'))
     })
@@ -58,7 +58,7 @@ export class CallProcess<C extends Calls> {
     await ended
   }
 
-  #settle({ id, value, error }: Answer): void {
+  #settle({ id, value, error }: CallResult): void {
     const waiting = this.#waiting.get(id)
     this.#waiting.delete(id)
     if (error === undefined) waiting?.resolve(value as never)

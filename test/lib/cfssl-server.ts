@@ -39,7 +39,7 @@ export class CfsslServer {
     this.url = `https://127.0.0.1:${port}/api/v1/cfssl/sign`
     this.trust(clientRoots)
     server.on('request', (request: IncomingMessage, response) => {
-      this.#answer(request).then(
+      this.#handle(request).then(
         ({ status, body }) => response.writeHead(status, { 'Content-Type': 'application/json' }).end(body),
         (error: unknown) => response.writeHead(500).end(String(error)),
       )
@@ -74,7 +74,7 @@ export class CfsslServer {
     await once(this.#server, 'close')
   }
 
-  async #answer(request: IncomingMessage): Promise<{ readonly status: number; readonly body: string }> {
+  async #handle(request: IncomingMessage): Promise<{ readonly status: number; readonly body: string }> {
     if (!(request.socket as TLSSocket).authorized) return { status: 403, body: 'a certificate is needed' }
     if (request.method !== 'POST' || request.url !== '/api/v1/cfssl/sign') return { status: 404, body: '' }
     const chunks: Buffer[] = []

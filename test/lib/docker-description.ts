@@ -21,13 +21,18 @@ export function readDockerDescription(): ApiDescription {
   const operations = Object.entries(document.paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(
       ([method, { operationId, produces = document.produces, responses }]): Operation => {
-        const answers = Object.entries(responses).map(([status, { schema }]) => {
+        const expected = Object.entries(responses).map(([status, { schema }]) => {
           // Errors are JSON, whatever the operation produces.
           const mediaTypes =
             schema === undefined ? [] : Number(status) < 400 ? produces : ['application/json']
           return [status, { mediaTypes, schema: schema ?? {} }] as const
         })
-        return { id: operationId, method: method.toUpperCase(), path, answers: Object.fromEntries(answers) }
+        return {
+          id: operationId,
+          method: method.toUpperCase(),
+          path,
+          responses: Object.fromEntries(expected),
+        }
       },
     ),
   )

@@ -84,7 +84,7 @@ export class Dockerd {
     ])
     const dockerd = new Dockerd(dir, process)
     try {
-      await dockerd.#answers()
+      await dockerd.#untilResponds()
       return dockerd
     } catch (error) {
       await dockerd.stop()
@@ -167,11 +167,11 @@ export class Dockerd {
   /** Starts dockerd again after `kill`, on the same data root, and waits until it responds. */
   async startAgain(): Promise<void> {
     rmSync(join(this.dir, `${killedFile}.seen`))
-    await this.#answers()
+    await this.#untilResponds()
   }
 
-  async #answers(): Promise<void> {
-    await eventually('dockerd to answer', async () => {
+  async #untilResponds(): Promise<void> {
+    await eventually('dockerd to respond', async () => {
       if (!this.#process.running) return 'exited'
       return (await this.request('GET', '/_ping')).status === 200 && 'up'
     })

@@ -18,7 +18,7 @@ export class DocumentedProxy {
     this.socketPath = join(skepd.dir, 'documented.sock')
     this.host = `unix://${this.socketPath}`
     this.#skepd = skepd
-    this.#server = createServer((request, response) => void this.#answer(request, response))
+    this.#server = createServer((request, response) => void this.#handle(request, response))
   }
 
   static async start(skepd: Skepd): Promise<DocumentedProxy> {
@@ -35,20 +35,20 @@ export class DocumentedProxy {
     await new Promise((resolve) => this.#server.close(resolve))
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '' } = request
     // Drop `Transfer-Encoding`, because the body is forwarded in one piece.
     const { 'transfer-encoding': _encoding, ...headers } = request.headers
     try {
       const {
         status,
-        headers: answered,
+        headers: responseHeaders,
         body,
       } = await this.#skepd.request(method, url, {
         headers,
         body: await buffer(request),
       })
-      response.writeHead(status, answered).end(body)
+      response.writeHead(status, responseHeaders).end(body)
     } catch (error) {
       response.writeHead(500, { 'Content-Type': 'application/json' })
       response.end(JSON.stringify({ message: (error as Error).message }))

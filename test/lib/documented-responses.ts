@@ -3,7 +3,7 @@ import {
   ApiDescription,
   strictly,
   type AcceptedFault,
-  type Answer,
+  type HttpResponse,
   type Operation,
   type Schema,
 } from './api-description.js'
@@ -62,7 +62,7 @@ interface DocumentedBody {
  * Operations that the document lacks are not checked.
  * @throws {Error} with a list of the differences.
  */
-export function documented<A extends Answer>(method: string, path: string, response: A): A {
+export function documented<A extends HttpResponse>(method: string, path: string, response: A): A {
   const faults = description
     .faultsOf(method, path, response)
     .filter((text) => !acceptedFaults.some(({ fault }) => fault.test(text)))
@@ -89,10 +89,10 @@ function toOperation(
   path: string,
   { operationId, responses }: DocumentedOperation,
 ): Operation {
-  const answers = Object.entries(responses).map(([status, { content = {} }]) => {
+  const expected = Object.entries(responses).map(([status, { content = {} }]) => {
     const [body = { schema: {} }] = Object.values(content)
     const schema = body['x-itemSchema'] ?? body.schema
     return [status, { mediaTypes: Object.keys(content), schema }] as const
   })
-  return { id: operationId, method: method.toUpperCase(), path, answers: Object.fromEntries(answers) }
+  return { id: operationId, method: method.toUpperCase(), path, responses: Object.fromEntries(expected) }
 }

@@ -134,7 +134,7 @@ export class Host implements Site {
     const [command, ...rest] = line
     const started = this.spawn(`${engine} on ${this.name}`, command, rest, env)
     this.#engine = started
-    await eventually(`${engine} to answer`, async () => {
+    await eventually(`${engine} to respond`, async () => {
       if (!started.running) return 'exited'
       return (await this.request('GET', '/_ping')).status === 200 && 'up'
     })

@@ -5,7 +5,7 @@ import { currentDockerUsr } from './current-docker.js'
 import { networkTools } from './network-tools.js'
 
 /**
- * What a machine may lack. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
+ * A requirement of a test. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
  * docker CLI; `compose`: docker-compose; `podman`: a private Podman service; `registry`: a registry for images; `wireguard`: encrypted
  * tunnels between namespaces; `prometheus`: its tool for rules; `chromium`: a browser; `packages`: registries of packages, such as npm's;
  * `current-tools`: the newest `nft`, `ip`, `iptables` and `conntrack`;

@@ -3,8 +3,8 @@ import type { Env } from '../../src/env/env.js'
 import { eventually } from './eventually.js'
 
 /** Opens the engine at a socket, and waits until it responds. On a busy machine, that takes longer than skepd waits. */
-export async function openAnsweringEngine(env: Env, socketPath: string): Promise<DockerEngine> {
+export async function openReadyEngine(env: Env, socketPath: string): Promise<DockerEngine> {
   const engine = await DockerEngine.open(env, socketPath)
-  await eventually('the engine to answer', () => engine.ask('/info'))
+  await eventually('the engine to respond', () => engine.ask('/info'))
   return engine
 }

@@ -53,7 +53,7 @@ export class Podman {
     )
     const podman = new Podman(dir, child)
     try {
-      await eventually('podman to answer', async () => {
+      await eventually('podman to respond', async () => {
         if (!child.running) return 'exited'
         return (await podman.request('GET', '/_ping')).status === 200 && 'up'
       })

@@ -73,7 +73,7 @@ export class SkepAsDockerd {
   async start(...args: string[]): Promise<void> {
     const started = this.launch(...args)
     this.#process = started
-    await eventually('the daemon to answer', async () => {
+    await eventually('the daemon to respond', async () => {
       if (!started.running) return 'exited'
       return (await this.request('GET', '/_ping')).status === 200 && 'up'
     })

@@ -44,7 +44,7 @@ export class Skepd {
   static async start(options: SkepdOptions = {}): Promise<Skepd> {
     const skepd = new Skepd(mkdtempSync(join(tmpdir(), 'skep-skepd-')), options)
     try {
-      await skepd.#answers()
+      await skepd.#untilResponds()
       return skepd
     } catch (error) {
       await skepd.#end('SIGKILL')
@@ -86,7 +86,7 @@ export class Skepd {
   async restart(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     await this.#end(signal)
     this.#process = this.#spawn()
-    await this.#answers()
+    await this.#untilResponds()
   }
 
   /** Restarts skepd with another build, as a package upgrade does. */
@@ -128,13 +128,13 @@ export class Skepd {
     return new DaemonProcess('skepd', command, commandArgs, { ...process.env, ...env })
   }
 
-  async #answers(): Promise<void> {
-    const answered = async () => {
+  async #untilResponds(): Promise<void> {
+    const responds = async () => {
       if (!this.#process.running) return 'exited'
       return (await this.request('GET', '/_ping')).status === 200 && 'up'
     }
     // This can take long if several daemons start at once on a busy machine.
-    await eventually('skepd to answer', answered)
+    await eventually('skepd to respond', responds)
     this.#process.assertRunning()
   }
 

@@ -31,9 +31,9 @@ const calls = {
   /** Responds to each connection, line and datagram with this process's name and the client's address. */
   async listen(port: number, host = '::'): Promise<void> {
     const server = createServer((socket) => {
-      const answer = () => socket.write(`${name} ${socket.remoteAddress?.replace('::ffff:', '')}\n`)
-      socket.on('data', answer).on('error', () => socket.destroy())
-      answer()
+      const respond = () => socket.write(`${name} ${socket.remoteAddress?.replace('::ffff:', '')}\n`)
+      socket.on('data', respond).on('error', () => socket.destroy())
+      respond()
     })
     await new Promise<void>((resolve) => server.listen(port, host, resolve))
     const udp = createSocket(host.includes(':') ? 'udp6' : 'udp4')
@@ -99,9 +99,9 @@ const calls = {
   say(): Promise<string> {
     if (kept === undefined) throw new Error('no connection is kept')
     if (kept.errored !== null) return Promise.resolve(codeOf(kept.errored))
-    const answer = nextLine(kept).catch(codeOf)
+    const response = nextLine(kept).catch(codeOf)
     kept.write('hello\n')
-    return answer
+    return response
   },
 }
 

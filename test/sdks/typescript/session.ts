@@ -7,20 +7,18 @@ import type { paths } from './skep.js'
 const skep = createClient<paths>({ baseUrl: process.env.SKEP_URL })
 
 /** Returns the response's data, or throws the daemon's error message. */
-function answerOf<T>({ data, error }: { data?: T; error?: { message: string } }): T {
+function dataOf<T>({ data, error }: { data?: T; error?: { message: string } }): T {
   if (error !== undefined) throw new Error(error.message)
   return data as T
 }
 
-answerOf(await skep.POST('/swarm/init', { body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' } }))
+dataOf(await skep.POST('/swarm/init', { body: { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' } }))
 
-const secret = answerOf(
+const secret = dataOf(
   await skep.POST('/secrets/create', { body: { Name: 'password', Data: btoa('hunter2') } }),
 )
-const network = answerOf(
-  await skep.POST('/networks/create', { body: { Name: 'backend', Driver: 'overlay' } }),
-)
-const service = answerOf(
+const network = dataOf(await skep.POST('/networks/create', { body: { Name: 'backend', Driver: 'overlay' } }))
+const service = dataOf(
   await skep.POST('/services/create', {
     body: {
       Name: 'web',
@@ -43,29 +41,29 @@ const service = answerOf(
 )
 const path = { id: service.ID }
 
-const { Spec: spec, Version: version } = answerOf(await skep.GET('/services/{id}', { params: { path } }))
+const { Spec: spec, Version: version } = dataOf(await skep.GET('/services/{id}', { params: { path } }))
 const update = {
   params: { path, query: { version: version.Index } },
   body: { ...spec, Mode: { Replicated: { Replicas: 3 } } },
 }
-answerOf(await skep.POST('/services/{id}/update', update))
+dataOf(await skep.POST('/services/{id}/update', update))
 const stale = await skep.POST('/services/{id}/update', update)
 assert.match(stale.error?.message ?? '', /update out of sequence/)
 
 const filters = JSON.stringify({ service: ['web'], 'desired-state': ['running'] })
 for (;;) {
-  const tasks = answerOf(await skep.GET('/tasks', { params: { query: { filters } } }))
+  const tasks = dataOf(await skep.GET('/tasks', { params: { query: { filters } } }))
   if (tasks.filter((task) => task.Status.State === 'running').length === 3) break
   await sleep(100)
 }
 
 for (;;) {
   const query = { stdout: true, tail: '1' }
-  const logs = answerOf(await skep.GET('/services/{id}/logs', { params: { path, query }, parseAs: 'text' }))
+  const logs = dataOf(await skep.GET('/services/{id}/logs', { params: { path, query }, parseAs: 'text' }))
   if (logs.includes('hello')) break
   await sleep(100)
 }
 
-answerOf(await skep.DELETE('/services/{id}', { params: { path } }))
-answerOf(await skep.DELETE('/secrets/{id}', { params: { path: { id: secret.ID } } }))
-assert.deepEqual(answerOf(await skep.GET('/services')), [])
+dataOf(await skep.DELETE('/services/{id}', { params: { path } }))
+dataOf(await skep.DELETE('/secrets/{id}', { params: { path: { id: secret.ID } } }))
+assert.deepEqual(dataOf(await skep.GET('/services')), [])

@@ -23,7 +23,7 @@ test('the answers of a single machine are no violation', () => {
     // This read was sent before the update was acknowledged.
     register.read('b', floor, before)
     register.read('b', register.floor, { version: 14, count: 1 })
-    register.unanswered()
+    register.outcomeUnknown()
     register.settle('c', { version: 15, count: 2 })
     history.created('x')
     history.listed('a', history.createdCount, [{ id: '1', name: 'x', version: 3 }])
@@ -70,7 +70,7 @@ test('a lost update, and a refused one that was done, are violations', () => {
     const found = violations((_, register) => {
       register.acknowledged('a', { version: 10, count: 0 })
       register.acknowledged('a', { version: 12, count: 1 })
-      register.unanswered()
+      register.outcomeUnknown()
       register.settle('c', { version: 20, count })
     })
     assert.match(
