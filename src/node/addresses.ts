@@ -197,9 +197,7 @@ function interfaceAddress(name: string, interfaces: readonly NetworkInterface[])
   throw invalid(`interface ${name} has no usable IPv4 or IPv6 address`)
 }
 
-/**
- * Auto-detects the address to advertise. Prefers physical interfaces and IPv4, and throws if the choice is ambiguous.
- */
+/** Detects the address to advertise. Prefers physical interfaces and IPv4, and throws if that is ambiguous. */
 function detectAddress(interfaces: readonly NetworkInterface[]): string {
   const outward = interfaces.filter(({ isLoopback }) => !isLoopback)
   const devices = outward.filter(({ isDevice }) => isDevice)

@@ -24,10 +24,7 @@ export interface Bootstrap {
 
 const nsPerMs = 1_000_000
 
-/**
- * Generates the root CA, the join tokens and (with autolock) the unlock key of a new cluster, and the certificate and
- * data key of its first manager.
- */
+/** Generates a new cluster's root CA, tokens and unlock key, and its first manager's certificate and data key. */
 export async function bootstrapCluster(
   env: IoEnv,
   directory: SwarmDirectory,

@@ -25,10 +25,7 @@ export interface RenewerOptions {
   readonly onRenewed: () => Promise<void>
 }
 
-/**
- * Renews this node's certificate at a random time late in its validity period, and whenever managers change the node's
- * role.
- */
+/** Renews this node's certificate at a random time before it expires, and whenever the node's role changes. */
 export class CertificateRenewer {
   readonly #env: Env
   readonly #options: RenewerOptions
@@ -85,8 +82,7 @@ export class CertificateRenewer {
     if (this.#isStopped) return
     const wallMs = this.#env.nowMs() + clockCheckMs
     this.#cancelTimer = this.#env.after(Math.min(delayMs, clockCheckMs), () => {
-      // Certificates expire by the wall clock, so a forward jump shortens the delay. A backward jump does not extend
-      // it.
+      // Certificates expire by the wall clock, so a forward jump shortens the delay. A backward jump is ignored.
       const aheadMs = Math.max(0, this.#env.nowMs() - wallMs)
       const leftMs = delayMs - clockCheckMs - aheadMs
       if (leftMs > 0) this.#after(leftMs)

@@ -68,8 +68,7 @@ export async function joinCluster(
   const { address, token, availability, witness, state } = target
   const rootPem = target.rootPem ?? (await fetchRoot(env, target, signal))
   const key = generateKey(env)
-  // Only managers know which role the token grants. They decide whether a busy port matters, because a worker needs
-  // none.
+  // Report a busy port instead of failing: a worker needs none, and only managers know the token's role.
   const cannotListen = state && (await whyNotListen(env, state.listenAddr))
   const request = {
     csrPem: createCsr(key),

@@ -18,10 +18,7 @@ export function damagedFiles(path: string, error: unknown): SwarmError {
   return new SwarmError('Internal', `${path} is damaged: ${errorText(error)}. ${joinAgain}`, { cause: error })
 }
 
-/**
- * The error for a manager's database that cannot be read. Errors of the disk are passed on unchanged, because they may
- * be temporary; damaged content is not.
- */
+/** Returns the error for a damaged manager database. Disk errors pass unchanged, because they may be temporary. */
 export function databaseFailure(path: string, error: unknown): Error {
   const known = asError(error)
   if (error instanceof SwarmError || (error instanceof DatabaseError && !isDamage(error))) return known

@@ -10,9 +10,7 @@ export interface SealedStore {
   reseal(signal: AbortSignal): Promise<void>
 }
 
-/**
- * Returns the `Sealer` that encrypts a manager's data on disk. During a key rotation, it encrypts with the pending key.
- */
+/** Returns the `Sealer` for a manager's data on disk. During a key rotation, it encrypts with the pending key. */
 export function dataSealer(dataKey: DataKey, pendingDataKey: DataKey | undefined): Sealer {
   const keys = [dataKey, ...(pendingDataKey === undefined ? [] : [pendingDataKey])]
   return new Sealer(new Map(keys.map(({ id, key }) => [id, key])), (pendingDataKey ?? dataKey).id)
@@ -54,7 +52,6 @@ export class DataKeyRotation {
     })
   }
 
-  /** Rotates the data key if it needs rotation. */
   async #rotate(): Promise<void> {
     if (this.#stopping.signal.aborted || !this.#keys.dataKeyNeedsRotation) return
     // The new key must be on disk before anything is encrypted with it.

@@ -3,10 +3,7 @@ import { dataPathAddress, type HostProbe } from '../manager/dispatcher/index.js'
 import { isOnDataPath } from '../model/data-path.js'
 import type { View } from '../store/store.js'
 
-/**
- * Returns a probe for a node's host, or undefined if the node has no real data path, whose kernel rules respond to
- * probes.
- */
+/** Returns a probe for a node's host. Undefined without a real data path, whose kernel rules respond to it. */
 export function hostProbeOf(view: View, nodeId: string): HostProbe | undefined {
   const node = view.nodes.get(nodeId)
   if (node === undefined || !isOnDataPath(node) || node.dataPath?.simulated === true) return undefined

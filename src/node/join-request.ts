@@ -53,10 +53,7 @@ function remoteAddress(text: string): HostPort {
   return parsed
 }
 
-/**
- * Resolves the node's addresses. The advertise address may stay unknown, because managers can use the connection's
- * source address.
- */
+/** Resolves the node's addresses. If the advertise address is unknown, managers use the source address. */
 function joinState(
   request: SwarmJoinRequest,
   listenAddr: string,

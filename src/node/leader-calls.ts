@@ -74,7 +74,6 @@ export class LeaderCalls implements LeaderRelay {
     return readLogs(() => this.#dial(logsPath), request, signal)
   }
 
-  /** Closes the pooled connections. */
   close(): void {
     this.#agent.destroy()
   }

@@ -21,10 +21,7 @@ export interface OwnManager {
   /** The address at which this node connects to its own manager. */
   readonly address: HostPort
   readonly advertiseAddr: () => string
-  /**
-   * Issues this node's next certificate locally, which works even if the current one has expired. Undefined unless the
-   * manager leads.
-   */
+  /** Issues this node's next certificate, even if the current one has expired. Undefined on a follower. */
   readonly issue: (csrPem: string) => Promise<IssuedCertificate> | undefined
 }
 
@@ -121,10 +118,7 @@ export class ManagerClient {
     return own === undefined ? remotes.pick(this.#nodeId) : remotes.pickOwnFirst(own.address, this.#nodeId)
   }
 
-  /**
-   * Replaces this node's advertised address with its local one, because the node may be unable to reach the advertised
-   * address.
-   */
+  /** Replaces this node's own advertised address, which it may be unable to reach, with its local one. */
   #reachable(address: HostPort): HostPort {
     const { own } = this
     return formatHostPort(address) === own?.advertiseAddr() ? own.address : address

@@ -76,8 +76,7 @@ async function checkStructure(db: Database): Promise<boolean> {
   if (result !== 'ok') throw new Error(result.split('\n').at(-1))
 
   const tables = await db.read("SELECT name, sql FROM sqlite_schema WHERE type = 'table'")
-  // Detects data format 1 by its table, because a swarm folder that was copied by hand lacks the data root's format
-  // marker.
+  // Detect data format 1 by its table, because a manually copied swarm folder lacks the format marker.
   if (tables.some(({ name }) => name === 'stored_objects')) {
     throw new SwarmError('FailedPrecondition', `cannot use ${db.path}: ${formatProblem(1)}`)
   }

@@ -125,15 +125,11 @@ export class ManagerServer {
     return this.manager.members.list().some((member) => member.id === id && member.addr === addr)
   }
 
-  /**
-   * Asks the leader which managers it can reach. Calls it directly, because any other manager may be the unreachable
-   * one.
-   */
+  /** Asks the leader which managers it can reach. Calls it directly, because other managers may be down. */
   async learnReachabilities(): Promise<void> {
     this.manager.members.learnReachabilities(await this.#leader.call(reachabilityCall, {}))
   }
 
-  /** Aborts when this manager stops. */
   get stopped(): AbortSignal {
     return this.#stopped.signal
   }

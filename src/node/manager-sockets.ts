@@ -16,10 +16,7 @@ import { tunnelPath, type Tunnels } from './tunnels.js'
 const startingText = 'this manager is starting'
 /** How long a log request counts as active. While logs flow, the manager requests more many times per second. */
 const wantsLogsMs = 5000
-/**
- * Limit for unsent data to a witness. One that keeps sending requests but reads no replies would otherwise exhaust
- * memory.
- */
+/** Limits unsent data to a witness, because one that never reads its replies would exhaust memory. */
 const maxUnreadBytes = 64 * 1024
 
 /** Undefined until the manager has started. */

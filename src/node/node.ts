@@ -420,10 +420,7 @@ export class Node {
       this.#env.log.warn({}, 'this node has no session with a manager yet')
   }
 
-  /**
-   * Handles removal from the swarm: deletes the containers, because other nodes run their tasks now. The state is
-   * `error` until the node leaves.
-   */
+  /** Handles removal from the swarm: enters `error`, and deletes the containers, whose tasks have moved. */
   #onRemoved(reason: string): void {
     const roles = this.#roles
     if (roles === undefined || this.#state === 'error') return
@@ -433,10 +430,7 @@ export class Node {
     )
   }
 
-  /**
-   * Stops only the manager if the swarm needs a newer build, because a restart would not help. Tasks keep running, and
-   * `docker info` shows the reason.
-   */
+  /** Stops the manager if the swarm needs a newer build. Tasks keep running, and `docker info` shows why. */
   #onUnsupported(error: Error): void {
     if (this.#error !== error.message) this.#fail(error)
     this.#changeLater('could not stop the manager', undefined, async () => this.#roles?.manager.stop())

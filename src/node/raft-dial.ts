@@ -31,8 +31,7 @@ export function dialMember(env: IoEnv, keys: KeyReadWriter): Dial {
         if (identity?.nodeId === context.nodeId && identity.role !== 'worker') return
         throw new SwarmError('Unauthenticated', `another node answers at ${context.addr}`)
       },
-      // Strict limits are safe because the peer only acknowledges pings and snapshots. They are needed because it may
-      // be a witness.
+      // The peer may be a witness, and only needs to acknowledge pings and snapshots, so limit it strictly.
       limits: { ...limitedSocketOptions, maxPayload: maxWitnessFrameBytes, allowSynchronousEvents: false },
     })
     refusePings(socket)

@@ -38,7 +38,6 @@ export interface BackupRequest {
 /** The addresses of the restored manager. An empty one defaults to the address in the backup. */
 export type RestoreRequest = Pick<RecoverRequest, 'listenAddr' | 'advertiseAddr'>
 
-/** Summary of a recovered cluster. */
 export interface Recovered {
   readonly nodeId: string
   readonly advertiseAddr: string

@@ -32,10 +32,7 @@ export interface ReplicaOptions {
   readonly isBootstrapping: boolean
   /** Called, possibly more than once, when another member reports that this one was removed from Raft. */
   readonly onRemoved: () => void
-  /**
-   * Called, possibly more than once, when the swarm's state needs a newer build. This member then stops applying
-   * entries.
-   */
+  /** Called, possibly more than once, when the swarm needs a newer build. No further entries are applied. */
   readonly onUnsupported: (error: Error) => void
 }
 
@@ -219,10 +216,7 @@ function propose(raft: RaftDriver, data: Uint8Array): number {
   }
 }
 
-/**
- * Adapts the store to Raft's state machine interface. A member that lags too far behind receives a snapshot of all
- * objects.
- */
+/** Adapts the store to Raft's state machine interface. A snapshot contains all objects. */
 function stateMachineOf(
   env: IoEnv,
   store: Store,

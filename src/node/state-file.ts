@@ -6,10 +6,7 @@ import { replaceFile, type Files } from '../env/io.js'
 import { SwarmError } from '../model/errors.js'
 import { damagedFiles, missingFile } from './damage.js'
 
-/**
- * Schema of `swarm/node-state.json`. The rest of a node's state is in its certificate (node ID, role, cluster) and, on
- * managers, in the database.
- */
+/** Schema of `swarm/node-state.json`. The node's ID, role and cluster are in its certificate instead. */
 const NodeStateSchema = Type.Object({
   listenAddr: Type.String(),
   advertiseAddr: Type.String(),
@@ -19,9 +16,7 @@ const NodeStateSchema = Type.Object({
   advertiseFrom: Type.Optional(Type.String()),
   /** This manager's Raft member ID. It is never reused after removal. */
   raftMemberId: Type.Optional(Type.String()),
-  /**
-   * If true, the next start makes this manager the only Raft member, because the other managers are permanently lost.
-   */
+  /** If true, the next start makes this manager the only Raft member, because the others are lost. */
   newCluster: Type.Optional(Type.Boolean()),
   /** The last known list of managers. */
   managers: Type.Optional(
@@ -87,7 +82,6 @@ export class SwarmDirectory {
     )
   }
 
-  /** Marks the init, join or restore as complete. */
   async complete(): Promise<void> {
     await this.#files.remove(this.#incompletePath)
     await this.#files.syncFolder(this.path)

@@ -15,7 +15,7 @@ export interface NodeStatus {
   readonly controlAvailable: boolean
   readonly remoteManagers: readonly RemoteManager[]
   readonly warnings: readonly string[]
-  /** Unix milliseconds. */
+  /** When the node's certificate expires, in Unix milliseconds. */
   readonly certificateExpiresMs?: number
 }
 
@@ -36,8 +36,7 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
     nodeId: membership.nodeId,
     nodeAddr: nodeAddr(membership),
     error: error || worker.agent.awaits,
-    // Also true while the manager starts. API calls wait for it, but `docker stack deploy` gives up at once if this is
-    // false.
+    // Also true while the manager starts, because `docker stack deploy` gives up at once if this is false.
     controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
     remoteManagers: membership.managers.remotes.managers,
     warnings: [...(manager.server?.manager.warnings ?? []), ...worker.warnings],

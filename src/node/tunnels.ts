@@ -11,7 +11,6 @@ import { CloseCode, tunnelStream, wholeBuffer } from '../wire/index.js'
 
 /** WebSocket path on which a node opens a tunnel that a manager requested. */
 export const tunnelPath = '/tunnel'
-/** Timeout for a node to connect a tunnel. */
 export const tunnelTimeoutMs = 5000
 
 /** Runs on the node: sends the tunnel's ID, then lets `gate` serve the requests that arrive through the tunnel. */
@@ -132,7 +131,6 @@ export class Tunnels {
       const awaited = greetingShape.validate(message) ? this.#awaited.get(message.tunnelId) : undefined
       return awaited?.nodeId === nodeId ? awaited : undefined
     } catch {
-      // A greeting that is not JSON matches no tunnel.
       return undefined
     }
   }

@@ -35,10 +35,7 @@ export class FolderError extends Error {
   }
 }
 
-/**
- * Whether the path is a file. A folder counts as absent, because Compose skips the `.env` folder that many Python
- * projects have.
- */
+/** Treats a folder as no file, because Compose skips the `.env` folder that many Python projects have. */
 export function hasFile(path: string, readFile: ReadFile): boolean {
   try {
     return readFile(path) !== undefined
@@ -90,9 +87,7 @@ function documents(file: string, { readFile, environment, directory, warn }: Loa
   })
 }
 
-/**
- * Warns about commands with an unquoted shell operator such as `&&`. Compose silently drops everything from there on.
- */
+/** Warns about commands with an unquoted shell operator such as `&&`, where Compose silently cuts them off. */
 function warnOfCutCommands({ tree, positions }: Layer, warn: LoadContext['warn']): void {
   const services = mappingAt(tree, 'services')
   for (const name of Object.keys(services)) {

@@ -43,10 +43,7 @@ export function locateProject(invocation: ComposeInvocation): Omit<ProjectSource
   return { files, envFiles, environment, readFile, ...(directory !== undefined && { directory }) }
 }
 
-/**
- * Returns the variables of `envFiles` (by default, the `.env` in `directory`), merged with `outer`, which takes
- * precedence.
- */
+/** Merges `outer` over the variables of `envFiles`, which default to the `.env` in `directory`. */
 export function projectEnvironment(
   directory: string,
   envFiles: readonly string[],

@@ -13,10 +13,7 @@ import {
 } from './tree.js'
 import { parseVolume } from './volumes.js'
 
-/**
- * Many Compose keys have short and long syntaxes. These rules convert each to its long form, so that files can be
- * merged.
- */
+/** These rules convert the short syntax of each Compose key to its long form, so that files can be merged. */
 
 function toList(value: Value): Value {
   return isList(value) || value === null ? value : [value]
@@ -42,7 +39,7 @@ function pairs(value: Value): Mapping {
   )
 }
 
-/** `[a, b]` becomes `{a: X, b: X}`. */
+/** Returns a rule that converts a list `[a, b]` to `{a: inner, b: inner}`. */
 function keyed(inner: Value): Rewrite {
   return (value) => (isList(value) ? Object.fromEntries(textsOf(value).map((name) => [name, inner])) : value)
 }
@@ -72,10 +69,7 @@ function toPorts(value: Value): Value {
   )
 }
 
-/**
- * Converts `extra_hosts` to a list of `name=address`. Also accepts `name:address`, and a mapping with several addresses
- * per name.
- */
+/** Converts `extra_hosts` (`name:address`, `name=address` or a mapping) to a list of `name=address`. */
 function toHosts(value: Value): Value {
   const hosts = isMapping(value)
     ? Object.entries(value).flatMap(([name, addresses]) =>

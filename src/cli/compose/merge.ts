@@ -20,10 +20,7 @@ const replaced = new PathRules<true>({
   'services.*.ulimits.*': true,
 })
 
-/**
- * The identity of the items in each list. A later item replaces an earlier one with the same identity, and keeps its
- * position.
- */
+/** Identifies the items of each list. A later item replaces an earlier one with the same identity, in place. */
 const itemKeys = new PathRules<(item: Mapping) => Value | undefined>({
   'services.*.ports': ({ host_ip = '', published = '', target = 0, protocol = 'tcp' }) => [
     host_ip,
@@ -61,10 +58,7 @@ export function merge(earlier: Value, later: Value, path: Path = []): Value {
   return later
 }
 
-/**
- * False if two `logging` keys name different drivers. Their options are then not merged, because they are
- * driver-specific.
- */
+/** False if two `logging` keys name different drivers, whose options must not be merged. */
 function sameDriver(earlier: Value, later: Value, path: Path): boolean {
   if (path.length !== 3 || path[2] !== 'logging' || !isMapping(earlier) || !isMapping(later)) return true
   return (

@@ -164,7 +164,7 @@ export interface BuildModel {
   readonly cache_from?: readonly string[]
   readonly cache_to?: readonly string[]
   readonly entitlements?: readonly string[]
-  /** `NAME=ADDRESS`. */
+  /** Entries of the form `NAME=ADDRESS`. */
   readonly extra_hosts?: readonly string[]
   readonly isolation?: string
   readonly labels?: Environment
@@ -226,19 +226,19 @@ export interface ServiceModel {
   readonly dns?: readonly string[]
   readonly dns_search?: readonly string[]
   readonly dns_opt?: readonly string[]
-  /** `NAME=ADDRESS`. */
+  /** Entries of the form `NAME=ADDRESS`. */
   readonly extra_hosts?: readonly string[]
   readonly networks?: Named<{
     readonly aliases?: readonly string[]
     readonly driver_opts?: Environment
   } | null>
   readonly network_mode?: string
-  /** `SERVICE` or `SERVICE:ALIAS`. */
+  /** Entries of the form `SERVICE` or `SERVICE:ALIAS`. */
   readonly links?: readonly string[]
   readonly ports?: readonly PortModel[]
 
   readonly volumes?: readonly MountModel[]
-  /** `SERVICE`, `SERVICE:ro` or `container:NAME`. */
+  /** Entries of the form `SERVICE`, `SERVICE:ro` or `container:NAME`. */
   readonly volumes_from?: readonly string[]
   readonly tmpfs?: readonly string[]
   readonly configs?: readonly FileReference[]
@@ -250,7 +250,7 @@ export interface ServiceModel {
   readonly ulimits?: Named<number | { readonly soft: number; readonly hard: number }>
   readonly oom_score_adj?: number
   readonly cpus?: number
-  /** Microseconds. */
+  /** `cpu_quota` and `cpu_period` are in microseconds. */
   readonly cpu_quota?: number
   readonly cpu_period?: number
   readonly mem_limit?: string

@@ -59,10 +59,7 @@ export function loadProject(source: ProjectSource): Project {
   return { model: withoutUnused(model), directory, positions, environment, warnings: [...warnings], inactive }
 }
 
-/**
- * Returns the last top-level `name` in the files. It is read first, because other values can use it as
- * `COMPOSE_PROJECT_NAME`.
- */
+/** Returns the last top-level `name`. It is read first, because other values can use it as a variable. */
 function writtenName({ files, readFile }: ProjectSource, environment: Environment): string | undefined {
   const { tree, positions } =
     files

@@ -1,4 +1,3 @@
-/** The words of a command. */
 export interface ShellWords {
   readonly words: readonly string[]
   /** The shell operator (`;`, `&`, `|`, `<` or `>`) at which parsing stopped. Absent if the whole command was parsed. */

@@ -1,10 +1,7 @@
 import { lookupIn, type Environment } from './env-file.js'
 import { isMapping, mappingAt, mapValues, type Mapping, type Value } from './tree.js'
 
-/**
- * Fills in values from `environment`: for variables and build arguments without a value, and for secrets and configs
- * with an `environment` key.
- */
+/** Fills in valueless variables and build arguments, and variable-based secrets and configs, from `environment`. */
 export function resolveVariables(tree: Mapping, environment: Environment): Mapping {
   const lookup = lookupIn(environment)
   const known = (variables: Mapping) => mapValues(variables, (value, name) => value ?? lookup(name) ?? null)

@@ -189,10 +189,7 @@ export class ContainerAttachments {
     return result
   }
 
-  /**
-   * Releases the addresses and networks of stopped containers without waiting for engine events. Returns the number of
-   * these containers.
-   */
+  /** Releases what stopped containers hold, without waiting for engine events. Returns how many there were. */
   async releaseStopped(exceptId?: string): Promise<number> {
     const ids = [...this.#entries.keys()].filter((id) => id !== exceptId)
     if (ids.length === 0) return 0
@@ -342,7 +339,7 @@ export class ContainerAttachments {
       } catch (error) {
         this.#logFailure(error)
       }
-      // Only `stop` interrupts the sleep.
+      // The sleep rejects only when `stop` is called, which also ends the loop.
       await sleep(this.#env, retryMs, signal).catch(() => undefined)
     }
   }

@@ -108,10 +108,7 @@ export function dnsNames(
   return [...new Set(names)].filter((name) => name !== '')
 }
 
-/**
- * Whether the engine's automatic restart of the container failed because its network was missing or its address was
- * taken.
- */
+/** Whether the engine failed to restart the container because its network was missing or its address taken. */
 export function isStranded({ State, HostConfig }: ContainerInspect): boolean {
   return (
     State.Status === 'exited' &&

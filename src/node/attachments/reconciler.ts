@@ -26,10 +26,7 @@ export interface ReconcilerHost {
   readonly signal: AbortSignal
 }
 
-/**
- * Reconciles the managers' attachments and this node's networks with the state of one container. Calls must not
- * overlap.
- */
+/** Makes the managers' attachments and this node's networks match one container. Calls must not overlap. */
 export class Reconciler {
   readonly #host: ReconcilerHost
   readonly #containerId: string
@@ -170,10 +167,7 @@ export class Reconciler {
     return ['', current?.Id].includes(endpoint?.NetworkID ?? '')
   }
 
-  /**
-   * Reserves the previous addresses of a container that the engine restarted by itself. Returns undefined if they are
-   * taken or unknown.
-   */
+  /** Reserves the old addresses of a container that the engine restarted. Undefined if taken or unknown. */
   async #reclaim(
     { network, endpoint }: NetworkMembership,
     names: string[],

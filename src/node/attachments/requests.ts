@@ -45,10 +45,7 @@ export const containerRequestOf = (
   labels: Readonly<Record<string, string>> | null | undefined,
 ): ContainerRequest | undefined => parse(containerRequest, labels?.[requestLabel])
 
-/**
- * Keeps only the endpoint fields that users set. Clients that copy inspect output also send the original's IDs and
- * addresses.
- */
+/** Keeps only the endpoint fields that users set. Clients that copy inspect output also send IDs and addresses. */
 export function chosenSettings(endpoint: EndpointSettings): EndpointSettings {
   const { IPAMConfig = null, Aliases = null, Links = null, MacAddress = '', GwPriority = 0 } = endpoint
   return { IPAMConfig, Aliases, Links, MacAddress, GwPriority, DriverOpts: chosenOptions(endpoint) }
@@ -83,10 +80,7 @@ export function engineEndpoint(request: EndpointRequest, planned: EndpointSettin
   }
 }
 
-/**
- * Returns the final endpoint for a node-local network such as macvlan, where the engine assigns addresses and resolves
- * aliases.
- */
+/** Returns the endpoint for a network such as macvlan, where the engine assigns addresses and resolves aliases. */
 export const localEndpoint = (request: EndpointRequest): EndpointSettings =>
   engineEndpoint(request, { Aliases: [] })
 

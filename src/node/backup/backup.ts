@@ -7,7 +7,6 @@ import { formatTime } from '../../model/time.js'
 import type { SavedNodeState, SwarmDirectory } from '../state-file.js'
 import { writeBackup, type BackupFile, type BackupManifest } from './format.js'
 
-/** The manager to back up. */
 export interface BackupSource {
   readonly directory: SwarmDirectory
   readonly keys: KeyReadWriter
@@ -118,10 +117,7 @@ function certificateFiles(
   ]
 }
 
-/**
- * Encrypts an unencrypted key file with `key`. Sets its key version to 0, so that any unlock key of the cluster
- * supersedes it.
- */
+/** Encrypts a plaintext key file with `key`, as version 0 so that any unlock key of the cluster supersedes it. */
 function relocked(keyText: string, key: Buffer | undefined): string {
   const file = parseKeyFile(keyText, undefined)
   if ('locked' in file || key === undefined) {

@@ -14,7 +14,7 @@ const ManifestSchema = Type.Object({
   format: Type.Literal('skep-backup'),
   /** The data format version of the files in the backup. */
   version: Type.Integer(),
-  /** RFC 3339. */
+  /** The time of the backup, in RFC 3339 format. */
   createdAt: Type.String(),
   clusterId: Type.String(),
   nodeId: Type.String(),

@@ -34,7 +34,6 @@ export function tarPadding(sizeBytes: number): Buffer {
   return Buffer.alloc((blockBytes - (sizeBytes % blockBytes)) % blockBytes)
 }
 
-/** The end-of-archive marker. */
 export const tarEnd = Buffer.alloc(2 * blockBytes)
 
 /**

@@ -7,16 +7,12 @@ import type { IoEnv } from '../../env/io.js'
 import { SwarmError, clusterError, type ErrorCode } from '../../model/errors.js'
 import { formatHostPort, type HostPort } from '../addresses.js'
 
-/**
- * URL prefix of calls between nodes. A call is an HTTPS request on the cluster port, with a JSON body and a JSON
- * response.
- */
+/** URL prefix of calls between nodes, which are JSON requests over HTTPS on the cluster port. */
 
 export const callPrefix = '/call/'
 /** HTTP header that identifies the original caller when a manager forwards a call. */
 export const originHeader = 'skep-origin'
 
-/** The node that makes a call. */
 export interface Caller {
   /** Undefined for a node that has no certificate of this swarm. */
   readonly identity: NodeIdentity | undefined

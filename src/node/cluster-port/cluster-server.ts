@@ -59,7 +59,6 @@ export type CallHandler = (args: unknown, caller: Caller) => Promise<unknown>
 export interface ClusterRoutes {
   /** WebSocket routes by path, such as `/session`. */
   readonly sockets: ReadonlyMap<string, SocketRoute>
-  /** Call handlers by call name. */
   readonly calls: ReadonlyMap<string, CallHandler>
   /** Names of the calls that also accept an expired certificate, so that a node can renew it. */
   readonly expiredMayCall?: ReadonlySet<string>
@@ -81,24 +80,15 @@ const maxAnonymousBodyBytes = 16 * 1024
 const maxNodeBodyBytes = 256 * 1024
 /** Large, because managers forward the write requests of API clients. */
 const maxManagerBodyBytes = 8 * 1024 * 1024
-/**
- * Limit on the JSON complexity (`jsonWeight`) of a call from a non-manager. The largest call has a container's 256
- * names.
- */
+/** Limits the JSON complexity of calls from non-managers. The largest call has a container's 256 names. */
 const maxBodyWeight = 1024
 /** A call is refused if its node's rate limit would delay it longer than this. Callers time out after 5 seconds. */
 const maxCallWaitMs = 4000
 const requestTimeoutMs = 30_000
-/**
- * Timeout for the TLS handshake, and again for the request headers. It matches how long an agent waits for a busy
- * manager.
- */
+/** Timeout for the TLS handshake, and again for the headers. Agents wait this long for a busy manager. */
 const waitTimeoutMs = 20_000
 const timeoutCheckMs = 5000
-/**
- * Delay before a demoted manager's connections are closed. It needs them to learn of its demotion, and then closes them
- * itself.
- */
+/** Delay before a demoted manager's connections are closed, because it learns of its demotion through them. */
 const demotedGraceMs = 5000
 /** Time that a rejected node gets to read the reason before its connection is cut. */
 const closeGraceMs = 1000
@@ -230,9 +220,7 @@ export class ClusterServer {
     })
   }
 
-  /**
-   * Counts a new connection as authenticated if it comes from a node of this swarm, even with an expired certificate.
-   */
+  /** Marks a connection as authenticated if it has a certificate of this swarm, even an expired one. */
   #authenticate(socket: TLSSocket): void {
     const node = this.#nodeOf(socket)
     if (node === undefined || this.#connections.proven(socket, node)) return
@@ -285,10 +273,7 @@ export class ClusterServer {
     )
   }
 
-  /**
-   * Returns a node's rate limit. Managers have none. Anonymous clients have none either, because each call costs them a
-   * TLS handshake.
-   */
+  /** Returns a node's rate limit. Managers have none, and anonymous clients are slowed by TLS handshakes. */
   #shareOf(node: NodeIdentity | undefined, purpose: string): FairShare | undefined {
     return node === undefined || node.role === 'manager' ? undefined : this.#shares.of(node.nodeId, purpose)
   }
@@ -328,8 +313,7 @@ export class ClusterServer {
       this.#env.log.debug({ err: error.message }, 'a call from another node was interrupted'),
     )
     const { socket } = request
-    // Real nodes never pipeline calls or send chunked bodies. Refuse both, because one read could contain thousands of
-    // them.
+    // Refuse pipelined calls and chunked bodies. Real nodes send neither, and one read could hold thousands.
     if (this.#busy.has(socket) || request.headers['transfer-encoding'] !== undefined) {
       socket.destroy()
       return
@@ -355,8 +339,7 @@ export class ClusterServer {
         if (!(error instanceof SwarmError)) {
           this.#env.log.error({ err: errorText(error), call: url }, 'a cluster call failed')
         }
-        // Also close the connection if the call was refused before its body was read, because the rate limit has not
-        // counted it.
+        // Also close the connection if the body was not read, because the rate limit has not counted that call.
         respond(400, JSON.stringify(encodeError(error)), isAnonymous || !request.readableEnded)
       },
     )
@@ -388,10 +371,7 @@ export class ClusterServer {
     if (waitMs > 0) await sleep(this.#env, waitMs)
   }
 
-  /**
-   * Identifies the caller: the node in the certificate, or the node whose call a manager forwards. A caller without a
-   * valid certificate of this swarm has no identity.
-   */
+  /** Identifies the caller by its certificate or, if a manager forwarded the call, by the origin header. */
   #caller(request: IncomingMessage, acceptsExpired: boolean): Caller {
     const certificate = this.#certificate(request.socket as TLSSocket, acceptsExpired)
     const sender = certificate && this.#withCurrentRole(certificateIdentity(certificate), certificate)
@@ -416,10 +396,7 @@ export class ClusterServer {
     }
   }
 
-  /**
-   * Returns the identity with the node's current role, or undefined if the node was removed or belongs to another
-   * swarm.
-   */
+  /** Returns the identity with the node's current role. Undefined for a removed node, or another swarm's. */
   #withCurrentRole(identity: NodeIdentity, certificate?: Certificate): NodeIdentity | undefined {
     if (identity.clusterId !== this.#clusterId) return undefined
     const role = this.#routes.roleOf(identity, certificate)

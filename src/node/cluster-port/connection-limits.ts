@@ -2,18 +2,12 @@ import type { Socket } from 'node:net'
 import type { NodeIdentity } from '../../ca/index.js'
 import type { Files } from '../../env/io.js'
 
-/**
- * Connection limits of the cluster port. Each connection uses a file descriptor, and the API and the database fail if
- * none is left.
- */
+/** Connection limits of the cluster port, which keep file descriptors free for the API and the database. */
 export interface ConnectionLimits {
   readonly all: number
   /** Limit for connections that have not authenticated as a node of this swarm. */
   readonly anonymous: number
-  /**
-   * Limit for each non-manager node. A node needs one session, plus one tunnel for each client that accesses its
-   * containers.
-   */
+  /** Limit for each non-manager node, which needs one session, plus one tunnel per client of its containers. */
   readonly perNode: number
 }
 
@@ -22,10 +16,7 @@ const maxAnonymous = 8192
 const maxAnonymousOnSmallPort = 256
 const maxPerNode = 256
 
-/**
- * Derives the limits from this process's file descriptor limit. A quarter of the descriptors is reserved for other
- * uses.
- */
+/** Derives the limits from this process's file descriptor limit, and reserves a quarter for other uses. */
 export function connectionLimits(files: Files): ConnectionLimits {
   const descriptors = openFilesLimit(files)
   return {
@@ -44,10 +35,7 @@ export function anonymousCounter(files: Files): ConnectionCounter {
   })
 }
 
-/**
- * Returns the file descriptor limit, which Node.js raises to the hard limit at startup. Without procfs, assumes macOS's
- * default.
- */
+/** Returns the file descriptor limit, which Node.js has raised to the hard limit. Defaults to that of macOS. */
 function openFilesLimit(files: Files): number {
   const limits = files.read('/proc/self/limits') ?? 'Max open files 10240'
   return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.MAX_SAFE_INTEGER)

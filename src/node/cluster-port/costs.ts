@@ -47,8 +47,5 @@ export function sessionCost(data: Buffer, isBinary: boolean, wantsLogs: boolean)
 /** Size limit for a Raft frame from a witness, which only sends replies of a few bytes each. */
 export const maxWitnessFrameBytes = 16 * 1024
 
-/**
- * Cost of a Raft frame from a witness. It allows a few thousand per second, because a witness replies to every round of
- * writes.
- */
+/** Cost of a witness's Raft frame. It allows thousands per second, because a witness replies to every write. */
 export const witnessCost = (data: Buffer): number => 0.01 + data.length * 0.0005

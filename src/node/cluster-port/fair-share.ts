@@ -2,20 +2,14 @@ import type { WebSocket } from 'ws'
 import { Budget } from '../../env/budget.js'
 import type { Env } from '../../env/env.js'
 
-/**
- * Each node may use 5% of a manager's time, in bursts of up to half a second. Unit: milliseconds, as `costs.ts`
- * estimates them.
- */
+/** Each node may use 5% of a manager's time, in bursts of up to 500 ms, as `costs.ts` estimates it. */
 const limits = { perSecond: 50, burst: 500 }
 const sweepEveryMs = 60_000
 
 /** Returns the cost of a message, in milliseconds. */
 export type MessageCost = (data: Buffer, isBinary: boolean) => number
 
-/**
- * `ws` options that block floods of pings and fragments, which cost time but do not count as messages. Real nodes send
- * neither.
- */
+/** `ws` options against floods of pings and fragments, which cost time but are not charged as messages. */
 export const limitedSocketOptions = { autoPong: false, maxFragments: 4 } as const
 
 /** Terminates the socket on a ping or pong frame, because real nodes never send them. */
@@ -23,10 +17,7 @@ export function refusePings(socket: WebSocket): void {
   for (const event of ['ping', 'pong']) socket.once(event, () => socket.terminate())
 }
 
-/**
- * Rate-limits one node's use of a manager's time. A node that floods the manager is throttled without delaying other
- * nodes.
- */
+/** Rate-limits one node's use of a manager's time, so that a flood from it does not delay other nodes. */
 export class FairShare extends Budget {
   readonly #env: Env
   readonly #sockets = new Set<WebSocket>()

@@ -14,7 +14,6 @@ export interface SocketOptions {
   readonly timeoutMs: number
   /** Checks the peer after the handshake. If it throws, the connection fails. */
   readonly verify?: (socket: TLSSocket) => void
-  /** Limits for incoming messages. */
   readonly limits?: ClientOptions
 }
 
@@ -33,8 +32,7 @@ export function openSocket(
       ...limits,
       createConnection: () => env.network.connect({ ...tls, ...address }) as TLSSocket,
       perMessageDeflate: false,
-      // Leaves the mask at zero, which skips masking. Masks only protect proxies from browsers, and neither is involved
-      // here.
+      // A zero mask skips masking, which only protects proxies from browsers. Neither is involved here.
       generateMask: () => undefined,
     })
     const fail = (error: unknown) => {

@@ -211,10 +211,7 @@ export class ManagerRole {
       await this.#membership.save({ ...this.#membership.state, advertiseAddr: response.addr })
   }
 
-  /**
-   * Handles removal from Raft by renewing the certificate. Its role decides whether the node becomes a worker or
-   * rejoins Raft.
-   */
+  /** Renews the certificate after removal from Raft. The new one makes the node a worker, or lets it rejoin. */
   #onEvicted(memberId: string): void {
     const { state, stopping, renewer, nodeId } = this.#membership
     // Ignore a late removal notice for an earlier member ID of this node.

@@ -18,7 +18,6 @@ export interface MemberOptions {
   readonly directory: WitnessDirectory
   readonly keys: KeyReadWriter
   readonly nodeId: string
-  /** Returns the witness's advertised address. */
   readonly addr: () => string
   /** Called, possibly more than once, when the witness has been removed from Raft. */
   readonly onRemoved: () => void
@@ -55,7 +54,6 @@ export class WitnessMember {
     return new WitnessMember(id, raft, transport)
   }
 
-  /** The node IDs of all Raft members. */
   get nodeIds(): readonly string[] {
     const { members } = this.#raft.membership
     return members.flatMap(({ context }) => decodeMemberContext(context)?.nodeId ?? [])

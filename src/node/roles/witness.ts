@@ -123,10 +123,7 @@ export class WitnessRole {
     this.#announce()
   }
 
-  /**
-   * Registers this member with the leader. This is also how the witness learns of its removal, because nobody contacts
-   * a removed member.
-   */
+  /** Registers this member with the leader. Only the response tells a witness that it has been removed. */
   #announce(): void {
     const member = this.#member
     if (member === undefined || this.#isAnnouncing) return

@@ -36,10 +36,7 @@ export interface HostEngine {
    * version prefix. `apiVersion` is clamped to the versions that the engine supports.
    */
   passThrough(request: IncomingMessage, response: ServerResponse, path: string, apiVersion: string): void
-  /**
-   * Proxies a request with `Connection: Upgrade`. After the response headers, it is a raw pipe that supports
-   * half-close.
-   */
+  /** Proxies a request with `Connection: Upgrade`, and then pipes raw bytes, with support for half-close. */
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer, path: string, apiVersion: string): void
   close(): Promise<void>
 }

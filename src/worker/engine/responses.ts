@@ -77,7 +77,7 @@ const ContainerSummarySchema = Type.Object({
   /** Each name has a leading slash. */
   Names: texts,
   Labels: labels,
-  /** `created`, `running`, `exited` … */
+  /** The container's state, such as `created`, `running` or `exited`. */
   State: text,
   Mounts: mounts,
   /** `Networks` is keyed by network name. */
@@ -130,7 +130,7 @@ export const containerShape = new Shape(
       Hostname: text,
       Tty: Type.Boolean(),
       Labels: labels,
-      /** Times in nanoseconds. */
+      /** The health check's times are in nanoseconds. */
       Healthcheck: orNull(
         Type.Object({
           Test: texts,

@@ -24,7 +24,7 @@ export interface ContainerCreateBody {
   readonly WorkingDir?: string
   readonly ExposedPorts?: Readonly<Record<string, object>> | null
   readonly StopSignal?: string
-  /** Seconds. */
+  /** The stop timeout, in seconds. */
   readonly StopTimeout?: number
   readonly Healthcheck?: EngineHealthConfig | null
   readonly HostConfig?: HostConfig | null
@@ -37,10 +37,7 @@ export type CreateBody = Partial<ContainerCreateBody> & {
   readonly MacAddress?: string
 }
 
-/**
- * A health check. Times are in nanoseconds, and 0 inherits the image's value. `Test: ["NONE"]` disables the image's
- * check.
- */
+/** A health check. Times are in nanoseconds, and 0 inherits from the image. `Test: ["NONE"]` disables it. */
 export interface EngineHealthConfig {
   readonly Test?: readonly string[] | null
   readonly Interval?: number
@@ -128,7 +125,7 @@ export interface EndpointSettings {
   readonly Aliases?: readonly string[] | null
   readonly DriverOpts?: Readonly<Record<string, string>> | null
   readonly MacAddress?: string
-  /** `container:alias`. */
+  /** Entries of the form `container:alias`. */
   readonly Links?: readonly string[] | null
   /** The endpoint with the highest priority has the default route. */
   readonly GwPriority?: number

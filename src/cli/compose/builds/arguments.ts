@@ -10,7 +10,6 @@ export interface BuildCall {
   readonly variables: Environment
   /** The command's standard input: the inline Dockerfile, or empty. */
   readonly input: string
-  /** The command's working directory. */
   readonly directory: string
 }
 

@@ -14,7 +14,6 @@ import {
   type BuildCall,
 } from './arguments.js'
 
-/** An image that a project can build. */
 export interface ImageBuild {
   /** The service's name in the Compose file. */
   readonly service: string

@@ -5,9 +5,7 @@ import type { SecretSpec, ServiceSpec } from '../../../model/spec/index.js'
 import { stackLabel } from '../../../model/stack.js'
 import { mountsOf, type ProjectBind } from './binds.js'
 
-/**
- * Size limits in compressed bytes. One archive must fit in a secret, and all archives of a stack in one Raft log entry.
- */
+/** Limits in compressed bytes: one archive must fit in a secret, and a stack's archives in one Raft entry. */
 export const archiveLimits = { one: 500_000, all: 750_000 } as const
 
 const longestName = 55

@@ -13,7 +13,6 @@ export type PathContent =
   /** `reason` is the end of a sentence that starts with the path, such as "./data …". */
   | { readonly kind: 'unshippable'; readonly reason: string }
 
-/** One bind mount of one service. */
 export interface Bind {
   readonly service: ServiceSpec
   /** The corresponding entry in the service's `Mounts`. */
@@ -33,7 +32,6 @@ export interface ProjectBind extends Bind {
   readonly content: PathContent
 }
 
-/** The bind mounts of a project's services. */
 export function bindsOf(
   { model, positions, directory }: Project,
   services: readonly ServiceSpec[],

@@ -24,10 +24,7 @@ export interface NodeBind extends ProjectBind {
 
 /** The location of the files of a group of bind mounts. */
 export interface BindLocation {
-  /**
-   * The node to which the services must be constrained. Undefined if the scheduler already keeps their tasks with the
-   * data.
-   */
+  /** The node to constrain the services to. Undefined if the scheduler already keeps tasks with the data. */
   readonly nodeId: string | undefined
   /** Describes the location to the user. It ends a sentence that starts with the path, such as "./data …". */
   readonly text: string
@@ -90,10 +87,7 @@ export async function locate(
   return { nodeId, text: `is created on ${hostname}, where all services that share it run` }
 }
 
-/**
- * Whether services that share files need a node constraint. They do not if all write to the same path, or all already
- * name a node.
- */
+/** Services that share files need a node constraint, unless all write to one path or already name a node. */
 function needsConstraint(group: readonly NodeBind[]): boolean {
   const services = [...new Set(group.map(({ service }) => service))]
   const hasOnePath = group.every(

@@ -97,8 +97,7 @@ export async function placeBinds(
     }
   }
   for (const bind of binds.filter(({ written }) => written['x-origin'] === undefined)) {
-    // Create the path only if this machine lacks it too. Otherwise, it may be a file, which an empty folder must not
-    // replace.
+    // Create the path only if this machine lacks it too. Otherwise, it may be a file, not a folder.
     const mount = nodeMount(bind, bind.source, keepsData(bind) && !facts.exists(bind.source), facts.deployed)
     const created = mount.BindOptions?.CreateMountpoint === true ? ', and is created if it is missing' : ''
     decisions.push({ bind, text: `is a path of the node that runs the task${created}`, mount })
@@ -127,10 +126,7 @@ export async function placeBinds(
 /** Folders that many systems keep in memory, or clean regularly. */
 const temporaryFolders = ['/tmp', '/var/tmp', '/run', '/dev/shm']
 
-/**
- * Warns about writable mounts in temporary folders. CI systems check projects out there, and the node uses the same
- * path.
- */
+/** Warns about writable mounts in temporary folders, which is where CI systems check out projects. */
 function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[] {
   return decisions.flatMap(({ bind, mount: { Source = '', ReadOnly } = {} }) =>
     bind.written['x-origin'] !== undefined &&
@@ -141,10 +137,7 @@ function temporaryFolderNotes(decisions: readonly Decision[]): readonly string[]
   )
 }
 
-/**
- * Returns the project's folder on the node. Keeps the previous one, so that a deployment from another checkout finds
- * the same data.
- */
+/** Returns the project's folder on the node. Reuses the deployed one, so other checkouts find the same data. */
 async function directoryOnNode({ directory }: Project, { deployed, compare }: BindFacts): Promise<string> {
   const [before = directory] = deployed.flatMap(({ spec }) => spec.Labels?.[directoryLabel] ?? [])
   return before === directory || (await compare(directory)).same ? directory : before

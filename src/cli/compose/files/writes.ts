@@ -71,10 +71,7 @@ export function isWritten({ service, mount, content, source, target }: ProjectBi
   return dataFile.test(source) || (!isSettings && (root.data.length === 0 || root.data.includes(0)))
 }
 
-/**
- * Finds the literal paths that `command` and `entrypoint` write to. It cannot see paths in variables or in script
- * files.
- */
+/** Finds the literal paths that `command` and `entrypoint` write to. It misses variables and script files. */
 function commandWrites({ Command = [], Args = [], Dir }: ContainerSpec): readonly Write[] {
   const script = [...Command, ...Args].join(' ').replace(/["']/g, '')
   const redirected = [...script.matchAll(/>\s*([^\s;&|<>)]+)/g)].map(([, path = '']) => ({ path }))

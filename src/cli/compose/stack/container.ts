@@ -106,10 +106,7 @@ function toHealthConfig(check: HealthCheckModel): HealthConfig {
   })
 }
 
-/**
- * Converts config or secret references. Sorts them by name, so that reordering the Compose file does not change the
- * spec.
- */
+/** Converts config or secret references, sorted so that reordering the file does not change the spec. */
 function files(references: readonly FileReference[] = [], sources: Named<SourceModel>) {
   return references
     .map(({ source, target, uid = '0', gid = '0', mode = '0444' }) => ({

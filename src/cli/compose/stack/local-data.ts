@@ -10,8 +10,7 @@ export function withLocalDataLabels(spec: ServiceSpec): ServiceSpec {
   const isGlobal = Mode?.Global !== undefined || Mode?.GlobalJob !== undefined
   if (isGlobal || Labels?.['skep.sticky'] === 'off' || declaredDataMounts(TaskTemplate).length === 0)
     return spec
-  // If `max_replicas_per_node` is below the replica count, the service needs several nodes, so each node gets its own
-  // copy.
+  // If `max_replicas_per_node` forces the replicas onto several nodes, each node gets its own copy.
   const mustSpread = (TaskTemplate?.Placement?.MaxReplicas || Infinity) < (Mode?.Replicated?.Replicas ?? 1)
   return {
     ...spec,

@@ -3,9 +3,7 @@ import type { Path } from '../tree.js'
 
 /** Reports a Compose key, identified by its path, to the user. */
 export interface KeyReport {
-  /**
-   * Notes that the swarm handles the key differently, as `text` describes. Without `text`, the swarm ignores the key.
-   */
+  /** Notes that the swarm handles the key as `text` describes or, without `text`, ignores it. */
   readonly note: (path: Path, text?: string) => void
   /**
    * Refuses the key. `text` gives the reason and a remedy.

@@ -9,10 +9,7 @@ export interface EngineStream {
   readonly body: IncomingMessage
 }
 
-/**
- * Asks the engine to keep the connection open, so that Skep closes it after the response. If the engine closed first,
- * Skep's final, empty write could fail.
- */
+/** Asks the engine not to close the connection first, which could make Skep's final, empty write fail. */
 export const keepOpen = { Connection: 'keep-alive' } as const
 
 /** Sends requests to the engine's Unix socket. */
@@ -68,8 +65,7 @@ export function sendThrough(
       reject(signal?.aborted === true ? (signal.reason as Error) : dialer.unreachable(error))
     })
     outgoing.once('response', (incoming) => {
-      // The body may fail after the headers. A reader still sees the error, but an unread body must not crash the
-      // process.
+      // An error in a body that nobody reads must not crash the process. A reader still sees the error.
       incoming.on('error', () => undefined)
       resolve({ status: incoming.statusCode ?? 0, headers: incoming.headers, body: incoming })
     })
@@ -78,7 +74,6 @@ export function sendThrough(
   })
 }
 
-/** Reads a whole response body. */
 export async function readAll(body: AsyncIterable<Buffer>): Promise<Buffer> {
   const chunks: Buffer[] = []
   for await (const chunk of body) chunks.push(chunk)

@@ -133,9 +133,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /**
-   * `GET /info` for callers that only need fields that rarely change. The response may come from skepd's previous run.
-   */
+  /** `GET /info` for fields that rarely change. The response may come from skepd's previous run. */
   async lastingInfo(): Promise<EngineResponse> {
     return this.#resumedInfo ?? this.ask('/info')
   }
@@ -208,10 +206,7 @@ export class DockerEngine implements HostEngine {
     return `/v${clampApiVersion(apiVersion, this.minApiVersion, this.apiVersion)}${path}`
   }
 
-  /**
-   * Detects a changed engine by the `Api-Version` header of each response. `headers` is undefined if the engine was
-   * unreachable.
-   */
+  /** Marks the facts as stale if the engine's `Api-Version` has changed, or it was unreachable (no headers). */
   #onResponse(headers: IncomingHttpHeaders | undefined): void {
     const { headerVersion } = this.#facts
     if (headers === undefined || (headers['api-version'] ?? headerVersion) !== headerVersion) {

@@ -66,10 +66,7 @@ export async function askVersions(
   return factsOf(version, connection.socketPath, ping.headers)
 }
 
-/**
- * Reads the `--userns-remap` IDs from dockerd's root folder (`/var/lib/docker/165536.165536`), because no API field has
- * them.
- */
+/** Reads the `--userns-remap` IDs, which only the root folder's name reveals: `/var/lib/docker/165536.165536`. */
 export function containerRootOf(info: EngineInfo): HostIds {
   const isMapped = info.SecurityOptions?.includes('name=userns') === true
   const [, uid = 0, gid = 0] = (isMapped && /\/(\d+)\.(\d+)$/.exec(info.DockerRootDir ?? '')) || []

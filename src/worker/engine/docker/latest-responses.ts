@@ -8,9 +8,7 @@ const waitTimeoutMs = 2000
 /** Limits the cache, because paths contain object names and so are unbounded. */
 const maxRemembered = 32
 
-/**
- * Makes GET requests with a deadline. If the engine is too slow, the caller gets the previous response for that path.
- */
+/** Makes GET requests with a deadline. If the engine is too slow, returns the path's previous response. */
 export class LatestResponses {
   readonly #env: Env
   readonly #get: (path: string) => Promise<EngineResponse>

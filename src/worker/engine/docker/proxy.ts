@@ -130,10 +130,7 @@ function mayHaveBody({ statusCode = 0, req }: IncomingMessage & { req?: { method
   return statusCode >= 200 && statusCode !== 204 && statusCode !== 304 && req?.method !== 'HEAD'
 }
 
-/**
- * Proxies an upgrade request to the engine. `socket` is the client's, and `head` has the bytes that followed the
- * request headers.
- */
+/** Proxies a client's upgrade request to the engine. `head` has the bytes that followed the request headers. */
 export function upgrade(
   env: Env,
   dialer: EngineDialer,

@@ -10,7 +10,7 @@ import type { SimEvents } from './events.js'
 export const simImageSizeBytes = 1_000_000
 
 export interface SimImage {
-  /** `sha256:…` */
+  /** The image ID, as `sha256:…`. */
   readonly id: string
   readonly createdAtMs: number
   /** Sorted tags, such as `nginx:latest`. */
@@ -19,10 +19,7 @@ export interface SimImage {
   readonly digests: readonly string[]
 }
 
-/**
- * An image reference as Docker's CLI shows it: without `docker.io` and `library/`, and with `latest` as the default
- * tag.
- */
+/** An image reference as Docker's CLI shows it: without `docker.io/library/`, and with `latest` by default. */
 export interface FamiliarReference {
   /** For example, `nginx` or `ghcr.io/a/b`. */
   readonly repository: string

@@ -138,10 +138,7 @@ export class SimJournal {
     this.#file?.write(text)
   }
 
-  /**
-   * Rewrites the journal with the current objects, followed by the changes made meanwhile, and switches to the new
-   * file.
-   */
+  /** Rewrites the journal with the current objects and any concurrent changes, and switches to the new file. */
   async #compact(): Promise<void> {
     this.#meanwhile = []
     try {

@@ -55,9 +55,7 @@ export async function* simLogs(
   }
 }
 
-/**
- * Converts milliseconds to nanoseconds. The fraction is converted separately, because a double would round the product.
- */
+/** Converts milliseconds to nanoseconds. The fraction is converted separately, to avoid rounding errors. */
 function toNs(ms: number): bigint {
   const whole = Math.floor(ms)
   return BigInt(whole) * 1_000_000n + BigInt(Math.round((ms - whole) * 1e6))

@@ -11,7 +11,6 @@ import { SimVolumes } from './volumes.js'
 
 export interface SimWorldOptions {
   readonly hostname: string
-  /** CPUs that the node reports. */
   readonly cpus: number
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
@@ -20,15 +19,10 @@ export interface SimWorldOptions {
   readonly eventLimit?: number
 }
 
-/**
- * The version that simulated engines report. Clients can compare the number, and the suffix shows that it is not real.
- */
+/** The version that simulated engines report: a number that clients can compare, marked as simulated. */
 export const simEngineVersion = '28.0.0-simulated'
 
-/**
- * The containers, images and volumes of one simulated engine. It does no I/O and uses only the timers of its `Env`, so
- * thousands fit in one process.
- */
+/** The containers, images and volumes of one simulated engine. It does no I/O, so thousands fit in a process. */
 export class SimWorld {
   /** The ID that `docker info` shows. */
   readonly id: string

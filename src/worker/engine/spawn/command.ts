@@ -7,7 +7,6 @@ export interface SpawnSettings {
   readonly folder: string
   /** A folder for files that need not survive a reboot. Its path is short, and unique to this data root. */
   readonly runtimeFolder: string
-  /** The engine's data root. */
   readonly engineRoot: string
   readonly execRoot: string | undefined
   /** Flags for dockerd, as the user wrote them. */

@@ -3,7 +3,6 @@ import type { Logger } from '../../../env/log.js'
 
 /** The log file is truncated when it exceeds this size, after all of it has been forwarded. */
 const longestBytes = 8 << 20
-/** Lines kept for `logTail`. */
 const keptLines = 20
 
 /**

@@ -23,9 +23,7 @@ const Record = Type.Object({
 
 const metricsTimeoutMs = 2000
 
-/**
- * systemd variables for socket activation and readiness. They are meant for skepd, so the engine must not inherit them.
- */
+/** systemd variables for socket activation and readiness, which the engine must not inherit from skepd. */
 const privateVariables = ['LISTEN_FDS', 'LISTEN_PID', 'LISTEN_FDNAMES', 'NOTIFY_SOCKET', 'WATCHDOG_USEC']
 
 /** Processes, files and the private socket of a spawned engine. */

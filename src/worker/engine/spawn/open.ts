@@ -62,10 +62,7 @@ export async function openSpawnedEngine(
   }
 }
 
-/**
- * Refuses a data root that belongs to a Docker swarm. dockerd would rejoin it, and users could not make it leave
- * through the private socket.
- */
+/** Refuses a Docker swarm's data root: dockerd would rejoin that swarm, and users could not make it leave. */
 function refuseDockerSwarm(engineRoot: string): void {
   const state = join(engineRoot, 'swarm/docker-state.json')
   if (!existsSync(state)) return

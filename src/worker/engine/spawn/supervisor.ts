@@ -18,7 +18,6 @@ export interface EngineHost {
   /** Whether the process exists and is the engine. */
   isAlive(pid: number): boolean
   signal(pid: number, signal: 'SIGTERM' | 'SIGHUP'): void
-  /** Whether the engine's API responds. */
   responds(signal: AbortSignal): Promise<boolean>
   /** The engine's last line of output. */
   logTail(): string
@@ -31,10 +30,7 @@ const restartBackoff = { firstMs: 500, maxMs: 30_000 }
 /** An engine that ran this long counts as stable, which resets the restart backoff. */
 const steadyMs = 60_000
 
-/**
- * Keeps an engine running. Adopts the one that a killed daemon left behind, restarts it when it dies, and stops it with
- * the daemon.
- */
+/** Keeps an engine running: adopts one that a killed daemon left, restarts it, and stops it with the daemon. */
 export class EngineSupervisor {
   readonly #env: Env
   readonly #host: EngineHost

@@ -20,10 +20,7 @@ export interface Unused {
   readonly position?: Position
 }
 
-/**
- * Order matters: ports come first because they need the networks as written in the file, and service renaming comes
- * last.
- */
+/** `adaptPorts` must be first, because it needs the original networks. Renaming services must be last. */
 const adaptations: readonly Adaptation[] = [
   adaptPorts,
   adaptNetworks,

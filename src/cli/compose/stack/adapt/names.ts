@@ -44,10 +44,7 @@ function linksIn({ services }: ComposeModel): readonly Link[] {
   )
 }
 
-/**
- * Refuses links that cannot become network aliases. An alias applies to a whole network, but a link only to one
- * service.
- */
+/** Refuses links that cannot become aliases. An alias applies to a whole network, a link to one service. */
 function checkLink(link: Link, links: readonly Link[], { services }: ComposeModel, report: KeyReport): void {
   const { from, to, alias, networks } = link
   const path = ['services', from, 'links']

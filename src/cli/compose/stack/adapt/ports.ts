@@ -40,8 +40,7 @@ export const adaptPorts: Adaptation = (model, report) => {
 
 function whyUnpublished({ network_mode: mode, networks = {} }: ServiceModel, model: ComposeModel) {
   if (mode !== undefined) return ['host', 'none'].includes(mode) ? `network_mode is ${mode}` : undefined
-  // Only internal bridge networks hide ports. A file with `driver: overlay` was written for a swarm, which publishes
-  // them.
+  // Only internal bridges hide ports. A file with `driver: overlay` expects a swarm, which publishes them.
   const isClosed = Object.keys(networks)
     .flatMap((key) => model.networks[key] ?? [])
     .every((network) => network.internal === true && isBridge(network))
@@ -83,10 +82,7 @@ function noteAddresses(ports: readonly PortModel[], path: readonly string[], rep
   }
 }
 
-/**
- * Merges ports that differ only in host address, and moves the addresses into a label, because the spec has no field
- * for them.
- */
+/** Merges ports that differ only in host address. The addresses go into a label, because specs lack a field. */
 function withAddresses(service: ServiceModel, ports: readonly PortModel[], refuse: Refuse): ServiceModel {
   const hostMode = ports.filter(({ mode }) => mode === 'host')
   if (hostMode.some(({ host_ip: address = '0.0.0.0' }) => address !== '0.0.0.0'))

@@ -22,10 +22,7 @@ function validKey(stack: string, key: string): string {
   return validName(key, longestName - `${stack}_`.length)
 }
 
-/**
- * Renames services and networks whose names Compose allows but a swarm does not. A service keeps its original name as
- * an alias.
- */
+/** Renames services and networks whose names a swarm refuses. A service keeps its original name as an alias. */
 export const adaptSwarmNames: Adaptation = (model, report) => {
   const valid = (key: string) => validKey(model.name, key)
   const withValidKeys = <T>(named: Named<T>): Named<T> =>

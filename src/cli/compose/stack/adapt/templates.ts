@@ -6,10 +6,7 @@ const swarmAction = String.raw`\{\{(?:(?:(?!\}\}).)*?(?<![\w)])\.(?:Service|Node
 const anySwarmAction = new RegExp(swarmAction, 's')
 const actionStart = new RegExp(`(${swarmAction})|\\{\\{`, 'gs')
 
-/**
- * Escapes `{{` in environment variables, because a swarm expands templates and Compose does not. Swarm's own templates
- * are kept.
- */
+/** Escapes `{{` in variables, because a swarm expands templates and Compose does not. Keeps Swarm templates. */
 export const escapeTemplates: Adaptation = (model) =>
   mapServices(model, ({ environment = {}, ...service }) => ({
     ...service,

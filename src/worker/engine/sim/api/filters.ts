@@ -90,7 +90,6 @@ export function nameMatches(name: string, desired: string): boolean {
   try {
     return new RegExp(desired).test(name)
   } catch {
-    // The value is not a valid regular expression.
     return name.includes(desired)
   }
 }

@@ -4,7 +4,6 @@ import { errorText, SwarmError, type ErrorCode } from '../../../../model/errors.
 export interface SimRequest {
   readonly method: string
   readonly query: URLSearchParams
-  /** The URL-decoded path parameters of the route. */
   readonly params: Readonly<Record<string, string>>
   /** The parsed JSON body; undefined without one. */
   readonly body: unknown
@@ -51,7 +50,6 @@ export function flag(query: URLSearchParams, name: string): boolean {
   return !['', '0', 'no', 'false', 'none'].includes((query.get(name) ?? '').trim().toLowerCase())
 }
 
-/** One line of a JSON stream. */
 export function jsonLine(value: unknown): Buffer {
   return Buffer.from(`${JSON.stringify(value)}\n`)
 }

@@ -77,8 +77,7 @@ const routes: readonly Route[] = [
   route('GET', '/networks/{id}', networks.inspect),
   route('DELETE', '/networks/{id}', networks.remove),
 
-  // Report that there are no plugins instead of failing, because `docker inspect` also looks up unknown names as
-  // plugins.
+  // Report that there are no plugins, because `docker inspect` also looks up unknown names as plugins.
   route('GET', '/plugins', () => json([])),
   route('GET', '/plugins/{name...}/json', (_world, { params }) => {
     throw new SwarmError('NotFound', `plugin "${params['name'] ?? ''}" not found`)
