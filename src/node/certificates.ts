@@ -131,10 +131,7 @@ async function whyNotListen(env: IoEnv, listenAddr: string): Promise<string | un
   }
 }
 
-/**
- * Validates the shape of the response to a certificate request.
- * @throws {SwarmError} Internal if it is malformed.
- */
+/** Validates the response to a certificate request. @throws {SwarmError} Internal if it is malformed. */
 export function readIssued(result: unknown): IssuedCertificate {
   if (!Value.Check(IssuedCertificateSchema, result)) {
     throw clusterError('Internal', 'malformed answer to the request for a certificate')

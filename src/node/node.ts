@@ -142,10 +142,7 @@ export class Node {
     return this.#changes.run(() => this.#stop(scope))
   }
 
-  /**
-   * Creates a swarm or, with `ForceNewCluster`, recovers this manager's swarm.
-   * @returns this node's ID.
-   */
+  /** Creates a swarm or, with `ForceNewCluster`, recovers this manager's swarm. Returns this node's ID. */
   init(request: SwarmInitRequest): Promise<string> {
     return this.#changes.run(async () => {
       const isForced = request.ForceNewCluster === true && this.#directory.holdsCertificate

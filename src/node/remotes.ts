@@ -38,10 +38,7 @@ export class Remotes {
     return this.#managers
   }
 
-  /**
-   * Replaces the list of managers, unless the new list is empty.
-   * @returns whether the managers or their addresses have changed.
-   */
+  /** Replaces the managers, unless the new list is empty. Returns whether their IDs or addresses changed. */
   learn(managers: readonly WeightedManager[]): boolean {
     if (managers.length === 0) return false
     this.#weights = new Map(managers.map(({ addr, weight }) => [addr, weight ?? defaultWeight]))
@@ -52,10 +49,7 @@ export class Remotes {
     return true
   }
 
-  /**
-   * Picks a manager at random, by weight.
-   * @param except the ID of a node to exclude.
-   */
+  /** Picks a manager at random, by weight. Never picks the node with the ID `except`. */
   pick(except?: string): HostPort | undefined {
     const choices = this.#managers
       .filter(({ nodeId }) => nodeId !== except)

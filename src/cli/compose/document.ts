@@ -28,10 +28,7 @@ const octal = {
   resolve: (text: string) => Number.parseInt(text, 8),
 }
 
-/**
- * Parses the YAML documents of a Compose file.
- * @throws {ComposeError} if the text is not YAML, or a document is not a mapping.
- */
+/** Parses a Compose file's YAML documents. @throws {ComposeError} for invalid YAML, or a non-mapping. */
 export function parseDocuments(file: string, text: string): readonly Layer[] {
   const lines = new LineCounter()
   const documents = parseAllDocuments(text, { lineCounter: lines, customTags: (tags) => [octal, ...tags] })

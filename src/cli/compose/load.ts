@@ -22,10 +22,7 @@ import {
 } from './tree.js'
 import { resolveVariables } from './variables.js'
 
-/**
- * Returns the content of a file, or undefined if it does not exist.
- * @throws {FolderError} if the path is a folder.
- */
+/** Returns a file's content, or undefined if it does not exist. @throws {FolderError} for a folder. */
 export type ReadFile = (path: string) => Buffer | undefined
 
 /** Thrown when a path that must be a file is a folder. */

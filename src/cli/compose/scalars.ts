@@ -36,10 +36,7 @@ export function toBytes(value: Value): Value {
   return String(bytes)
 }
 
-/**
- * Normalizes a duration: `90s` becomes `1m30s`.
- * @throws {Error} for an invalid duration.
- */
+/** Normalizes a duration: `90s` becomes `1m30s`. @throws {Error} for an invalid duration. */
 export function toDuration(value: Value): Value {
   return typeof value === 'string' ? formatDuration(parseDuration(value)) : value
 }

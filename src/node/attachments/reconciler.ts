@@ -72,10 +72,7 @@ export class Reconciler {
     return true
   }
 
-  /**
-   * Reserves new addresses for a stopped container in all its swarm networks.
-   * @throws the errors of `join`.
-   */
+  /** Reserves new addresses for a stopped container in all its swarm networks. @throws the errors of `join`. */
   async prepareStart(): Promise<void> {
     const { engine } = this.#host
     const container = await engine.inspect(this.#containerId)

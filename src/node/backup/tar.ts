@@ -9,10 +9,7 @@ export interface TarEntry {
   readonly content: AsyncIterable<Buffer>
 }
 
-/**
- * Returns the tar header of a file.
- * @param name at most 100 bytes.
- */
+/** Returns the tar header of a file, whose name may have at most 100 bytes. */
 export function tarHeader(name: string, sizeBytes: number, mode: number, mtimeMs: number): Buffer {
   const header = Buffer.alloc(blockBytes)
   const octal = (value: number, digits: number) => `${value.toString(8).padStart(digits, '0')}\0`

@@ -25,10 +25,7 @@ import { FairShares, limitedSocketOptions, refusePings, type FairShare } from '.
 import { listen } from './listen.js'
 import { keepAliveMs } from './open-socket.js'
 
-/**
- * Takes over a WebSocket from an authenticated node.
- * @param share the node's rate limit on this path. Undefined for a manager.
- */
+/** Takes over an authenticated node's WebSocket. `share` is its rate limit, which managers do not have. */
 export type SocketHandler = (
   socket: WebSocket,
   identity: NodeIdentity,
@@ -356,10 +353,7 @@ export class ClusterServer {
     return body
   }
 
-  /**
-   * Waits until the node's rate limit allows a call of this size.
-   * @throws {SwarmError} Unavailable if the wait would be too long.
-   */
+  /** Waits until the node's rate limit allows a call. @throws {SwarmError} Unavailable if that is too long. */
   async #awaitShare(share: FairShare, bytes: number): Promise<void> {
     const { waitMs } = share
     if (waitMs > maxCallWaitMs) {

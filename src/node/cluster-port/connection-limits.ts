@@ -73,10 +73,7 @@ export class ConnectionCounter {
     if (this.#anonymousCount > this.#limits.anonymous) this.#endOldest()
   }
 
-  /**
-   * Marks a connection as authenticated by a node of the swarm.
-   * @returns false if the node has too many connections.
-   */
+  /** Marks a connection as authenticated by a node. Returns false if that node has too many connections. */
   proven(socket: Socket, { nodeId, role }: NodeIdentity): boolean {
     this.#forget(socket)
     if (role === 'manager') return true

@@ -43,10 +43,7 @@ export function serviceOfContext(context: string): string | undefined {
   return /^service:(.+)/.exec(context)?.[1]
 }
 
-/**
- * Converts a service's `build` to a `docker build` command.
- * @param model every service in it must have an `image`.
- */
+/** Converts a service's `build` to a `docker build` command. Every service in `model` must have an `image`. */
 export function toBuildCall(build: BuildModel, service: ServiceModel, model: ComposeModel): BuildCall {
   const pairs = (values: Environment = {}) => Object.entries(values).map((pair) => pair.join('='))
   const contexts = Object.entries(build.additional_contexts ?? {}).map(([name, context]) => {

@@ -96,10 +96,7 @@ function inBuildOrder({ services }: ComposeModel, failIn: (key: string) => Fail)
   return postOrder(started, bases)
 }
 
-/**
- * Sorts `keys` topologically.
- * @param before returns the keys that must precede a key. It must not form cycles.
- */
+/** Sorts `keys` topologically. `before` returns the keys that must precede a key, and must not form cycles. */
 function postOrder(keys: readonly string[], before: (key: string) => readonly string[]): readonly string[] {
   const order = new Set<string>()
   const visit = (key: string) => {

@@ -5,10 +5,7 @@ import type { Path } from '../tree.js'
 export interface KeyReport {
   /** Notes that the swarm handles the key as `text` describes or, without `text`, ignores it. */
   readonly note: (path: Path, text?: string) => void
-  /**
-   * Refuses the key. `text` gives the reason and a remedy.
-   * @throws {ComposeError} always.
-   */
+  /** Refuses the key by throwing a `ComposeError`. `text` gives the reason and a remedy. */
   readonly refuse: (path: Path, text: string) => never
 }
 

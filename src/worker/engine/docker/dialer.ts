@@ -5,10 +5,7 @@ import { errorText, SwarmError } from '../../../model/errors.js'
 
 /** Opens connections to an engine. Each request has its own connection, because the engine may restart at any time. */
 export interface EngineDialer {
-  /**
-   * Opens a connection that supports half-close.
-   * @throws {Error} if the connection fails.
-   */
+  /** Opens a connection that supports half-close. @throws {Error} if the connection fails. */
   connect(): Promise<Duplex>
   /** Returns the error for clients if `connect` fails, or if the connection ends before a response. */
   unreachable(error: unknown): SwarmError

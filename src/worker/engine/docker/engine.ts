@@ -214,10 +214,7 @@ export class DockerEngine implements HostEngine {
     }
   }
 
-  /**
-   * Reads the engine's facts again if they are stale.
-   * @throws {SwarmError} Unavailable if the engine is down or unusable.
-   */
+  /** Reloads the engine's facts if they are stale. @throws {SwarmError} Unavailable if it is down or unusable. */
   #refresh(): Promise<void> {
     if (!this.#isStale) return Promise.resolve()
     this.#asking ??= this.#askAgain().finally(() => {

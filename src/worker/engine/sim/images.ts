@@ -87,10 +87,7 @@ export class SimImages {
     return undefined
   }
 
-  /**
-   * Simulates a pull: adds the image after the configured delay.
-   * @throws {SwarmError} NotFound if `behaviour` is `fail`.
-   */
+  /** Adds the image after a simulated pull delay. @throws {SwarmError} NotFound if `behaviour` is `fail`. */
   async pull(text: string, behaviour: SimBehaviour['pull'], signal?: AbortSignal): Promise<SimImage> {
     const reference = familiarReference(text)
     if (behaviour === 'fail') {

@@ -7,11 +7,7 @@ import type { EngineCommand } from './command.js'
 export interface EngineHost {
   /** The engine of this data root that an earlier daemon has left running. */
   running(): { readonly pid: number; readonly command: EngineCommand } | undefined
-  /**
-   * Starts the engine, and records it for `running`.
-   * @returns its process ID.
-   * @throws {Error} if the program does not exist.
-   */
+  /** Starts the engine, records it for `running`, and returns its PID. @throws if the program is missing. */
   start(command: EngineCommand): number
   /** Rewrites the running engine's configuration file, and updates its record. */
   reconfigure(pid: number, command: EngineCommand): void

@@ -106,10 +106,7 @@ const routes: readonly Route[] = [
   route('(?:GET|POST|DELETE)', '/plugins/.+', notSimulated('plugins')),
 ]
 
-/**
- * Handles one request of Docker's API.
- * @param path without version prefix and query.
- */
+/** Handles one request of Docker's API. `path` has no version prefix and no query. */
 export async function handleRequest(
   world: SimWorld,
   method: string,
