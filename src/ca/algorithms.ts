@@ -2,7 +2,7 @@ import { sign as signBytes, verify as verifyBytes, type KeyObject } from 'node:c
 import { SwarmError } from '../model/errors.js'
 import { nullValue, oid, sequence, type Asn1 } from './der.js'
 
-/** A signature algorithm of X.509. ECDSA signatures are DER sequences, as node:crypto makes them. */
+/** An X.509 signature algorithm. ECDSA signatures are DER sequences, the format that node:crypto produces. */
 export interface SignatureAlgorithm {
   readonly oid: string
   readonly hash: 'sha256' | 'sha384' | 'sha512'
@@ -25,14 +25,14 @@ const byCurve = new Map([
   ['secp521r1', ecdsaSha512],
 ])
 
-/** The algorithm with this OID, or undefined: SHA-1, MD5 and other kinds of keys are not accepted. */
+/** Looks up an algorithm by OID. Returns undefined for unsupported ones: SHA-1, MD5 and other key types. */
 export function algorithmByOid(dotted: string): SignatureAlgorithm | undefined {
   return byOid.get(dotted)
 }
 
 /**
- * Signature algorithm for a key.
- * @throws {SwarmError} InvalidArgument unless it is RSA of 2048 bits or more, or EC on P-256, P-384 or P-521.
+ * Chooses the signature algorithm for a key.
+ * @throws {SwarmError} InvalidArgument unless the key is RSA with at least 2048 bits, or EC on P-256, P-384 or P-521.
  */
 export function algorithmOfKey(key: KeyObject): SignatureAlgorithm {
   const { modulusLength = 0, namedCurve = '' } = key.asymmetricKeyDetails ?? {}
@@ -52,7 +52,7 @@ export function algorithmOfKey(key: KeyObject): SignatureAlgorithm {
   )
 }
 
-/** The AlgorithmIdentifier of X.509. RSA's has a NULL as parameter, ECDSA's none. */
+/** Encodes an X.509 AlgorithmIdentifier. RSA has a NULL parameter; ECDSA has none. */
 export function algorithmIdentifier(algorithm: SignatureAlgorithm): Asn1 {
   return algorithm.keyType === 'rsa'
     ? sequence(oid(algorithm.oid), nullValue())
@@ -63,7 +63,7 @@ export function sign(algorithm: SignatureAlgorithm, key: KeyObject, bytes: Uint8
   return signBytes(algorithm.hash, bytes, key)
 }
 
-/** Whether `signature` is over `bytes` by the private half of `key`. False for a key of another type. */
+/** Verifies the signature of `bytes` with the public `key`. Returns false if the key type does not match. */
 export function verify(
   algorithm: SignatureAlgorithm,
   key: KeyObject,

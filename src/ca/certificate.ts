@@ -17,7 +17,7 @@ import {
 } from './der.js'
 import { formatPem, parsePem } from './pem.js'
 
-/** The fields of a subject that the cluster uses; the last of each kind counts. */
+/** The subject fields that the cluster uses. If a field occurs more than once, the last value wins. */
 export interface DistinguishedName {
   readonly commonName?: string
   readonly organization?: string
@@ -39,7 +39,7 @@ export const extensionOids = {
   extendedKeyUsage: '2.5.29.37',
 } as const
 
-/** A parsed X.509 certificate. Parsing proves nothing: see `verifyChain`. */
+/** A parsed X.509 certificate. Parsing does not verify it: use `verifyChain` for that. */
 export interface Certificate {
   readonly der: Buffer
   /** One PEM block with a final newline. */
@@ -48,34 +48,37 @@ export interface Certificate {
   readonly subject: DistinguishedName
   readonly subjectDer: Buffer
   readonly issuerDer: Buffer
-  /** Unix ms, whole seconds. */
+  /** Unix time in ms, rounded to whole seconds. */
   readonly notBeforeMs: number
   readonly notAfterMs: number
-  /** Read on first use, because that takes longer than all the rest. @throws {SwarmError} InvalidArgument. */
+  /**
+   * Decoded on first use, because that takes longer than parsing the rest of the certificate.
+   * @throws {SwarmError} InvalidArgument if the key is malformed.
+   */
   readonly publicKey: KeyObject
-  /** SubjectPublicKeyInfo. */
+  /** The DER-encoded SubjectPublicKeyInfo. */
   readonly publicKeyDer: Buffer
   readonly subjectKeyId: Buffer | undefined
-  /** BasicConstraints with CA:TRUE. */
+  /** True if the BasicConstraints extension has CA:TRUE. */
   readonly isCa: boolean
   readonly maxPathLength: number | undefined
-  /** Undefined without the extension: any use. Else the numbers of the flags that are set. */
+  /** The bit numbers that are set in the KeyUsage extension. Undefined if it is absent, which allows any use. */
   readonly keyUsage: ReadonlySet<number> | undefined
   readonly extendedKeyUsage: readonly string[] | undefined
   readonly dnsNames: readonly string[]
-  /** As they are in the certificate. */
+  /** All extensions, as raw ASN.1 values. */
   readonly extensions: readonly Asn1[]
-  /** Undefined for an algorithm that is not accepted (SHA-1, MD5, Ed25519, ...). */
+  /** Undefined if the algorithm is unsupported (SHA-1, MD5, Ed25519, ...). */
   readonly signatureAlgorithm: SignatureAlgorithm | undefined
   readonly signatureAlgorithmOid: string
   readonly signature: Buffer
-  /** The signed part. */
+  /** The TBSCertificate: the bytes that the signature covers. */
   readonly tbsDer: Buffer
-  /** The items of the TBSCertificate, for signing it again under another root. */
+  /** The fields of the TBSCertificate, needed to cross-sign the certificate with another root. */
   readonly tbs: readonly Asn1[]
 }
 
-/** @throws {SwarmError} InvalidArgument when it is no X.509 certificate. */
+/** @throws {SwarmError} InvalidArgument if `der` is not an X.509 certificate. */
 export function parseCertificateDer(der: Uint8Array): Certificate {
   try {
     return parse(Buffer.from(der))
@@ -87,9 +90,9 @@ export function parseCertificateDer(der: Uint8Array): Certificate {
 type Chain = readonly [Certificate, ...Certificate[]]
 
 /**
- * All certificates of a PEM bundle in their order; other blocks are skipped. The cluster's root is parsed for each node
- * that joins.
- * @throws {SwarmError} InvalidArgument when there is none, or one is malformed.
+ * Parses all certificates of a PEM bundle in order, and skips other blocks. Results are cached, because every join
+ * parses the cluster's root.
+ * @throws {SwarmError} InvalidArgument if the bundle has no certificate, or a malformed one.
  */
 export const parseCertificates = memoize((pem): Chain => {
   const [first, ...rest] = parsePem(pem)
@@ -99,12 +102,15 @@ export const parseCertificates = memoize((pem): Chain => {
   return [first, ...rest]
 })
 
-/** The first certificate of a PEM text: the leaf of a chain. @throws as `parseCertificates`. */
+/**
+ * Parses the first certificate of a PEM text, which is the leaf of a chain.
+ * @throws {SwarmError} InvalidArgument if the text has no certificate, or a malformed one.
+ */
 export function parseCertificate(pem: string): Certificate {
   return parseCertificates(pem)[0]
 }
 
-/** Whether `certificate` was signed with the private half of `issuerKey`. Looks at nothing else. */
+/** Verifies the signature of `certificate` with the public key `issuerKey`. Does not check names or dates. */
 export function isSignedBy(certificate: Certificate, issuerKey: KeyObject): boolean {
   const { signatureAlgorithm } = certificate
   return (
@@ -120,8 +126,8 @@ export function isSelfSigned(certificate: Certificate): boolean {
 }
 
 /**
- * Whose key signed the first certificate of `chainPem`: one of those behind it, or one of the roots. The first
- * root where it was none of them.
+ * Finds the issuer of the first certificate in `chainPem` among the intermediates and the roots. Falls back to the
+ * first root if none of them signed it.
  */
 export function issuerOf(chainPem: string, rootPem: string): Certificate {
   const [leaf, ...intermediates] = parseCertificates(chainPem)
@@ -131,15 +137,15 @@ export function issuerOf(chainPem: string, rootPem: string): Certificate {
   return [...intermediates, ...roots].find(signed) ?? roots[0]
 }
 
-/** Subject key identifier after RFC 5280 4.2.1.2 (1): SHA-1 of the public key's bits. */
+/** Computes the subject key identifier: the SHA-1 of the public key's bits (RFC 5280 4.2.1.2, method 1). */
 export function keyIdOf(publicKeyDer: Uint8Array): Buffer {
   const [, bits] = children(fromDer(publicKeyDer))
   return createHash('sha1').update(bitsOf(bits)).digest()
 }
 
 /**
- * Trust of a node or cluster, as Docker shows it. Binary values are base64 in JSON. `issuer` is the certificate whose
- * key signs now: the rotation's target while a root rotates.
+ * Builds the `TLSInfo` of a node or cluster in Docker's format, with binary values in base64.
+ * @param issuer the CA certificate that currently signs. During a root rotation, this is the new root.
  */
 export function tlsInfo(
   trustRootPem: string,
@@ -154,7 +160,7 @@ export function tlsInfo(
 
 function parse(der: Buffer): Certificate {
   const whole = fromDer(der)
-  // Parts are written again from what was parsed; that gives the signed bytes only if the input was true DER.
+  // We re-encode the parsed fields below. That reproduces the signed bytes only if the input is strict DER.
   if (!toDer(whole).equals(der)) throw new Error('not in DER')
   const [tbs, algorithm, signature] = children(whole)
   const items = children(tbs)
@@ -232,12 +238,12 @@ function readExtensions(tail: readonly Asn1[]): readonly Asn1[] {
   return wrapped === undefined ? [] : children(children(wrapped)[0])
 }
 
-/** Extension values by OID. */
+/** Returns the extension values, keyed by OID. */
 function parseExtensions(items: readonly Asn1[]): Map<string, Asn1> {
   const found = new Map<string, Asn1>()
   for (const extension of items) {
     const parts = children(extension)
-    // The criticality between them is optional.
+    // The value is the last item, because the `critical` flag before it is optional.
     found.set(oidOf(parts[0]), fromDer(bytesOf(parts.at(-1))))
   }
   return found

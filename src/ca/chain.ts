@@ -4,10 +4,10 @@ import { isSignedBy, type Certificate } from './certificate.js'
 /** Purpose of a leaf certificate. */
 export type CertificatePurpose = 'client' | 'server'
 
-/** `expired` covers "not yet valid" too. */
+/** Why a certificate was rejected. `expired` also covers "not yet valid". */
 export type ChainFault = 'expired' | 'untrusted' | 'purpose'
 
-/** A certificate that must not be relied on, and why. */
+/** Thrown when a certificate fails verification. `fault` holds the reason. */
 export class ChainError extends SwarmError {
   readonly fault: ChainFault
 
@@ -30,16 +30,16 @@ export interface ChainOptions {
   readonly intermediates?: readonly Certificate[]
   /** Unix ms at which every certificate of the chain must be valid. */
   readonly nowMs: number
-  /** Default: any. */
+  /** By default, any purpose is accepted. */
   readonly purpose?: CertificatePurpose
-  /** Takes a leaf whose dates have run out: for recovery, and to tell expired from untrusted. */
+  /** Skips the date check of the leaf. Used for recovery, and to distinguish expired from untrusted. */
   readonly allowExpiredLeaf?: boolean
 }
 
 /**
- * Finds a chain from `leaf` to one of `roots`.
+ * Finds a valid chain from `leaf` to one of `roots`.
  * @returns the chain, leaf first, root last.
- * @throws {ChainError} Unauthenticated: why the leaf must not be relied on.
+ * @throws {ChainError} Unauthenticated if the leaf is expired, untrusted or not valid for the purpose.
  */
 export function verifyChain(leaf: Certificate, options: ChainOptions): readonly Certificate[] {
   if (options.allowExpiredLeaf !== true) checkDates(leaf, options.nowMs)
@@ -53,7 +53,7 @@ export function verifyChain(leaf: Certificate, options: ChainOptions): readonly 
   return chain
 }
 
-/** Depth first, roots before intermediates: the shortest chain that holds. */
+/** Searches depth first for a valid chain. Tries roots before intermediates, to keep the chain short. */
 function findChain(
   chain: readonly [Certificate, ...Certificate[]] | readonly Certificate[],
   options: ChainOptions,
@@ -72,7 +72,7 @@ function findChain(
   return undefined
 }
 
-/** Whether `issuer` signed `certificate` and was allowed to. `depth` counts the certificates below it. */
+/** Whether `issuer` signed `certificate` and was allowed to. `depth` is the number of certificates below `issuer`. */
 function issues(
   issuer: Certificate,
   certificate: Certificate,

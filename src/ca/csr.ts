@@ -20,7 +20,7 @@ import { formatPem, parsePem } from './pem.js'
 
 const requestLabel = 'CERTIFICATE REQUEST'
 
-/** A PKCS#10 request for `key` in PEM. Its subject is empty: the CA takes only the key from it. */
+/** Creates a PKCS#10 request in PEM. Its subject is empty, because the CA uses only the public key. */
 export function createCsr(key: KeyObject): string {
   const der = signedDer(algorithmOfKey(key), key, [
     unsignedInteger(Buffer.of(0)),
@@ -33,7 +33,7 @@ export function createCsr(key: KeyObject): string {
 
 const extensionRequestOid = '1.2.840.113549.1.9.14'
 
-/** A PKCS#10 request in PEM for what `certificate` says already, names and extensions included. */
+/** Creates a PKCS#10 request in PEM with the same subject, key and extensions as `certificate`. */
 export function createRootCsr(certificate: Certificate, key: KeyObject): string {
   const der = signedDer(algorithmOfKey(key), key, [
     unsignedInteger(Buffer.of(0)),
@@ -45,10 +45,10 @@ export function createRootCsr(certificate: Certificate, key: KeyObject): string 
 }
 
 /**
- * The public key that a request asks a certificate for, proven by the request's own signature. Subject, names
- * and extensions of the request are not even read.
- * @returns SubjectPublicKeyInfo, RSA of 2048 bits or more or EC on P-256, P-384 or P-521.
- * @throws {SwarmError} InvalidArgument when it is malformed, wrongly signed or for a weak key.
+ * Verifies the signature of a certificate request and returns its public key. Ignores the subject, names and extensions
+ * of the request.
+ * @returns the SubjectPublicKeyInfo: RSA with at least 2048 bits, or EC on P-256, P-384 or P-521.
+ * @throws {SwarmError} InvalidArgument if the request is malformed, or has a bad signature or a weak key.
  */
 export function parseCsr(pem: string): Buffer {
   const block = parsePem(pem).find(({ label }) => label === requestLabel || label === `NEW ${requestLabel}`)

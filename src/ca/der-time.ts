@@ -1,6 +1,6 @@
 const dayMs = 86_400_000
 
-/** The proleptic Gregorian date in UTC, as `YYYYMMDDHHMMSSZ`. Cuts to whole seconds. */
+/** Formats a time as `YYYYMMDDHHMMSSZ` (UTC, proleptic Gregorian calendar), truncated to whole seconds. */
 export function timeDigits(unixMs: number): { readonly year: number; readonly digits: string } {
   const day = Math.floor(unixMs / dayMs)
   const second = Math.floor((unixMs - day * dayMs) / 1000)
@@ -10,7 +10,7 @@ export function timeDigits(unixMs: number): { readonly year: number; readonly di
   return { year, digits: `${String(year).padStart(4, '0')}${rest}Z` }
 }
 
-/** Unix ms of a date and time in UTC, or undefined when there is no such date. `month` is 1 to 12. */
+/** Converts a UTC date and time to Unix ms. Returns undefined for an invalid date. `month` is 1 to 12. */
 export function unixMsOf(
   year: number,
   month: number,
@@ -26,7 +26,7 @@ export function unixMsOf(
   return day * dayMs + ((hour * 60 + minute) * 60 + second) * 1000
 }
 
-// Years are counted from March, so that the leap day comes last, in eras of 400 years = 146,097 days.
+// Returns days since 1970. Counts years from March, so the leap day comes last. An era is 400 years (146,097 days).
 
 function dayOfDate(year: number, month: number, dayOfMonth: number): number {
   const shifted = month <= 2 ? year - 1 : year

@@ -5,12 +5,12 @@ export type { Asn1 }
 
 const { Class, Type: tag } = asn1
 
-/** Bytes that do not hold the ASN.1 structure that is expected there. */
+/** Thrown when bytes do not contain the expected ASN.1 structure. */
 class DerError extends Error {
   override readonly name = 'DerError'
 }
 
-// Writing.
+// Encoding.
 
 export function sequence(...items: readonly Asn1[]): Asn1 {
   return asn1.create(Class.UNIVERSAL, tag.SEQUENCE, true, [...items])
@@ -32,7 +32,7 @@ export function boolean(value: boolean): Asn1 {
   return asn1.create(Class.UNIVERSAL, tag.BOOLEAN, false, value ? '\xff' : '\x00')
 }
 
-/** An INTEGER from its big-endian bytes, read as a positive number. */
+/** Encodes big-endian bytes as a positive INTEGER. */
 export function unsignedInteger(bytes: Uint8Array): Asn1 {
   const firstSet = bytes.findIndex((byte) => byte !== 0)
   const digits = firstSet === -1 ? Buffer.of(0) : bytes.subarray(firstSet)
@@ -49,7 +49,7 @@ export function bitString(bytes: Uint8Array): Asn1 {
   return asn1.create(Class.UNIVERSAL, tag.BITSTRING, false, `\x00${binary(bytes)}`)
 }
 
-/** Flags numbered from 0, as in X.509's KeyUsage: trailing zero bits are cut, as DER demands. */
+/** Encodes flags, numbered from 0, as a BIT STRING (X.509's KeyUsage). DER requires omitting trailing zero bits. */
 export function flagBits(...flags: readonly number[]): Asn1 {
   const highest = Math.max(...flags)
   const bytes = Buffer.alloc(Math.floor(highest / 8) + 1)
@@ -61,24 +61,24 @@ export function flagBits(...flags: readonly number[]): Asn1 {
   return asn1.create(Class.UNIVERSAL, tag.BITSTRING, false, String.fromCharCode(unusedBits) + binary(bytes))
 }
 
-/** PrintableString where its characters allow, else UTF8String, as Go writes names. */
+/** Encodes a name as Go does: as a PrintableString if its characters allow that, otherwise as a UTF8String. */
 export function text(value: string): Asn1 {
   return /^[A-Za-z0-9 '()+,\-./:=?]*$/.test(value)
     ? asn1.create(Class.UNIVERSAL, tag.PRINTABLESTRING, false, value)
     : asn1.create(Class.UNIVERSAL, tag.UTF8, false, binary(Buffer.from(value, 'utf8')))
 }
 
-/** `[number]` with the items inside (constructed). */
+/** Wraps the items in the context-specific tag `[number] EXPLICIT`. */
 export function explicit(number: number, ...items: readonly Asn1[]): Asn1 {
   return asn1.create(Class.CONTEXT_SPECIFIC, number, true, [...items])
 }
 
-/** `[number] IMPLICIT` over plain bytes. */
+/** Encodes the bytes with the context-specific tag `[number] IMPLICIT`. */
 export function implicit(number: number, bytes: Uint8Array): Asn1 {
   return asn1.create(Class.CONTEXT_SPECIFIC, number, false, binary(bytes))
 }
 
-/** UTCTime for the years 1950 to 2049, else GeneralizedTime, as RFC 5280 demands. Cuts to whole seconds. */
+/** Encodes whole seconds as UTCTime for the years 1950 to 2049, otherwise as GeneralizedTime (RFC 5280). */
 export function time(unixMs: number): Asn1 {
   const { year, digits } = timeDigits(unixMs)
   return year >= 1950 && year < 2050
@@ -90,7 +90,7 @@ export function toDer(value: Asn1): Buffer {
   return Buffer.from(asn1.toDer(value).getBytes(), 'latin1')
 }
 
-// Reading.
+// Decoding.
 
 /** @throws {DerError} when `der` is not exactly one well-formed value. */
 export function fromDer(der: Uint8Array): Asn1 {
@@ -101,13 +101,13 @@ export function fromDer(der: Uint8Array): Asn1 {
   }
 }
 
-/** The items of a constructed value. @throws {DerError} when it is a plain one. */
+/** Returns the items of a constructed value. @throws {DerError} if the value is primitive. */
 export function children(value: Asn1 | undefined): Asn1[] {
   if (value === undefined || !Array.isArray(value.value)) throw new DerError('expected a constructed value')
   return value.value
 }
 
-/** The bytes of a plain value. @throws {DerError} when it is a constructed one. */
+/** Returns the bytes of a primitive value. @throws {DerError} if the value is constructed. */
 export function bytesOf(value: Asn1 | undefined): Buffer {
   if (value === undefined || typeof value.value !== 'string') throw new DerError('expected a plain value')
   return Buffer.from(value.value, 'latin1')
@@ -129,7 +129,7 @@ export function textOf(value: Asn1 | undefined): string {
   return bytesOf(value).toString('utf8')
 }
 
-/** Unix ms of a UTCTime or GeneralizedTime. @throws {DerError} when it is neither, or not in UTC. */
+/** Decodes a UTCTime or GeneralizedTime to Unix ms. @throws {DerError} for other types or time zones. */
 export function timeOf(value: Asn1 | undefined): number {
   const digits = bytesOf(value).toString('latin1')
   const utc = value !== undefined && isUniversal(value, tag.UTCTIME)

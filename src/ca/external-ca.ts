@@ -12,17 +12,17 @@ import type { Signer } from './issue.js'
 import type { NodeCredentials } from './key-read-writer.js'
 import { trustAnchors } from './trust-anchors.js'
 
-/** Certificate authorities outside of the swarm that sign for one root, and how to speak to them. */
+/** Connection settings for the external certificate authorities that sign for one root. */
 export interface ExternalCaOptions {
-  /** Where to post requests to: `https://ca.example.com:8888/api/v1/cfssl/sign`. Asked one after the other. */
+  /** The signing endpoints, tried in order. Example: `https://ca.example.com:8888/api/v1/cfssl/sign`. */
   readonly urls: readonly string[]
-  /** This manager's own, which it shows. */
+  /** The client certificate and key of this manager. */
   readonly credentials: NodeCredentials
-  /** PEM bundles that the servers' certificates must come from. */
+  /** PEM bundles of the roots that verify the servers' certificates. */
   readonly roots: readonly string[]
 }
 
-/** The profile under which a CA certificate is asked for. */
+/** The CFSSL profile for requesting a CA certificate. */
 const crossSignProfile = 'CA'
 const requestTimeoutMs = 5000
 const maxResponseBytes = 256 * 1024
@@ -49,9 +49,9 @@ export class ExternalCa {
   }
 
   /**
-   * Has a node's request signed.
-   * @returns PEM, the node's certificate first.
-   * @throws {SwarmError} Unavailable when none of the CAs could be asked; Unknown when they refuse.
+   * Sends a node's certificate request to the external CA.
+   * @returns the chain in PEM, the node's certificate first.
+   * @throws {SwarmError} Unavailable if no CA is reachable; Unknown if the CA refuses.
    */
   signNode(csrPem: string, identity: NodeIdentity): Promise<string> {
     const { nodeId, role, clusterId } = identity
@@ -63,7 +63,11 @@ export class ExternalCa {
     })
   }
 
-  /** Has another root signed, which makes it an intermediate below this one. @returns PEM. @throws as `signNode`. */
+  /**
+   * Asks the external CA to sign another root, which turns that root into an intermediate CA.
+   * @returns the certificate in PEM.
+   * @throws {SwarmError} Unavailable if no CA is reachable; Unknown if the CA refuses.
+   */
   crossSign({ certificate, key }: Signer): Promise<string> {
     const constraints = certificate.extensions.find(
       (extension) => oidOf(children(extension)[0]) === extensionOids.basicConstraints,
@@ -74,7 +78,7 @@ export class ExternalCa {
       certificate_request: createRootCsr(certificate, key),
       subject: { CN: certificate.subject.commonName ?? '', names: [namesOf(certificate.subject)] },
       profile: crossSignProfile,
-      // CFSSL takes no extension from a request but the names.
+      // CFSSL ignores all extensions in a request except the names, so we pass this one separately.
       extensions: [
         {
           id: extensionOids.basicConstraints,
@@ -85,7 +89,7 @@ export class ExternalCa {
     })
   }
 
-  /** Whether one of the CAs takes this manager's certificate and shows one of the right root. */
+  /** Whether a mutual TLS handshake succeeds with at least one of the CAs. */
   async isReachable(): Promise<boolean> {
     for (const [index, url] of this.#options.urls.entries()) {
       try {
@@ -178,12 +182,12 @@ export class ExternalCa {
   }
 }
 
-/** The fields of a subject besides its common name, as CFSSL names them. */
+/** Converts the subject fields other than the common name to CFSSL's format. */
 function namesOf({ organization, organizationalUnit: unit }: DistinguishedName): object {
   return { ...(organization !== undefined && { O: organization }), ...(unit !== undefined && { OU: unit }) }
 }
 
-/** @throws {SwarmError} Unavailable for what is no answer of CFSSL's; Unknown where it refuses. */
+/** @throws {SwarmError} Unavailable if `text` is not a CFSSL response; Unknown if CFSSL refused. */
 function readResponse(text: string): string {
   let answer: unknown
   try {

@@ -1,7 +1,7 @@
 import { SwarmError } from '../model/errors.js'
 import type { Certificate } from './certificate.js'
 
-/** A witness votes in raft and does nothing else: it may do neither what managers may, nor what workers may. */
+/** The role in a node certificate. A witness only votes in Raft: it has neither manager nor worker permissions. */
 export type NodeRole = 'manager' | 'worker' | 'witness'
 
 /** Identity in a node certificate: CN, OU and O of its subject. */
@@ -11,7 +11,7 @@ export interface NodeIdentity {
   readonly clusterId: string
 }
 
-/** OU of a manager's certificate; also the TLS server name under which every node calls a manager. */
+/** The OU of a manager's certificate. Nodes also use it as the TLS server name when they call a manager. */
 export const managerOu = 'swarm-manager'
 export const workerOu = 'swarm-worker'
 export const witnessOu = 'swarm-witness'
@@ -28,15 +28,15 @@ export function organizationalUnit(role: NodeRole): string {
   return units[role]
 }
 
-/** The names that a node's certificate is valid for: role and node, and for managers that of the CA. */
+/** The DNS names in a node's certificate: its role and its ID. Managers also get the name of the CA. */
 export function dnsNamesOf({ nodeId, role }: Pick<NodeIdentity, 'nodeId' | 'role'>): readonly string[] {
   const unit = organizationalUnit(role)
   return role === 'manager' ? [unit, nodeId, caName] : [unit, nodeId]
 }
 
 /**
- * The identity in a node certificate. It says nothing about trust: verify the chain first.
- * @throws {SwarmError} Unauthenticated when a field is missing or the role is unknown.
+ * Reads the identity from a node certificate. Does not check trust: verify the chain first.
+ * @throws {SwarmError} Unauthenticated if a field is missing or the role is unknown.
  */
 export function certificateIdentity(certificate: Certificate): NodeIdentity {
   const { commonName: nodeId, organization: clusterId, organizationalUnit: unit } = certificate.subject

@@ -16,9 +16,10 @@ const refusedAlgorithms: Readonly<Record<string, string>> = {
 const acceptedCurves: readonly string[] = ['prime256v1', 'secp384r1', 'secp521r1']
 
 /**
- * Checks a root that a user brings. It may be an intermediate CA.
- * @param certPem in normal form. @param keyPem undefined where an external CA has the key.
- * @returns its certificates.
+ * Validates a root CA that the user supplies. It may be an intermediate CA.
+ * @param certPem the output of `normalizePem`.
+ * @param keyPem undefined if an external CA holds the key.
+ * @returns the parsed certificates.
  * @throws {SwarmError} InvalidArgument.
  * Behaviour and texts: moby/swarmkit ca/certificates.go, NewRootCA.
  */
@@ -55,7 +56,7 @@ function checkDates(nowMs: number, { notBeforeMs, notAfterMs }: Certificate): vo
 function parseRoot(certPem: string): readonly [Certificate, ...Certificate[]] {
   try {
     const certificates = parseCertificates(certPem)
-    // Keys are read on first use.
+    // Keys are decoded lazily. Access them here, so that a malformed key fails now.
     if (!certificates.every(({ publicKey }) => publicKey.type === 'public')) throw new Error('no public key')
     return certificates
   } catch (error) {

@@ -28,28 +28,28 @@ import { generateKey, parsePrivateKey, privateKeyPem, publicKeyDer } from './key
 import { formatPem } from './pem.js'
 
 const hourMs = 3_600_000
-/** Docker's 630720000 s: twenty years of 365 days. */
+/** The lifetime of a root certificate: twenty years of 365 days, as in Docker. */
 export const rootExpiryMs = 630_720_000_000
-/** Docker's 2160 h: ninety days. */
+/** The default lifetime of a node certificate: ninety days, as in Docker. */
 export const defaultNodeExpiryMs = 2160 * hourMs
-/** Certificates start an hour ago, so that a node whose clock is a little behind takes them. */
+/** Certificates are backdated, so that a node whose clock is slightly behind accepts them. */
 const backdateMs = hourMs
 
 const keyUsageFlag = { digitalSignature: 0, keyEncipherment: 2, certSign: 5, crlSign: 6 } as const
 const serverAuth = '1.3.6.1.5.5.7.3.1'
 const clientAuth = '1.3.6.1.5.5.7.3.2'
 
-/** A root, or an intermediate below it, together with its key. */
+/** A root or intermediate CA certificate, together with its private key. */
 export interface Signer {
   readonly certificate: Certificate
   readonly key: KeyObject
   readonly algorithm: SignatureAlgorithm
-  /** PEM that goes behind each leaf: while a root rotates, the new root cross-signed by the old one. */
+  /** PEM that is appended to each issued certificate. During a rotation: the new root, cross-signed by the old one. */
   readonly intermediatesPem: string
 }
 
 /**
- * @throws {SwarmError} InvalidArgument when either is malformed or too weak, or `certificate key mismatch`.
+ * @throws {SwarmError} InvalidArgument if the certificate or key is malformed or too weak, or if they do not match.
  * Behaviour: moby/swarmkit ca/certificates.go, NewRootCA.
  */
 export function createSigner(certPem: string, keyPem: string, intermediatesPem = ''): Signer {
@@ -62,7 +62,7 @@ export function createSigner(certPem: string, keyPem: string, intermediatesPem =
   return { certificate, key, algorithm, intermediatesPem }
 }
 
-/** A new self-signed P-256 root for a cluster: PEM of the certificate and of its key in clear. */
+/** Creates a self-signed P-256 root for a cluster. Returns the certificate and the unencrypted key in PEM. */
 export function createRootCa(
   env: Env,
   options: { readonly expiryMs?: number } = {},
@@ -83,16 +83,16 @@ export function createRootCa(
 }
 
 export interface NodeCertificateRequest extends NodeIdentity {
-  /** SubjectPublicKeyInfo of the node's key, as `parseCsr` gives it. */
+  /** The SubjectPublicKeyInfo of the node's key, as `parseCsr` returns it. */
   readonly publicKeyDer: Uint8Array
   readonly expiryMs: number
-  /** The node's present certificate: the new one begins later, so that managers can tell which is which. */
+  /** The node's current certificate. The new one gets a later start time, so managers can see which is newer. */
   readonly previous?: Pick<Certificate, 'notBeforeMs'>
 }
 
 /**
- * A node certificate as Docker's CA issues it, followed by the signer's intermediates, in PEM.
- * Nothing but the key comes from the node: subject and names come from the store.
+ * Issues a node certificate in Docker's format. Returns it in PEM, followed by the signer's intermediates. The node
+ * supplies only the key: the subject and the names come from the store.
  * Behaviour: moby/swarmkit ca/certificates.go, ParseValidateAndSignCSR.
  */
 export function issueNodeCertificate(env: Env, signer: Signer, request: NodeCertificateRequest): string {
@@ -125,9 +125,9 @@ export function issueNodeCertificate(env: Env, signer: Signer, request: NodeCert
 }
 
 /**
- * The same certificate (subject, key, dates, extensions) issued by `signer` instead, in PEM. What the target
- * of a root rotation signs is then valid under the old root too. Unlike Docker's it names the issuer's key: both
- * roots are called `swarm-ca`, and without that OpenSSL takes the result for self-signed.
+ * Reissues `certificate` under `signer` with the same subject, key, dates and extensions, and returns it in PEM. During
+ * a root rotation, this makes certificates from the new root valid under the old root too. Unlike Docker, we add the
+ * authority key ID: both roots are named `swarm-ca`, so OpenSSL would otherwise treat the result as self-signed.
  * Behaviour: moby/swarmkit ca/certificates.go, CrossSignCACertificate.
  */
 export function crossSign(signer: Signer, certificate: Certificate): string {
@@ -168,7 +168,7 @@ export function distinguishedName(fields: {
   )
 }
 
-/** The bytes of SEQUENCE { body, algorithm, signature over body }: certificates and requests alike. */
+/** Signs `body` and encodes SEQUENCE { body, algorithm, signature }, the layout of certificates and requests. */
 export function signedDer(algorithm: SignatureAlgorithm, key: KeyObject, body: readonly Asn1[]): Buffer {
   const signed = sequence(...body)
   const signature = sign(algorithm, key, toDer(signed))
@@ -187,20 +187,20 @@ function head(
   return [version3, serial(env), algorithmIdentifier(algorithm), issuer, dates, subject, fromDer(spki)]
 }
 
-/** 20 random bytes, positive: RFC 5280 allows no more. */
+/** Creates a random, positive serial number of 20 bytes, the maximum in RFC 5280. */
 function serial(env: Env): Asn1 {
   const bytes = env.randomBytes(20)
   bytes[0] = ((bytes[0] ?? 0) & 0x7f) | 0x40
   return unsignedInteger(bytes)
 }
 
-/** Dates are whole seconds. A clock that was set back may go back by `backdateMs`. */
+/** Encodes the validity period in whole seconds. It starts after that of `previous`, but never in the future. */
 function validity(nowMs: number, expiryMs: number, previous?: Pick<Certificate, 'notBeforeMs'>): Asn1 {
   const afterPreviousMs = Math.min((previous?.notBeforeMs ?? 0) + 1000, nowMs)
   return sequence(time(Math.max(nowMs - backdateMs, afterPreviousMs)), time(nowMs + expiryMs))
 }
 
-/** Roots that users bring may not name their key; what they sign does all the same. */
+/** A user-supplied root may lack a subject key ID. We then compute it, because issued certificates refer to it. */
 function keyIdOfCertificate({ subjectKeyId: named, publicKeyDer: spki }: Certificate): Buffer {
   return named ?? keyIdOf(spki)
 }

@@ -9,14 +9,14 @@ const secretLength = 25
 
 /** The parts of a join token. */
 export interface JoinToken {
-  /** SHA-256 that the root's PEM bundle must have, in hex. */
+  /** The expected SHA-256 of the root's PEM bundle, in hex. */
   readonly rootDigestHex: string
   readonly secret: string
 }
 
 /**
- * A new token for a cluster with this root: `SWMTKN-1-<SHA-256 of the PEM bundle>-<secret>`.
- * @param rootPem exactly the bytes that the cluster hands out as its root.
+ * Creates a join token: `SWMTKN-1-<SHA-256 of the PEM bundle>-<secret>`.
+ * @param rootPem exactly the bytes that the cluster distributes as its root.
  * Behaviour: moby/swarmkit ca/config.go, GenerateJoinToken.
  */
 export function createJoinToken(env: Env, rootPem: string): string {
@@ -25,15 +25,15 @@ export function createJoinToken(env: Env, rootPem: string): string {
 }
 
 /**
- * @throws {SwarmError} Unknown `invalid join token` when it has not the form of one; FailedPrecondition for the
- * token of a cluster that demands FIPS. (dockerd answers both with 500.)
+ * @throws {SwarmError} Unknown if the token is malformed, or belongs to a cluster that requires FIPS. dockerd responds
+ * to both with 500.
  */
 export function parseJoinToken(token: string): JoinToken {
   const [prefix, version, ...parts] = token.split('-')
   if (prefix === 'SWMTKN' && version === '2' && parts.length === 3 && parts[0] === '1') {
     throw new SwarmError('Unknown', 'node is not FIPS-enabled but cluster requires FIPS')
   }
-  // Version 2 with a 0 is a plain token of a cluster that knows FIPS.
+  // A version 2 token starts with a FIPS flag. If the flag is 0, the rest is an ordinary token.
   const [digest = '', secret = ''] = version === '2' && parts[0] === '0' ? parts.slice(1) : parts
   const expectedParts = version === '1' ? 2 : version === '2' ? 3 : -1
   const wellFormed =
@@ -47,8 +47,9 @@ export function parseJoinToken(token: string): JoinToken {
 }
 
 /**
- * Refuses a root other than the token's: the token is for another swarm, or someone intercepts the connection.
- * @throws {SwarmError} Unknown.
+ * Checks that the root matches the digest in the token. A mismatch means that the token is for another swarm, or that
+ * someone is intercepting the connection.
+ * @throws {SwarmError} Unknown on a mismatch.
  */
 export function checkRootDigest(token: JoinToken, rootPem: string): void {
   const digestHex = createHash('sha256').update(rootPem).digest('hex')
@@ -60,7 +61,7 @@ export function checkRootDigest(token: JoinToken, rootPem: string): void {
   }
 }
 
-/** The role that a token grants in a cluster with these tokens, or undefined. Takes constant time. */
+/** Returns the role that `token` grants, or undefined if it matches neither token. Runs in constant time. */
 export function joinTokenRole(
   token: string,
   tokens: { readonly manager: string; readonly worker: string },
@@ -70,7 +71,7 @@ export function joinTokenRole(
   return isManager ? 'manager' : isWorker ? 'worker' : undefined
 }
 
-/** Compares digests, since `timingSafeEqual` wants equal lengths. */
+/** Compares digests, because `timingSafeEqual` requires inputs of equal length. */
 function equalText(a: string, b: string): boolean {
   const digest = (text: string) => createHash('sha256').update(text).digest()
   return timingSafeEqual(digest(a), digest(b))

@@ -3,24 +3,24 @@ import { Sealer, SealError } from '../env/db/seal.js'
 import { formatPem, parsePem, type PemBlock } from './pem.js'
 import { unlockKeyBytes } from './unlock-key.js'
 
-/** A key that seals raft entries and objects on this manager's disk. */
+/** A key that encrypts Raft entries and objects on this manager's disk. */
 export interface DataKey {
-  /** 1 to 255; stands in each sealed payload, so that old and new key can live side by side. */
+  /** 1 to 255. Each encrypted payload stores this ID, so that the old and the new key can coexist. */
   readonly id: number
   /** 32 bytes. */
   readonly key: Buffer
 }
 
-/** All that `swarm-node.key` holds. */
+/** The contents of `swarm-node.key`. */
 export interface KeyFile {
   readonly key: KeyObject
   /** Absent on workers. */
   readonly dataKey?: DataKey
-  /** While a rotation runs: seals new payloads, and replaces `dataKey` once nothing needs the old one. */
+  /** Set during a key rotation. Encrypts new payloads, and replaces `dataKey` once nothing uses the old key. */
   readonly pendingDataKey?: DataKey
-  /** A rotation was asked for while another ran. */
+  /** True if a rotation was requested while another one was running. */
   readonly dataKeyNeedsRotation: boolean
-  /** Version of the cluster object whose unlock key locks this file. */
+  /** The version of the cluster object whose unlock key encrypts this file. */
   readonly kekVersion: number
 }
 
@@ -37,10 +37,12 @@ const clearLabel = 'PRIVATE KEY'
 const lockedLabel = 'ENCRYPTED PRIVATE KEY'
 
 /**
- * PKCS#8 in PEM, the data keys in its headers: one file, so that one rename replaces all of it.
- * With an unlock key the private key is PBES2 (AES-256-CBC, PBKDF2 with HMAC-SHA-256) under the unlock key's
- * base64 text, so that `openssl pkey -passin` opens it. Key stretching adds nothing to 32 random bytes, so
- * OpenSSL's 2048 rounds are enough. The data keys are sealed with AES-256-GCM.
+ * Formats the key file as PKCS#8 in PEM, with the data keys in the PEM headers. It is a single file, so that one rename
+ * replaces all keys atomically.
+ *
+ * With an unlock key, the private key is encrypted with PBES2 (AES-256-CBC, PBKDF2 with HMAC-SHA-256). The passphrase
+ * is the unlock key in base64, so `openssl pkey -passin` can open the file. OpenSSL's 2048 rounds are enough, because
+ * 32 random bytes need no key stretching. The data keys are encrypted with AES-256-GCM.
  */
 export function formatKeyFile(file: KeyFile, unlockKey: Buffer | undefined): string {
   const headers = new Map<string, string>([[header.kekVersion, String(file.kekVersion)]])
@@ -61,8 +63,8 @@ export function formatKeyFile(file: KeyFile, unlockKey: Buffer | undefined): str
 }
 
 /**
- * Reads what `formatKeyFile` wrote. An unlock key for a file that is not locked is ignored.
- * @throws {Error} when the file is damaged in itself.
+ * Parses the output of `formatKeyFile`. Ignores `unlockKey` if the file is not locked.
+ * @throws {Error} if the file is corrupt.
  */
 export function parseKeyFile(text: string, unlockKey: Buffer | undefined): KeyFile | Locked {
   const block = parsePem(text).find(({ label }) => label === clearLabel || label === lockedLabel)
@@ -111,7 +113,7 @@ function passphraseOf(unlockKey: Buffer): string {
   return unlockKey.toString('base64').replace(/=+$/, '')
 }
 
-/** A wrong passphrase shows as a failed decryption or as garbage instead of a key: both come from OpenSSL. */
+/** A wrong passphrase makes OpenSSL fail, either while it decrypts or while it parses the resulting garbage. */
 function isOpenSslError(error: unknown): boolean {
   return error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_OSSL')
 }

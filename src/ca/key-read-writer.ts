@@ -10,15 +10,17 @@ import { publicKeyDer } from './keys.js'
 /** A node's certificate, key and trusted root. */
 export interface NodeCredentials {
   readonly key: KeyObject
-  /** Leaf first, then intermediates. */
+  /** The certificate chain: the leaf first, then the intermediates. */
   readonly certificatePem: string
-  /** The root bundle that this node trusts, byte for byte as it was handed out. */
+  /** The root bundle that this node trusts, byte for byte as the cluster distributed it. */
   readonly rootPem: string
 }
 
 /**
- * `missing`: no certificate, the node is in no swarm. `locked`: the key file is encrypted and no unlock key was
- * given. `wrongKey`: the given one does not open it.
+ * The result of loading a node's key files.
+ * - `missing`: a file does not exist, so the node is not in a swarm.
+ * - `locked`: the key file is encrypted, and no unlock key was given.
+ * - `wrongKey`: the given unlock key does not decrypt the file.
  */
 export type LoadOutcome =
   | { readonly state: 'missing'; readonly path: string }
@@ -26,18 +28,18 @@ export type LoadOutcome =
   | { readonly state: 'wrongKey' }
   | { readonly state: 'loaded'; readonly keys: KeyReadWriter }
 
-/** What `setUnlockKey` did. After `locked` (from unlocked) the data key has been on disk in clear: rotate it. */
+/** The result of `setUnlockKey`. `locked` means that the data key was on disk unencrypted before, so rotate it. */
 export type UnlockKeyChange = 'unchanged' | 'changed' | 'locked'
 
 const dataKeyBytes = 32
 
 /**
- * A node's certificate, key and data keys on disk, in memory as they are there. Writes come one after another,
- * each of them atomic and durable before it resolves.
+ * Stores a node's certificate, key and data keys on disk, and keeps a copy in memory. Writes run one at a time. Each is
+ * atomic, and is durable when its promise resolves.
  *
- * Files: `swarm-root-ca.crt` and `swarm-node.crt` (0644), `swarm-node.key` (0600). Key and certificate cannot
- * be renamed in one step, so a renewal first leaves the certificate beside its final place; a reader that finds
- * key and certificate at odds finishes the renewal from there.
+ * Files: `swarm-root-ca.crt` and `swarm-node.crt` (0644), `swarm-node.key` (0600). The key and the certificate cannot
+ * be replaced in one step, so a renewal first writes the certificate to a temporary file. If `load` finds that key and
+ * certificate do not match, it completes the renewal from that file.
  * Behaviour: moby/swarmkit ca/keyreadwriter.go.
  */
 export class KeyReadWriter {
@@ -69,8 +71,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Reads the files of `folder`.
-   * @throws {Error} when they are damaged, or certificate and key do not belong together.
+   * Reads the key files in `folder`.
+   * @throws {Error} if they are corrupt, or the certificate does not match the key.
    */
   static async load(files: Files, folder: string, unlockKey?: Buffer): Promise<LoadOutcome> {
     const { key, certificate, root, pendingCertificate } = paths(folder)
@@ -98,8 +100,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Writes the files of a node that has just got its first certificate (or has one for another cluster).
-   * @param options.unlockKey locks the key file from the first byte on; managers of autolocked clusters.
+   * Writes the files of a node that has just received its first certificate for a cluster.
+   * @param options.unlockKey encrypts the key file from the first write on. For managers of autolocked clusters.
    */
   static async create(
     files: Files,
@@ -120,12 +122,12 @@ export class KeyReadWriter {
     return { key: this.#file.key, certificatePem: this.#certificatePem, rootPem: this.#rootPem }
   }
 
-  /** The leaf. */
+  /** The node's own certificate, without intermediates. */
   get certificate(): Certificate {
     return this.#certificate
   }
 
-  /** The key that locks the file on disk, or undefined while it is not locked. */
+  /** The key that encrypts the key file, or undefined if the file is not locked. */
   get unlockKey(): Buffer | undefined {
     return this.#unlockKey
   }
@@ -134,12 +136,12 @@ export class KeyReadWriter {
     return this.#file.kekVersion
   }
 
-  /** The data key that everything before a running rotation is sealed with. Undefined on workers. */
+  /** The current data key. During a rotation, it is the old key. Undefined on workers. */
   get dataKey(): DataKey | undefined {
     return this.#file.dataKey
   }
 
-  /** The data key of a running rotation: seals what is new. */
+  /** The new data key during a rotation. It encrypts all new payloads. */
   get pendingDataKey(): DataKey | undefined {
     return this.#file.pendingDataKey
   }
@@ -148,7 +150,7 @@ export class KeyReadWriter {
     return this.#file.dataKeyNeedsRotation
   }
 
-  /** A renewed certificate with its key; the data keys stay. */
+  /** Saves a renewed certificate and its key. Keeps the data keys. */
   saveCertificate(key: KeyObject, certificatePem: string): Promise<void> {
     return this.#writes.run(async () => {
       const certificate = parseCertificate(certificatePem)
@@ -163,7 +165,7 @@ export class KeyReadWriter {
     })
   }
 
-  /** Another root bundle to trust, byte for byte. */
+  /** Replaces the trusted root bundle. Stores it byte for byte. */
   saveRoot(rootPem: string): Promise<void> {
     return this.#writes.run(async () => {
       await replaceFile(this.#files, paths(this.#folder).root, rootPem, 0o644)
@@ -172,8 +174,10 @@ export class KeyReadWriter {
   }
 
   /**
-   * Takes over the cluster's unlock key (undefined: no autolock) as of `version` of the cluster object. An older
-   * version than the file's is ignored: a node that lags must not bring an old key back.
+   * Re-encrypts the key file with the cluster's unlock key. Ignores a version that is not newer than the file's, so
+   * that a lagging node cannot bring back an old key.
+   * @param unlockKey undefined turns autolock off.
+   * @param version the version of the cluster object that holds this key.
    */
   setUnlockKey(unlockKey: Buffer | undefined, version: number): Promise<UnlockKeyChange> {
     return this.#writes.run(async () => {
@@ -188,15 +192,16 @@ export class KeyReadWriter {
   }
 
   /**
-   * Calls `listener` when the file, which was in clear, has been locked: whoever saw it before knows the keys
-   * in it. @returns what ends that.
+   * Calls `listener` when the unencrypted key file becomes locked. Anyone who read the file before still knows its
+   * keys.
+   * @returns a function that removes the listener.
    */
   onLocked(listener: () => void): () => void {
     this.#lockListeners.add(listener)
     return () => this.#lockListeners.delete(listener)
   }
 
-  /** Makes a manager's first data key. @throws {Error} when there is one already. */
+  /** Creates a manager's first data key. @throws {Error} if a data key already exists. */
   createDataKey(env: Env): Promise<DataKey> {
     return this.#writes.run(async () => {
       if (this.#file.dataKey !== undefined) throw new Error('this node has a data key already')
@@ -207,8 +212,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Starts a rotation: from now on new payloads are sealed with the returned key. While one runs, this only
-   * notes that another is wanted, and returns the running one's key.
+   * Starts a rotation, and returns the key for all new payloads. If a rotation is already running, this only records
+   * that another one is needed, and returns the pending key.
    */
   rotateDataKey(env: Env): Promise<DataKey> {
     return this.#writes.run(async () => {
@@ -228,8 +233,8 @@ export class KeyReadWriter {
   }
 
   /**
-   * Ends a rotation, once nothing on disk is sealed with the old key any more.
-   * @returns whether another rotation is wanted.
+   * Completes a rotation. Call it once nothing on disk is encrypted with the old key.
+   * @returns whether another rotation is needed.
    */
   promoteDataKey(): Promise<boolean> {
     return this.#writes.run(async () => {
@@ -240,7 +245,7 @@ export class KeyReadWriter {
     })
   }
 
-  /** For a node that has become a worker and has deleted its raft data: data keys go, and so does the lock. */
+  /** Deletes the data keys and unlocks the key file. Call it after a demoted node has deleted its Raft data. */
   dropDataKeys(): Promise<void> {
     return this.#writes.run(async () => {
       const { key, kekVersion } = this.#file

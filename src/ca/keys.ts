@@ -2,21 +2,22 @@ import { createECDH, createPrivateKey, createPublicKey, type KeyObject } from 'n
 import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 
-/** A private key of P-256 is a number below this one. Source: SEC 2, section 2.4.2. */
+/** A P-256 private key must be smaller than this number. Source: SEC 2, section 2.4.2. */
 const groupOrder = Buffer.from('ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551', 'hex')
 
 /**
- * A new P-256 key. Synchronous: it takes a fifth of a millisecond. (RSA would take 100 and is never generated.)
- * `generateKeyPair` is not used on purpose. The object that it returns shares a lock with its job; when the job is
- * collected while another call (`asymmetricKeyDetails`, for one) holds that lock, Node.js 20 waits for itself forever.
- * OpenSSL reads a JWK five times as fast as its own formats.
+ * Generates a P-256 key synchronously, in about 0.2 ms. (An RSA key would take 100 ms; Skep never generates one.)
+ *
+ * Avoids `generateKeyPair`, whose key object shares a lock with the generation job. If the job is garbage-collected
+ * while another call (such as `asymmetricKeyDetails`) holds that lock, Node.js 20 deadlocks. The key is imported as a
+ * JWK, which OpenSSL reads five times as fast as its own formats.
  */
 export function generateKey(env: Pick<Env, 'randomBytes'>): KeyObject {
   const pair = createECDH('prime256v1')
   let secret = env.randomBytes(32)
   while (secret.compare(groupOrder) >= 0) secret = env.randomBytes(32)
   pair.setPrivateKey(secret)
-  // 0x04, x, y
+  // The uncompressed point: 0x04, then x, then y.
   const point = pair.getPublicKey()
   const jwk = {
     kty: 'EC',
@@ -28,12 +29,12 @@ export function generateKey(env: Pick<Env, 'randomBytes'>): KeyObject {
   return createPrivateKey({ key: jwk, format: 'jwk' })
 }
 
-/** PKCS#8 in PEM, in clear. For the replicated root key; node keys go to disk by `KeyReadWriter`. */
+/** Exports a key as unencrypted PKCS#8 in PEM. To store a node's key on disk, use `KeyReadWriter` instead. */
 export function privateKeyPem(key: KeyObject): string {
   return key.export({ type: 'pkcs8', format: 'pem' }).toString()
 }
 
-/** @throws {SwarmError} InvalidArgument when it is no private key in clear PEM (PKCS#8, PKCS#1 or SEC1). */
+/** @throws {SwarmError} InvalidArgument unless `pem` is an unencrypted private key (PKCS#8, PKCS#1 or SEC1). */
 export function parsePrivateKey(pem: string): KeyObject {
   try {
     return createPrivateKey(pem)

@@ -1,9 +1,9 @@
 /**
- * The ASN.1 layer of node-forge alone: loading all of it takes 60 ms of the daemon's start, this takes 5.
- * Typed here because node-forge's own typings know neither the path nor the options of `fromDer`.
+ * Types for the ASN.1 module of node-forge. We load only this module: it adds 5 ms to the daemon's start, and the whole
+ * library adds 60 ms. node-forge's own typings lack both this path and the options of `fromDer`.
  */
 declare module 'node-forge/lib/asn1.js' {
-  /** One value: a string of bytes (one character each) when plain, a list when constructed. */
+  /** An ASN.1 value. `value` is a binary string if it is primitive, and a list if it is constructed. */
   export interface Asn1 {
     readonly tagClass: number
     readonly type: number

@@ -1,6 +1,6 @@
 /** One block of a PEM file. */
 export interface PemBlock {
-  /** Such as `CERTIFICATE`. */
+  /** The word after BEGIN, such as `CERTIFICATE`. */
   readonly label: string
   /** RFC 1421 headers, in the order of the file. */
   readonly headers: ReadonlyMap<string, string>
@@ -9,7 +9,7 @@ export interface PemBlock {
 
 const block = /-----BEGIN ([A-Z0-9 ]+)-----\r?\n([\s\S]*?)-----END \1-----/g
 
-/** All well-formed blocks; text around them is ignored, as Go does. */
+/** Returns all well-formed PEM blocks. Ignores the text around them, as Go does. */
 export function parsePem(text: string): PemBlock[] {
   return [...text.matchAll(block)].map(([, label = '', body = '']) => {
     const headers = new Map<string, string>()
@@ -23,7 +23,7 @@ export function parsePem(text: string): PemBlock[] {
   })
 }
 
-/** One block as text, lines of 64 characters, with a final newline. */
+/** Formats one PEM block, with lines of 64 characters and a final newline. */
 export function formatPem(
   label: string,
   der: Uint8Array,
@@ -37,7 +37,7 @@ export function formatPem(
   return [`-----BEGIN ${label}-----`, ...head, ...lines, `-----END ${label}-----`, ''].join('\n')
 }
 
-/** All blocks as they are distributed: without headers, and without the text around them. Empty where there is none. */
+/** Strips the headers of all PEM blocks and the text around them. Returns '' if there is no block. */
 export function normalizePem(text: string): string {
   return parsePem(text)
     .map(({ label, der }) => formatPem(label, der))

@@ -3,9 +3,8 @@ import type { Env } from '../env/env.js'
 const minuteMs = 60_000
 
 /**
- * How long from now until a certificate should be renewed: at a random minute between 50 % and 80 % of its
- * lifetime, so that the nodes of a cluster do not all renew at once. 0 when that moment has passed. Where the clock is
- * before the certificate's time, it counts as new.
+ * Returns the time until a certificate should be renewed, or 0 if it is overdue. Picks a random minute between 50% and
+ * 80% of the lifetime, so that nodes do not all renew at once. A certificate that is not yet valid counts as new.
  * Behaviour: moby/swarmkit ca/renewer.go, calculateRandomExpiry.
  */
 export function renewalDelayMs(

@@ -18,34 +18,34 @@ const ciphers = [
   'ECDHE-ECDSA-CHACHA20-POLY1305',
 ].join(':')
 
-/** P-256 first, as for our certificates: where the system's OpenSSL prefers P-384, a handshake takes twice as long. */
+/** Prefers P-256, the curve of our certificates. Some OpenSSL builds prefer P-384, which doubles the handshake time. */
 const curves = 'P-256:P-384'
 
 /**
- * For the listener of cluster traffic. A client need not show a certificate (joining nodes have none); one that
- * does is verified, which `peerIdentity` reports.
- * @param roots PEM bundles of all roots that clients may come from: two while the root rotates.
+ * TLS options for the cluster port's listener. Client certificates are optional, because joining nodes have none.
+ * `peerIdentity` reports whether a presented certificate is valid.
+ * @param roots PEM bundles of all roots that clients may use. There are two during a root rotation.
  */
 export function serverTlsOptions(credentials: NodeCredentials, roots?: readonly string[]): TlsOptions {
   return {
     ...common(credentials, roots),
     requestCert: true,
-    // Refused by `peerIdentity` instead, which can tell a missing certificate from a wrong one.
+    // `peerIdentity` rejects clients instead, because it can distinguish a missing certificate from an invalid one.
     rejectUnauthorized: false,
-    // A session that is taken up again shows a certificate of back then, and no one looks at it again.
+    // Disables session tickets: a resumed session would reuse the old certificate without verifying it again.
     secureOptions: constants.SSL_OP_NO_TICKET,
   }
 }
 
 /**
- * For calls to a manager. The server must prove that it is a manager of this cluster; at which address it
- * answers says nothing.
+ * TLS options for calls to a manager. The server must prove that it is a manager of this cluster. Its address is not
+ * checked.
  */
 export function clientTlsOptions(credentials: NodeCredentials, roots?: readonly string[]): ConnectionOptions {
   return { ...common(credentials, roots), servername: managerOu, rejectUnauthorized: true }
 }
 
-/** For connections to one node, of whatever role, which must prove to be that node. */
+/** TLS options for connections to one node of any role. The server must prove that it is the node `nodeId`. */
 export function nodeTlsOptions(
   credentials: NodeCredentials,
   nodeId: string,
@@ -55,16 +55,16 @@ export function nodeTlsOptions(
 }
 
 /**
- * As the given options, for what managers do for each other and for nodes although certificates have run out.
- * The handshake refuses nobody: `peerIdentity` has to be asked.
+ * Turns off verification in the handshake, for calls that must work with expired certificates. The caller must verify
+ * the peer with `peerIdentity`.
  */
 export function lenientTlsOptions(options: ConnectionOptions): ConnectionOptions {
   return { ...options, rejectUnauthorized: false }
 }
 
 /**
- * For the calls of a joining node, which has no certificate yet.
- * @param rootPem undefined to ask for the root: the caller checks the answer against its token.
+ * TLS options for a joining node, which has no certificate yet.
+ * @param rootPem undefined for the call that fetches the root. The caller checks that response against its token.
  */
 export function joinTlsOptions(rootPem?: string): ConnectionOptions {
   return {
@@ -76,7 +76,7 @@ export function joinTlsOptions(rootPem?: string): ConnectionOptions {
   }
 }
 
-/** Identity of the client on a connection to the cluster port. As `peerCertificate`. */
+/** Returns the identity in the peer's certificate. See `peerCertificate` for the parameters and errors. */
 export function peerIdentity(
   socket: TLSSocket,
   lenient?: Parameters<typeof peerCertificate>[1],
@@ -86,10 +86,9 @@ export function peerIdentity(
 }
 
 /**
- * The certificate that the other end of a connection has shown.
- * @param lenient also takes a certificate that is right in all but that its time is over: of these roots.
- * @returns undefined when the client showed no certificate.
- * @throws {SwarmError} Unauthenticated when it showed one that its root did not sign, or that has expired.
+ * Returns the verified certificate of the peer, or undefined if the peer presented none.
+ * @param lenient also accepts an expired certificate, if it is otherwise valid under `rootPem`.
+ * @throws {SwarmError} Unauthenticated if the certificate is untrusted or has expired.
  */
 export function peerCertificate(
   socket: TLSSocket,
@@ -101,7 +100,7 @@ export function peerCertificate(
     if (lenient === undefined || reason(socket) !== expiredReason) {
       throw new SwarmError('Unauthenticated', `the client's certificate is not valid: ${reason(socket)}`)
     }
-    // OpenSSL names one fault only: there may be others.
+    // OpenSSL reports only one error, so the expiry may hide others. Verify the chain again.
     const roots = parseCertificates(lenient.rootPem)
     const [, ...intermediates] = shownCertificates(socket)
     verifyChain(leaf, { roots, intermediates, nowMs: lenient.nowMs, allowExpiredLeaf: true })
@@ -111,13 +110,13 @@ export function peerCertificate(
 
 const expiredReason = 'CERT_HAS_EXPIRED'
 
-/** Node sets `authorizationError` to an Error or to its bare code. */
+/** Node.js sets `authorizationError` either to an Error or to just the error code. */
 function reason(socket: TLSSocket): string {
   const error: unknown = socket.authorizationError
   return errorText(error)
 }
 
-/** Each connection is asked several times who is at its other end. */
+/** Caches the parsed peer certificate, because it is requested several times per connection. */
 const leaves = new WeakMap<TLSSocket, Certificate>()
 
 function shownLeaf(socket: TLSSocket): Certificate | undefined {
@@ -130,7 +129,7 @@ function shownLeaf(socket: TLSSocket): Certificate | undefined {
   return leaf
 }
 
-/** Leaf first. Node puts a root that it knows behind them, as its own issuer. */
+/** Returns the peer's chain, leaf first. If Node.js knows the root, it appends it, with itself as the issuer. */
 function shownCertificates(socket: TLSSocket): readonly Certificate[] {
   const found: Certificate[] = []
   let shown: Partial<DetailedPeerCertificate> | undefined = socket.getPeerCertificate(true)
@@ -157,7 +156,7 @@ function common(
 
 const keyPems = new WeakMap<KeyObject, string>()
 
-/** Managers call each other all the time, with the same key. */
+/** Exports a key as PEM and caches the result, because managers often call each other with the same key. */
 function keyPem(key: KeyObject): string {
   const pem = keyPems.get(key) ?? privateKeyPem(key)
   keyPems.set(key, pem)

@@ -2,14 +2,14 @@ import type { Env } from '../env/env.js'
 import { SwarmError } from '../model/errors.js'
 
 const prefix = 'SWMKEY-1-'
-/** Length of the key that locks the managers' keys at rest. */
+/** The length of the unlock key, which encrypts the managers' keys at rest. */
 export const unlockKeyBytes = 32
 
 export function createUnlockKey(env: Env): Buffer {
   return env.randomBytes(unlockKeyBytes)
 }
 
-/** As users see it: `SWMKEY-1-` and 43 characters of base64. */
+/** Formats an unlock key for users: `SWMKEY-1-` and 43 characters of base64. */
 export function formatUnlockKey(key: Uint8Array): string {
   return prefix + Buffer.from(key).toString('base64').replace(/=+$/, '')
 }

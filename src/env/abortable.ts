@@ -1,7 +1,7 @@
-/** Settles as `promise` does, or rejects with the signal's reason when that aborts first. */
+/** Waits for `promise`, but rejects with the signal's reason if the signal aborts first. */
 export function abortable<T>(signal: AbortSignal, promise: Promise<T>): Promise<T> {
   if (signal.aborted) {
-    // The work goes on; whoever calls again sees how it ended.
+    // The work continues, so prevent an unhandled rejection. A later caller can still see its result.
     promise.catch(() => undefined)
     return Promise.reject(signal.reason as Error)
   }

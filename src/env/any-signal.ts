@@ -1,16 +1,16 @@
-/** Aborts when the first of several signals does, with its reason. */
+/** A signal that aborts as soon as one of its sources does, with that source's reason. */
 export interface AnySignal {
   readonly signal: AbortSignal
-  /** Makes the sources forget the signal, without aborting it. Not needed if one of them is sure to abort. */
+  /** Detaches the signal from its sources without aborting it. Not needed if a source is sure to abort. */
   readonly release: () => void
 }
 
-/** One listener on a source serves all its followers: an `EventTarget` warns of many, and searches them in turn. */
+/** All signals derived from a source share one listener: `EventTarget` warns about many, and searches them linearly. */
 const followersBySource = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>()
 
 /**
- * Takes the place of `AbortSignal.any`, which leaks in Node.js 20: a source keeps a record of each signal that was ever
- * made from it, and a signal that has a listener is never collected, even after it aborted.
+ * Replaces `AbortSignal.any`, which leaks in Node.js 20: a source remembers every signal derived from it, and a signal
+ * with a listener is never garbage-collected, even after it has aborted.
  */
 export function anySignal(sources: readonly AbortSignal[]): AnySignal {
   const controller = new AbortController()
@@ -27,7 +27,7 @@ export function anySignal(sources: readonly AbortSignal[]): AnySignal {
   return { signal: controller.signal, release }
 }
 
-/** Runs `work` with a signal that aborts when one of `sources` does, until the work has ended. */
+/** Runs `work` with a signal that aborts when one of `sources` does. Releases the signal afterwards. */
 export async function withAnySignal<T>(
   sources: readonly AbortSignal[],
   work: (signal: AbortSignal) => Promise<T>,

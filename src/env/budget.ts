@@ -1,6 +1,6 @@
 import type { Env } from './env.js'
 
-/** An allowance that refills with time. Spending may overdraw it: the spender then has to wait. */
+/** A token bucket that refills over time. A caller may overdraw it, and must then wait for `waitMs`. */
 export class Budget {
   readonly #env: Pick<Env, 'monotonicMs'>
   readonly #perMs: number
@@ -8,7 +8,7 @@ export class Budget {
   #spent = 0
   #sinceMs: number
 
-  /** @param limits `burst` can be spent at once, and `perSecond` comes back. Both have the same unit. */
+  /** @param limits `burst` is the bucket's capacity, and `perSecond` its refill rate, in the same unit. */
   constructor(env: Pick<Env, 'monotonicMs'>, limits: { readonly perSecond: number; readonly burst: number }) {
     this.#env = env
     this.#perMs = limits.perSecond / 1000
@@ -16,7 +16,7 @@ export class Budget {
     this.#sinceMs = env.monotonicMs()
   }
 
-  /** Time until it is no longer overdrawn. */
+  /** The time until the budget is no longer overdrawn. */
   get waitMs(): number {
     return Math.max(0, Math.ceil((this.#refill() - this.#burst) / this.#perMs))
   }
@@ -29,7 +29,7 @@ export class Budget {
     this.#spent = this.#refill() + cost
   }
 
-  /** @returns what is still spent. */
+  /** Refills the bucket for the elapsed time. Returns the amount that is still missing. */
   #refill(): number {
     const nowMs = this.#env.monotonicMs()
     this.#spent = Math.max(0, this.#spent - (nowMs - this.#sinceMs) * this.#perMs)

@@ -1,7 +1,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** Well below the growth at which V8 starts a full collection. */
+/** Well below the memory growth that makes V8 start a full garbage collection. */
 const collectEveryBytes = 2 * 1024 * 1024
 
 let uncollectedBytes = 0
@@ -10,8 +10,9 @@ let collect: ((options: { type: 'minor' }) => void) | undefined
 /**
  * Frees the buffers of a bulk stream early. Call it for each chunk.
  *
- * A stream allocates many buffers but few objects, so V8 sees no reason for a cheap minor collection. It answers the
- * growing memory with full collections, which took half of the CPU time of an image copy. Their cost grows with the heap.
+ * A stream allocates many buffers but few objects, so V8 does not trigger a cheap minor collection. It reacts to the
+ * growing memory with full collections, which took half of the CPU time of an image copy. Their cost grows with the
+ * heap.
  */
 export function collectBuffers(streamedBytes: number): void {
   uncollectedBytes += streamedBytes

@@ -1,4 +1,4 @@
-/** Remembers the result of a pure function for each immutable object, for as long as the object lives. */
+/** Caches the result of a pure function per immutable object, for as long as the object lives. */
 export function cached<T extends object, R>(make: (object: T) => R): (object: T) => R {
   const made = new WeakMap<T, R>()
   return (object) => {

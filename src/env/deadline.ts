@@ -8,7 +8,7 @@ export async function withDeadline<T>(
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const abort = new AbortController()
-  // Every task of the node may wait under one deadline: many listeners are no leak.
+  // All tasks of a node may wait on one deadline, so many listeners do not indicate a leak.
   setMaxListeners(0, abort.signal)
   const cancel = env.after(delayMs, () => abort.abort(new Error(`it took longer than ${delayMs} ms`)))
   try {
@@ -18,7 +18,7 @@ export async function withDeadline<T>(
   }
 }
 
-/** Resolves with the result of `work`, or with undefined after `delayMs`. The work continues then. */
+/** Resolves with the result of `work`, or with undefined after `delayMs`. A timeout does not cancel the work. */
 export async function inTime<T>(env: Env, delayMs: number, work: Promise<T>): Promise<T | undefined> {
   let cancel: () => void = () => undefined
   const late = new Promise<undefined>((resolve) => {

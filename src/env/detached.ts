@@ -11,7 +11,7 @@ export interface DetachedProgram {
   /** Part of the name of its systemd scope. */
   readonly name: string
   readonly description: string
-  /** For Node.js: the program's file, and its arguments. */
+  /** The arguments for Node.js: the script's path, followed by its own arguments. */
   readonly args: readonly string[]
   readonly cwd: string
 }
@@ -40,7 +40,7 @@ export async function startDetached(env: Env, program: DetachedProgram): Promise
   child.unref()
 }
 
-/** The start of a command line that takes a program out of skepd's systemd service, so that it survives `systemctl kill`. */
+/** Returns a command prefix that runs a program outside skepd's systemd service, so it survives `systemctl kill`. */
 export function ownScope(
   env: Env,
   { name, description }: Pick<DetachedProgram, 'name' | 'description'>,
@@ -51,10 +51,13 @@ export function ownScope(
   return ['systemd-run', '--scope', '--quiet', '--collect', ...unit]
 }
 
-/** A short path of a file in an open folder. A socket's address holds 107 bytes, and a data root may need more. */
+/**
+ * Returns a short path to a file in an open folder. A socket address is limited to 107 bytes, which a path in the data
+ * root may exceed.
+ */
 export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`
 
-/** Whether a program listens on the socket at `path`. A busy or suspended one counts. */
+/** Whether a program listens on the socket at `path`, even if it is busy or suspended. */
 export async function isListening(path: string): Promise<boolean> {
   if (!existsSync(path) || !(await lstat(path)).isSocket()) return false
   const folder = await open(dirname(path))

@@ -2,13 +2,13 @@ import type { Logger } from './log.js'
 import type { Measure } from './measure.js'
 
 /**
- * All that a component may know of the outside world besides the files and sockets it is given.
- * The real one is `systemEnv`; tests use a simulated one whose time moves by `advance()`.
+ * The injected clock, timers, randomness and log. Production uses `systemEnv`. Tests use a simulated one, whose time
+ * moves only on `advance()`.
  */
 export interface Env {
-  /** Wall clock, Unix milliseconds. May jump. For timestamps that users see. */
+  /** The wall clock in Unix milliseconds. It may jump. Use it for timestamps that users see. */
   nowMs(): number
-  /** Milliseconds from an arbitrary origin. Never goes back. For timeouts. */
+  /** Milliseconds since an arbitrary origin. It never goes back. Use it for timeouts. */
   monotonicMs(): number
   /** Runs `fn` once after `delayMs` (0 = in a later turn). Returns a function that cancels it. */
   after(delayMs: number, fn: () => void): () => void
@@ -16,10 +16,10 @@ export interface Env {
   readonly defer: (fn: () => void) => void
   /** Uniform integer in [0, bound). Seeded in tests. */
   randomInt(bound: number): number
-  /** `length` bytes: from the system's CSPRNG; seeded in tests. */
+  /** Returns `length` bytes from the system's CSPRNG. Seeded in tests. */
   randomBytes(length: number): Buffer
   readonly log: Logger
-  /** Notes a duration for the metrics. */
+  /** Records a duration for the metrics. */
   readonly measure: Measure
 }
 

@@ -1,8 +1,8 @@
 import { readFile, stat } from 'node:fs/promises'
 
 /**
- * A text that is equal for two processes only if they see the very same file at this path.
- * @returns undefined if this process cannot reach the file, or does not run on Linux.
+ * Returns a string that is equal in two processes only if both see the same file at `path`. Returns undefined if this
+ * process cannot reach the file, or does not run on Linux.
  */
 export async function fileIdentity(path: string): Promise<string | undefined> {
   try {

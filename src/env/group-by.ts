@@ -1,4 +1,4 @@
-/** Items under what `keyOf` says of them, each group in the order of the items. */
+/** Groups items by key. Each group keeps the original order. */
 export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): ReadonlyMap<K, readonly T[]> {
   const groups = new Map<K, T[]>()
   for (const item of items) {

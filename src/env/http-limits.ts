@@ -1,16 +1,16 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 
-/** Docker's clients and browsers send one request at a time. */
+/** The limit of pipelined requests per connection. Docker's clients and browsers send one request at a time. */
 const maxUnanswered = 16
 const maxUpgradeDelayMs = 2000
 const tinyChunkBytes = 16
 const maxTinyChunksPerTurn = 2048
 
 /**
- * Closes connections that are cheap for a client and expensive for a server. Node.js parses megabytes of one connection in
- * one turn of the event loop, starts all requests in them at once, and keeps them in memory.
- * Call this after the server has got its handlers.
+ * Closes connections that are cheap for a client but expensive for the server. Node.js parses megabytes from one
+ * connection in a single event loop turn, starts all requests in them at once, and keeps them in memory. Call this
+ * after adding the server's handlers.
  */
 export function limitRequests(server: Server): void {
   const unanswered = new WeakMap<Duplex, Set<ServerResponse>>()
@@ -33,14 +33,14 @@ export function limitRequests(server: Server): void {
   const refuse = (response: ServerResponse, status: number) =>
     response.writeHead(status, { Connection: 'close' }).end()
 
-  // Node.js would refuse these two kinds of requests itself, without a limit.
+  // Handle a missing Host and an unknown Expect header here. Node.js would reject them itself, bypassing our limit.
   Object.assign(server, { requireHostHeader: false })
   server.on('checkExpectation', (request, response) => admit(request, response) && refuse(response, 417))
   const handle = takeListeners(server, 'request')
   server.on('request', (request, response) => {
     if (!admit(request, response)) return
     const { host, trailer, 'transfer-encoding': encoding } = request.headers
-    // Only chunks can have a trailer. Node.js throws when a proxy forwards such a request.
+    // Only a chunked body can have a trailer. Node.js throws if a proxy forwards a request that breaks this rule.
     const hasStrayTrailer = trailer !== undefined && encoding === undefined
     if (hasStrayTrailer || (request.httpVersion === '1.1' && host === undefined)) refuse(response, 400)
     else handle(request, response)
@@ -49,7 +49,7 @@ export function limitRequests(server: Server): void {
   if (server.listenerCount('upgrade') === 0) return
   const upgrade = takeListeners(server, 'upgrade')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Node.js has removed its own handlers. One connection can come here many times.
+    // Node.js has removed its own handlers. `off` prevents duplicates if one connection upgrades many times.
     socket.off('error', ignoreError).on('error', ignoreError)
     socket.off('finish', skipUnread).on('finish', skipUnread)
     const last = [...(unanswered.get(socket) ?? [])].at(-1)
@@ -66,7 +66,7 @@ export function limitRequests(server: Server): void {
   })
 }
 
-/** After a refusal, unread bytes would hide the end of the connection forever. */
+/** Drains the socket of a rejected request. Otherwise unread bytes would keep us from ever seeing it close. */
 function skipUnread(this: Duplex): void {
   if (this.listenerCount('data') === 0) this.resume()
 }
@@ -74,7 +74,7 @@ function skipUnread(this: Duplex): void {
 /** The socket closes after an error, and its users notice that. */
 const ignoreError = () => undefined
 
-/** Also stops the parser, which would go through thousands of requests that it has already read. */
+/** Destroys the socket and stops its HTTP parser, which would otherwise process thousands of buffered requests. */
 function cutOff(socket: Duplex): void {
   const stopParsing = 2
   // Node.js has no public way to do this.
@@ -86,7 +86,7 @@ function limitTinyChunks(request: IncomingMessage, response: ServerResponse): vo
   const { socket } = request
   const push = request.push.bind(request)
   let count = 0
-  // A listener for `data` would start the stream before its reader is there.
+  // Wrap `push`, because a `data` listener would start the stream before its reader is attached.
   request.push = (chunk: Buffer | null) => {
     if (chunk === null || chunk.length >= tinyChunkBytes) return push(chunk)
     if (count++ === 0) setImmediate(() => (count = 0))
@@ -94,7 +94,7 @@ function limitTinyChunks(request: IncomingMessage, response: ServerResponse): vo
     socket.destroy()
     return false
   }
-  // Node.js would skip an unread body without `push`.
+  // Node.js would discard an unread body without calling `push`, bypassing the limit.
   response.prependListener('finish', () => {
     if (request.readableFlowing === null) request.resume().read()
   })

@@ -16,17 +16,17 @@ export interface IoEnv extends Env {
    * @throws {DatabaseError} if the file cannot be opened or is no database, or if the schema fails.
    */
   openDatabase(path: string, schema: readonly string[]): Promise<Database>
-  /** Ends the process, because going on could damage data. */
+  /** Ends the process. Call it when continuing could damage data. */
   crash(error: Error): void
 }
 
-/** TCP and TLS between nodes. HTTP, WebSockets and all checks of roles run above it. */
+/** TCP and TLS between nodes. HTTP, WebSockets and all role checks are built on top of it. */
 export interface TlsNetwork {
-  /** As `https.createServer`. */
+  /** Works like `https.createServer`. */
   createServer(options: ServerOptions): Server & Pick<TlsServer, 'setSecureContext'>
-  /** As `tls.connect`. */
+  /** Works like `tls.connect`. */
   connect(options: ConnectionOptions): Duplex
-  /** The interfaces that are up, without those of container engines. */
+  /** Lists the network interfaces that are up, except those of container engines. */
   interfaces(): readonly NetworkInterface[]
   /** Resolves a DNS name to one address. */
   lookUp(name: string): Promise<string>
@@ -36,7 +36,7 @@ export interface NetworkInterface {
   readonly name: string
   readonly addresses: readonly string[]
   readonly isLoopback: boolean
-  /** A real network card, not a bridge or a tunnel. */
+  /** True for a real network card, false for a bridge or a tunnel. */
   readonly isDevice: boolean
 }
 
@@ -45,7 +45,7 @@ export interface Files {
   /** The text of a small file, or undefined if it does not exist. */
   read(path: string): string | undefined
   stream(path: string): AsyncIterable<Buffer>
-  /** In bytes, or undefined if the file does not exist. */
+  /** The file's size in bytes, or undefined if it does not exist. */
   size(path: string): number | undefined
   /** The names in a folder. Empty if it does not exist. */
   list(path: string): readonly string[]

@@ -1,7 +1,7 @@
-/** Enough for what is in use at one time, as the images of a cluster. */
+/** The cache size. It is large enough for a typical working set, such as all images of a cluster. */
 const maxResponses = 256
 
-/** A pure function of a text that remembers its latest answers: for questions that thousands of tasks or nodes repeat. */
+/** Caches the latest results of a pure function of a string. Use it when thousands of tasks or nodes repeat an input. */
 export function memoize<T>(fn: (text: string) => T): (text: string) => T {
   const responses = new Map<string, { readonly answer: T }>()
   return (text) => {

@@ -5,16 +5,16 @@ let loaded: typeof Crypto | undefined
 /** Loads the module on first use. It takes 1 MB, and most helper processes and threads need no randomness. */
 const crypto = () => (loaded ??= process.getBuiltinModule('node:crypto'))
 
-/** From 0 to `bound - 1`. */
+/** Returns a random integer from 0 to `bound - 1`. */
 export const systemRandomInt = (bound: number): number => crypto().randomInt(bound)
 
-/** A system call for each nonce and ID would cost more than sealing with it. */
+/** Random bytes are pooled, because a system call for each nonce would cost more than the encryption itself. */
 const poolBytes = 8192
 
 const pool = Buffer.alloc(poolBytes)
 let used = poolBytes
 
-/** Fresh bytes of the system's CSPRNG, fetched in advance a few thousand at a time. */
+/** Returns fresh bytes from the system's CSPRNG, taken from a prefetched pool. */
 export function pooledRandomBytes(length: number): Buffer {
   if (length > poolBytes / 8) return crypto().randomFillSync(Buffer.alloc(length))
   if (used + length > poolBytes) {
@@ -22,7 +22,7 @@ export function pooledRandomBytes(length: number): Buffer {
     used = 0
   }
   const bytes = Buffer.from(pool.subarray(used, used + length))
-  // Random bytes that were used do not stay in memory.
+  // Erase the used bytes, so that no copy of a key stays in the pool.
   pool.fill(0, used, used + length)
   used += length
   return bytes

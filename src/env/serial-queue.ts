@@ -8,7 +8,7 @@ export class SerialQueue {
     return this.#length === 0
   }
 
-  /** Rejects with what `task` throws. */
+  /** Queues `task`, and settles with its result or its error. */
   run<T>(task: () => T | Promise<T>): Promise<T> {
     this.#length++
     const done = this.#last.then(task).finally(() => {
@@ -18,7 +18,7 @@ export class SerialQueue {
     return done
   }
 
-  /** Resolves when all tasks so far have ended, however they did. */
+  /** Resolves when all tasks queued so far have finished or failed. */
   async idle(): Promise<void> {
     await this.#last
   }

@@ -2,14 +2,14 @@ import { existsSync, readFileSync } from 'node:fs'
 import { SourceMap } from 'node:module'
 import { inspect } from 'node:util'
 
-/** An unexpected error with its stack and causes, for developers. */
+/** Formats an unexpected error with its stack and causes, for developers. */
 export function stackTrace(error: unknown): string {
   return withSourcePositions(inspect(error))
 }
 
 /**
- * Replaces positions in compiled files by those in the sources, such as `src/env/id.ts:12:3`. The option
- * `--enable-source-maps` of Node.js does this too, but reads all source maps at the start.
+ * Replaces positions in compiled files with source positions, such as `src/env/id.ts:12:3`. Node.js does this too with
+ * `--enable-source-maps`, but then reads all source maps at startup.
  */
 export function withSourcePositions(text: string): string {
   const maps = new Map<string, SourceMap | undefined>()

@@ -3,13 +3,10 @@ import type { Logger } from './log.js'
 import type { Measure } from './measure.js'
 import { pooledRandomBytes, systemRandomInt } from './random.js'
 
-/** Longest timer of Node.js, 24 days. Longer ones would fire at once. */
+/** The longest delay that a Node.js timer supports (24 days). A longer timer would fire immediately. */
 const maxTimerMs = 2 ** 31 - 1
 
-/**
- * The real clock, timers and randomness of this process.
- * @param measure default: durations interest nobody.
- */
+/** The real clock, timers and randomness of this process. @param measure by default, durations are discarded. */
 export function systemEnv(log: Logger, measure: Measure = () => undefined): Env {
   return {
     nowMs: () => Date.now(),

@@ -6,8 +6,8 @@ type Turns = Pick<Env, 'defer'>
 const queues = new WeakMap<Env['defer'], (() => void)[]>()
 
 /**
- * Resolves in a later turn of the event loop, for one caller in each turn. So elections and clients get a turn even if
- * many parts of a manager are busy.
+ * Resolves in a later turn of the event loop, and wakes only one caller per turn. This lets elections and client
+ * requests run even when many parts of a manager are busy.
  */
 export function ownTurn({ defer }: Turns): Promise<void> {
   const waiting = queues.get(defer) ?? []
@@ -22,12 +22,12 @@ export function ownTurn({ defer }: Turns): Promise<void> {
   })
 }
 
-/** How long one stretch of work may hold the event loop. */
+/** How long one slice of work may block the event loop. */
 const sliceMs = 4
 
 /**
- * Calls `fn` for each item and gives way to other work every few milliseconds. Stops early, without an error,
- * when `signal` aborts.
+ * Calls `fn` for each item, and yields to the event loop every few milliseconds. Stops early, without an error, when
+ * `signal` aborts.
  */
 export async function inSlices<T>(
   env: Env,

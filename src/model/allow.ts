@@ -5,8 +5,8 @@ import type { Cluster } from './objects.js'
 import type { ServiceSpec } from './spec/index.js'
 
 /**
- * Label of the swarm's spec: which options of containers services may ask for by their labels, as a list of the
- * labels' names without `skep.`, or `all`, or `none`.
+ * The swarm label that limits which container options services may set with labels. Its value is `all`, `none`, or a
+ * list of label names without the `skep.` prefix.
  */
 export const allowLabel = 'skep.allow'
 
@@ -33,9 +33,9 @@ function readAllowed(labels: Readonly<Record<string, string>>): readonly string[
 }
 
 /**
- * Refuses a spec that asks for more than the swarm allows. A service keeps the options that it has already, so that
- * users can still scale or repair it in a stricter swarm.
- * @param before the spec that the service has, on update.
+ * Rejects a spec with container options that the swarm does not allow. A service may keep its existing options, so that
+ * users can still scale or repair it after the swarm became stricter.
+ * @param before the current spec, if this is an update.
  * @throws {SwarmError} PermissionDenied.
  */
 export function mustAllowOptions(
@@ -47,7 +47,7 @@ export function mustAllowOptions(
   for (const name of containerOptionLabels) {
     const value = spec.Labels?.[name]
     if (value === undefined || value === before?.Labels?.[name] || allowed.includes(shortName(name))) continue
-    // `skep.privileged=false` asks for nothing.
+    // A label such as `skep.privileged=false` enables nothing, so it is always allowed.
     if (Object.keys(parseContainerOptions({ [name]: value })).length === 0) continue
     throw new SwarmError(
       'PermissionDenied',

@@ -5,8 +5,8 @@ import type { Cluster, Node } from './objects.js'
 import { formatTime } from './time.js'
 
 /**
- * Label of the swarm's spec: how long the tasks of nodes stay where they are after more than a third of all
- * nodes have vanished at once. A duration as Go writes it; `0s` moves them at once.
+ * The swarm label that delays rescheduling when more than a third of all nodes go down at once. Its value is a Go
+ * duration; `0s` reschedules their tasks immediately.
  */
 export const brakeDelayLabel = 'skep.brake.delay'
 const defaultBrakeDelayMs = 60_000
@@ -17,7 +17,7 @@ export function checkBrakeLabel(labels: Readonly<Record<string, string>>): void 
   readDelayMs(labels)
 }
 
-/** The delay in the swarm's spec, or the default. */
+/** Returns the rescheduling delay from the swarm's label, or the default. */
 export function brakeDelayMs(view: { readonly clusters: { list(): readonly Cluster[] } }): number {
   const cluster = clusterOf(view)
   return readDelayMs(cluster?.spec.Labels ?? {}) ?? defaultBrakeDelayMs
@@ -30,7 +30,7 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
     const delayMs = parseDurationMs(text)
     if (delayMs >= 0 && delayMs <= maxBrakeDelayMs) return delayMs
   } catch {
-    // Said below, with what would be right.
+    // The error below explains the valid format.
   }
   throw new SwarmError(
     'InvalidArgument',
@@ -38,14 +38,14 @@ function readDelayMs(labels: Readonly<Record<string, string>>): number | undefin
   )
 }
 
-/** Until when the tasks of a node that vanished stay where they are, Unix ms. Undefined: they may move. */
+/** Returns the time (Unix ms) until which the tasks of a down node are not rescheduled. Undefined if they may move. */
 export function heldUntil({ status, updatedAtMs }: Node): number | undefined {
-  // Both are cluster time; nothing has changed the node since it is down.
+  // Both status times are cluster time. `updatedAtMs` is when the node went down, as nothing changed it later.
   const { sinceMs = updatedAtMs, tasksHeldUntilMs } = status
   return tasksHeldUntilMs === undefined ? undefined : updatedAtMs + tasksHeldUntilMs - sinceMs
 }
 
-/** Warning in `/info` while the tasks of vanished nodes are not moved. */
+/** Returns the warning that `/info` shows while the rescheduling of tasks from down nodes is delayed. */
 export function brakeWarnings(nodes: readonly Node[]): readonly string[] {
   const held = nodes.flatMap((node) => heldUntil(node) ?? [])
   if (held.length === 0) return []

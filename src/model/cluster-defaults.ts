@@ -22,13 +22,13 @@ export const defaultAddressPools: readonly string[] = ['10.0.0.0/8']
 export const defaultSubnetSize = 24
 export const defaultDataPathPort = 4789
 
-/** The spec of a new cluster: what is said replaces the defaults. */
+/** Builds the spec of a new cluster. Values in `desired` override the defaults. */
 export function initialSwarmSpec(desired: SwarmSpec | undefined, autoLock: boolean): SwarmSpec {
   return mergedSwarmSpec(defaultSwarmSpec, desired, autoLock)
 }
 
 /**
- * Members of `desired` that are not zero in Go's sense replace those of `spec`. Autolock is turned on, never off.
+ * Overrides `spec` with the fields of `desired` that are not Go zero values. It can turn autolock on, but not off.
  * Behaviour: moby daemon/cluster/convert/swarm.go, MergeSwarmSpecToGRPC.
  */
 export function mergedSwarmSpec(

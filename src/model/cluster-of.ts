@@ -6,12 +6,12 @@ export interface ClusterView {
   readonly clusters: { list(): readonly Cluster[] }
 }
 
-/** The swarm's own object. Undefined while this manager has no state of its swarm yet. */
+/** Returns the cluster object, or undefined if this manager has not received the swarm's state yet. */
 export function clusterOf({ clusters }: ClusterView): Cluster | undefined {
   return clusters.list()[0]
 }
 
-/** The same, for calls that need it. @throws {SwarmError} NotFound. */
+/** Returns the cluster object. @throws {SwarmError} NotFound if this manager does not have it yet. */
 export function existingCluster(view: ClusterView): Cluster {
   const cluster = clusterOf(view)
   if (cluster === undefined) throw clusterError('NotFound', 'cluster not found')

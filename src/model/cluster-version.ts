@@ -3,18 +3,19 @@ import { clusterError } from './errors.js'
 import type { Node, TableName } from './objects.js'
 
 /**
- * The cluster version says what the log and the wire may contain. The leader raises it when all managers support a
- * higher one, and never lowers it. Until then, newer builds use no newer feature. See "Versions" in ARCHITECTURE.md.
+ * The cluster version defines what the Raft log and the messages between nodes may contain. The leader raises it when
+ * all managers support a higher one, and never lowers it. Until then, newer builds use no newer feature. See "Versions"
+ * in ARCHITECTURE.md.
  * Behaviour: etcd's cluster version; Nomad's ServersMeetMinimumVersion.
  */
 
 /** The highest cluster version that this build supports. */
 export const latestClusterVersion: number = 4
 
-/** The version of nodes, swarms and requests that state none. */
+/** The version assumed for nodes, swarms and requests that do not state one. */
 const firstClusterVersion = 1
 
-/** Everything that the first version lacks. `title` is the subject of "… needs cluster version 2". */
+/** The features added after cluster version 1. `title` starts the error "… needs cluster version 2". */
 export const features = {
   socketMounts: { since: 2, title: 'mounting the Docker socket' },
   localData: { since: 2, title: 'keeping tasks with their volumes' },
@@ -27,14 +28,14 @@ export const features = {
 
 export type Feature = keyof typeof features
 
-/** Tables that the first version lacks. A transaction cannot write them before the cluster has the feature. */
+/** The tables added after cluster version 1. A transaction cannot write them before the cluster has the feature. */
 export const tableFeatures: Readonly<Partial<Record<TableName, Feature>>> = {
   localVolumes: 'localData',
   volumeMoves: 'volumeMoves',
   localImages: 'localImages',
 }
 
-/** Labels of services, of containers or of the swarm that the first version lacks. */
+/** The service, container and swarm labels added after cluster version 1, with the feature that each requires. */
 export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
   ['skep.files', 'shippedFiles'],
   ['skep.sticky', 'localData'],
@@ -42,12 +43,12 @@ export const labelFeatures: ReadonlyMap<string, Feature> = new Map([
   ['skep.image', 'localImages'],
 ])
 
-/** The part of a store's view that decides about features. */
+/** The part of a store's view that feature checks need. */
 export interface VersionView extends ClusterView {
   readonly nodes: { list(): readonly Node[] }
 }
 
-/** The version in force. A swarm that does not exist yet will start with the latest one. */
+/** Returns the current cluster version. A swarm that does not exist yet will start with the latest one. */
 export function clusterVersion(view: ClusterView): number {
   const cluster = clusterOf(view)
   return cluster === undefined ? latestClusterVersion : (cluster.clusterVersion ?? firstClusterVersion)
@@ -84,8 +85,8 @@ export function requireNodeFeature(node: Node, feature: Feature): void {
 }
 
 /**
- * Keeps out a manager that could not apply the log.
- * @param name the node, for the error: `this node`.
+ * Rejects a new manager that is too old to apply the log.
+ * @param name how the error refers to the node, such as `this node`.
  * @throws {SwarmError} FailedPrecondition.
  */
 export function requireManagerVersion(

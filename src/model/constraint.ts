@@ -2,7 +2,7 @@ import { BlockList, isIP } from 'node:net'
 import { clusterError } from './errors.js'
 import type { Node } from './objects.js'
 
-/** One placement constraint, read: `node.role == manager`. */
+/** A parsed placement constraint, such as `node.role == manager`. */
 export interface Constraint {
   readonly key: string
   readonly operator: '==' | '!='
@@ -18,9 +18,8 @@ const nodeLabels = 'node.labels.'
 const engineLabels = 'engine.labels.'
 
 /**
- * Reads placement constraints. An expression is split at its first `==`, or its first `!=` where it has
- * no `==`.
- * @throws {SwarmError} Unknown, which users see as HTTP 500: clients know these texts.
+ * Parses placement constraints. Splits each expression at its first `==`, or else at its first `!=`.
+ * @throws {SwarmError} Unknown (HTTP 500), with Docker's texts, because clients depend on them.
  * Behaviour: moby/swarmkit manager/constraint/constraint.go.
  */
 export function parseConstraints(expressions: readonly string[]): readonly Constraint[] {
@@ -36,10 +35,7 @@ export function parseConstraints(expressions: readonly string[]): readonly Const
   })
 }
 
-/**
- * Like `parseConstraints` for expressions that were checked before they were stored: undefined where they
- * cannot be read, as old stores may hold.
- */
+/** Parses stored constraints. Returns undefined instead of throwing, because old stores may hold invalid ones. */
 export function tryParseConstraints(
   expressions: readonly string[] | undefined,
 ): readonly Constraint[] | undefined {
@@ -50,12 +46,12 @@ export function tryParseConstraints(
   }
 }
 
-/** Whether all constraints hold for the node. Comparison ignores case, and knows no patterns. */
+/** Whether the node satisfies all constraints. The comparison ignores case, and does not support patterns. */
 export function nodeMatches(constraints: readonly Constraint[], node: ConstrainedNode): boolean {
   return constraints.every((constraint) => constraintHolds(constraint, node))
 }
 
-/** Whether one constraint holds. A key that nobody knows never does, not even with `!=`. */
+/** Whether the node satisfies one constraint. An unknown key never matches, not even with `!=`. */
 export function constraintHolds(constraint: Constraint, node: ConstrainedNode): boolean {
   const actual = constrainedValue(constraint.key, node)
   if (actual === undefined) return false
@@ -64,7 +60,7 @@ export function constraintHolds(constraint: Constraint, node: ConstrainedNode): 
   return equal === (constraint.operator === '==')
 }
 
-/** A node's value for a key. Empty if it has none, so that `!=` holds; undefined for unknown keys. */
+/** Returns the node's value for a constraint key: '' if it has none (so `!=` matches), undefined for an unknown key. */
 export function constrainedValue(key: string, node: ConstrainedNode): string | undefined {
   const name = key.toLowerCase()
   switch (name) {
@@ -81,7 +77,7 @@ export function constrainedValue(key: string, node: ConstrainedNode): string | u
     case 'node.platform.arch':
       return node.description?.Platform?.Architecture ?? ''
     default:
-      // The label's own name keeps its case.
+      // The prefix is case-insensitive, but the label name is case-sensitive.
       if (name.length > nodeLabels.length && name.startsWith(nodeLabels)) {
         return node.spec.Labels?.[key.slice(nodeLabels.length)] ?? ''
       }

@@ -2,8 +2,8 @@ import { SwarmError } from './errors.js'
 import { parseBytes } from './units.js'
 
 /**
- * Options of `docker run` that a service's spec lacks. Labels of the service carry them, named as the flags. The
- * members are those of the engine's `HostConfig`.
+ * Options of `docker run` that a service spec lacks. Users set them with service labels named after the flags. The
+ * fields match the engine's `HostConfig`.
  */
 export interface ContainerOptions {
   readonly Devices?: readonly DeviceMapping[]
@@ -13,7 +13,7 @@ export interface ContainerOptions {
   readonly PidMode?: string
   readonly IpcMode?: string
   readonly SecurityOpt?: readonly string[]
-  /** Empty: the container sees all of `/proc` and `/sys`. */
+  /** An empty list lets the container see all of `/proc` and `/sys`. */
   readonly MaskedPaths?: readonly string[]
   readonly ReadonlyPaths?: readonly string[]
 }
@@ -26,7 +26,7 @@ export interface DeviceMapping {
 
 export interface DeviceRequest {
   readonly Driver: string
-  /** -1 for all. */
+  /** The number of devices, or -1 for all. */
   readonly Count: number
   readonly DeviceIDs: readonly string[] | null
   readonly Capabilities: readonly (readonly string[])[] | null
@@ -35,7 +35,7 @@ export interface DeviceRequest {
 
 type Labels = Readonly<Record<string, string>>
 
-/** Each label: what it wants, for the error text, and how to read it; undefined where it cannot be read. */
+/** The parser of one label. `read` returns undefined for an invalid value; `wants` describes valid ones in errors. */
 interface Reader {
   readonly wants: string
   readonly read: (value: string) => ContainerOptions | undefined
@@ -71,12 +71,12 @@ const readers: Readonly<Record<string, Reader>> = {
 
 const readersByLabel = Object.entries(readers)
 
-/** Labels of services that say what `docker run` has flags for. */
+/** The service labels that correspond to flags of `docker run`. */
 export const containerOptionLabels: readonly string[] = Object.keys(readers).sort()
 
 /**
- * Reads the labels of a service. Others are ignored.
- * @throws {SwarmError} InvalidArgument for a value that cannot be read.
+ * Parses the container options in a service's labels, and ignores other labels.
+ * @throws {SwarmError} InvalidArgument for an invalid value.
  */
 export function parseContainerOptions(labels: Labels): ContainerOptions {
   const all: ContainerOptions[] = []
@@ -94,13 +94,13 @@ export function parseContainerOptions(labels: Labels): ContainerOptions {
   return requests.length === 0 ? merged : { ...merged, DeviceRequests: requests }
 }
 
-/** Whether services with these labels and with those ask for the same. */
+/** Whether two sets of service labels specify the same container options. */
 export function sameContainerOptions(a: Labels = {}, b: Labels = {}): boolean {
   return a === b || containerOptionLabels.every((name) => a[name] === b[name])
 }
 
 const devicePattern = /^(\/[^\s:]+)(?::(\/[^\s:]+))?(?::([rwm]{1,3}))?$/
-/** A name of the Container Device Interface: `vendor.com/class=name`. */
+/** A Container Device Interface (CDI) name: `vendor.com/class=name`. */
 const cdiPattern = /^[a-z][\w.-]*\/[a-z][\w-]*=[\w.:-]+$/i
 
 function readDevices(items: readonly string[]): ContainerOptions | undefined {
@@ -131,7 +131,7 @@ function readGpus(items: readonly string[]): ContainerOptions | undefined {
   }
   const { count, device, driver = '', capabilities, ...others } = Object.fromEntries(fields)
   const isCount = count === undefined || /^(all|[1-9]\d{0,4})$/.test(count)
-  // The engine takes either a number of GPUs or which ones.
+  // The engine accepts either a GPU count or a list of devices, but not both.
   if (!isCount || (count !== undefined && device !== undefined) || Object.keys(others).length > 0) {
     return undefined
   }
@@ -162,7 +162,7 @@ function readShmSize(value: string): ContainerOptions | undefined {
   return bytes > 0 ? { ShmSize: bytes } : undefined
 }
 
-/** Reads comma-separated items; one that has commas itself stands in quotes. */
+/** Parses a comma-separated list. An item that contains commas must be quoted. */
 function list(read: (items: readonly string[]) => ContainerOptions | undefined): Reader['read'] {
   return (value) => {
     if (!/^(?:"[^"]*"|[^",]*)(?:,(?:"[^"]*"|[^",]*))*$/.test(value)) return undefined

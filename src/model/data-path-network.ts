@@ -1,11 +1,11 @@
 import type { DataPathNetwork } from './data-path.js'
 import { vxlanIdsOption, type Network } from './objects.js'
 
-/** Behaviour: moby libnetwork/drivers/overlay: its value does not matter. */
+/** The driver option that turns on encryption, whatever its value. Behaviour: moby libnetwork/drivers/overlay. */
 const encryptedOption = 'encrypted'
 export const mtuOption = 'com.docker.network.driver.mtu'
 
-/** An overlay network as its nodes need to know it. `vxlanId` is 0 before the allocator has seen the network. */
+/** Extracts the overlay network settings that nodes need. `vxlanId` is 0 until the allocator assigns one. */
 export function dataPathNetwork({
   id,
   spec,
@@ -27,7 +27,7 @@ export function dataPathNetwork({
   }
 }
 
-/** The driver options that `dataPathNetwork` reads. */
+/** Converts a network back to the driver options that `dataPathNetwork` reads. */
 export function overlayOptions({
   vxlanId,
   encrypted,

@@ -3,24 +3,24 @@ import type { PortConfig } from './spec/index.js'
 /**
  * Messages between nodes and managers about the traffic between containers.
  *
- * Managers push one table per network to the nodes that have containers in it, and the table of the ingress
- * network to every node that can carry traffic. Addresses are plain (`10.0.1.5`, `fd00::5`), without a prefix.
+ * Managers send each network's table to the nodes that have containers in that network. They send the ingress network's
+ * table to every node that can carry traffic. Addresses have no prefix length: `10.0.1.5`, `fd00::5`.
  */
 
-/** How a node takes part in the data path. The node says so itself. */
+/** A node's own report of its overlay networking: its addresses, keys and problems. */
 export interface DataPathDescription {
-  /** Address to which other nodes send its VXLAN packets. Empty: the one that managers see. */
+  /** The address to which other nodes send VXLAN packets. If empty, they use the address that managers see. */
   readonly addr: string
   /**
-   * Other addresses that the host opens connections from, of both families. An entry node must know a client that is
-   * itself a node: else a container on that node would answer it directly.
+   * The host's other source addresses, IPv4 and IPv6. A node that receives a connection to a published port must
+   * recognize clients that are nodes. Otherwise a container on the client's node would reply to it directly.
    */
   readonly otherAddrs?: readonly string[]
-  /** Why the node cannot carry overlay networks. Absent: it can. */
+  /** Why the node cannot carry overlay networks. Absent if it can. */
   readonly problem?: string
-  /** WireGuard keys of its two tunnel devices, base64. Absent: the node cannot carry encrypted networks. */
+  /** The WireGuard keys of the node's two tunnel devices, in base64. Absent if it cannot carry encrypted networks. */
   readonly publicKeys?: readonly string[]
-  /** The containers are simulated: real nodes send them nothing. */
+  /** Set if the node's containers are simulated. Real nodes send them no traffic. */
   readonly simulated?: true
   /** Warnings for operators, one sentence each, such as a published port that another program uses. */
   readonly warnings?: readonly string[]
@@ -31,7 +31,7 @@ export function isOnDataPath({ dataPath }: { readonly dataPath?: DataPathDescrip
   return dataPath !== undefined && (dataPath.simulated === true || dataPath.problem === undefined)
 }
 
-/** A node that can carry traffic. */
+/** A node that can carry overlay traffic. */
 export interface DataPathNode {
   readonly id: string
   /** 1 to 65535, unique in the cluster. Addresses, packet marks and conntrack zones are derived from it. */
@@ -46,13 +46,13 @@ export interface DataPathNetwork {
   readonly id: string
   readonly name: string
   readonly vxlanId: number
-  /** IPv4 first. */
+  /** IPv4 subnets come first. */
   readonly subnets: readonly { readonly subnet: string; readonly gateway: string }[]
-  /** The network of the routing mesh: its addresses exist on no interface. */
+  /** True for the network of the routing mesh. Its addresses are not assigned to any interface. */
   readonly ingress: boolean
   readonly internal: boolean
   readonly encrypted: boolean
-  /** Absent: as large as the path between the nodes allows. */
+  /** If absent, the MTU is as large as the path between the nodes allows. */
   readonly mtu?: number
 }
 
@@ -65,50 +65,50 @@ export interface DataPathEndpoint {
   readonly addresses: readonly string[]
   /** Names that resolve to this container alone: its name, short ID, hostname and own aliases. */
   readonly names: readonly string[]
-  /** Takes new connections. A container that starts, is unhealthy or drains does not, but keeps its routes. */
+  /** Whether the container accepts new connections. While starting, unhealthy or draining, it only keeps its routes. */
   readonly serving: boolean
-  /** Only for a container that is on its way to serving. `started`: it runs and is healthy, but does not listen yet. */
+  /** Set only before the container serves. `started` means that it runs and is healthy, but does not listen yet. */
   readonly phase?: 'starting' | 'started'
 }
 
 export interface DataPathService {
   readonly id: string
-  /** Its name and its aliases in this network. */
+  /** The service's name and its aliases in this network. */
   readonly names: readonly string[]
-  /** Empty with endpoint mode `dnsrr`: names resolve to the containers then. */
+  /** Empty in endpoint mode `dnsrr`, where names resolve directly to the containers. */
   readonly virtualIps: readonly string[]
-  /** In the ingress network: the ports that all nodes publish, with their numbers. Else empty. */
+  /** The ports that all nodes publish for the service. Empty except in the ingress network. */
   readonly ports: readonly PortConfig[]
   readonly options: ServiceNetworkOptions
 }
 
-/** From the service's labels `skep.lb`, `skep.lb.idle`, `skep.ingress`, `skep.publish-addr`. */
+/** The settings from the service labels `skep.lb`, `skep.lb.idle`, `skep.ingress` and `skep.publish-addr`. */
 export interface ServiceNetworkOptions {
   readonly balancing: 'roundrobin' | 'sourcehash'
-  /** How long a silent connection is remembered. Absent: as long as the host remembers others. */
+  /** The connection tracking timeout for idle connections. If absent, the host's default applies. */
   readonly idleMs?: number
-  /** `preserve` keeps the client's address, `snat` hides it, `local` uses containers of the entry node only. */
+  /** `preserve` keeps the client's address, `snat` hides it, `local` uses only containers on the receiving node. */
   readonly ingress: 'preserve' | 'snat' | 'local'
-  /** Addresses, subnets or interfaces at which ports are published; see `placesOfPorts`. Empty: all. */
+  /** The addresses, subnets or interfaces on which ports are published (see `placesOfPorts`). Empty means all. */
   readonly publishAddr: readonly string[]
 }
 
 export interface NetworkTable {
   readonly network: DataPathNetwork
-  /** By ID. */
+  /** Keyed by ID. */
   readonly endpoints: ReadonlyMap<string, DataPathEndpoint>
-  /** By ID. */
+  /** Keyed by ID. */
   readonly services: ReadonlyMap<string, DataPathService>
 }
 
-/** All that a node needs to know of the traffic it takes part in. */
+/** Everything that a node needs to set up its overlay networks. */
 export interface NetworkTables {
   /** This node's ID. */
   readonly nodeId: string
   /** UDP port of the data path, the same on all nodes. */
   readonly port: number
-  /** By ID, this node included. */
+  /** Keyed by node ID. Includes this node. */
   readonly nodes: ReadonlyMap<string, DataPathNode>
-  /** By network ID. */
+  /** Keyed by network ID. */
   readonly networks: ReadonlyMap<string, NetworkTable>
 }

@@ -1,29 +1,26 @@
 export const dependencyConditions = ['started', 'healthy', 'completed'] as const
 
-/** That a service waits for another one, whenever a deployment of their stack changes it. */
+/** Makes a service wait for another service whenever a stack deployment changes it. */
 export interface Dependency {
   readonly serviceName: string
-  /** Name of the other service. */
+  /** The name of the service to wait for. */
   readonly dependsOn: string
   readonly condition: (typeof dependencyConditions)[number]
-  /** False: the other service is not waited for once it has failed. */
+  /** If false, the service stops waiting once the dependency has failed. */
   readonly required: boolean
-  /** The service gets new tasks whenever a deployment gives the other one new ones. */
+  /** If true, the service's tasks are replaced whenever a deployment replaces those of the dependency. */
   readonly restart: boolean
 }
 
 const goals = { started: 'to start', healthy: 'to be healthy', completed: 'to complete' } as const
 
-/** `waits for shop_db to be healthy and shop_setup to complete`. Undefined if there is nothing to wait for. */
+/** Formats a status such as `waits for shop_db to be healthy`. Returns undefined if the list is empty. */
 export function waitingText(dependencies: readonly Dependency[]): string | undefined {
   if (dependencies.length === 0) return undefined
   return `waits for ${dependencies.map(({ dependsOn, condition }) => `${dependsOn} ${goals[condition]}`).join(' and ')}`
 }
 
-/**
- * Names that depend on each other in a circle, the first one again at the end: `['a', 'b', 'a']`. Undefined if there is
- * no circle.
- */
+/** Finds a dependency cycle, such as `['a', 'b', 'a']`. Returns undefined if there is none. */
 export function findCycle(
   names: readonly string[],
   dependenciesOf: (name: string) => readonly string[],

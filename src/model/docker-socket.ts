@@ -7,6 +7,6 @@ export const movedDockerSocket = '/run/skep-engine.sock'
 /** After `skep socket on`, systemd passes `dockerSocket` to skepd under this name. */
 export const dockerSocketFdName = 'docker.sock'
 
-/** `/var/run` is a link to `/run`. */
+/** Accepts both spellings of the path, because `/var/run` is a link to `/run`. */
 export const isDockerSocket = (path: string): boolean =>
   path === dockerSocket || `/var${path}` === dockerSocket

@@ -13,9 +13,9 @@ export const second = 1e9
 export const nanosPerMs = 1e6
 
 /**
- * Reads a Go duration such as `1h15m`, `1.5s`, `-200ms` or `0`.
- * @returns nanoseconds, a whole number.
- * @throws {Error} with Go's text: `time: invalid duration "x"`.
+ * Parses a Go duration such as `1h15m`, `1.5s`, `-200ms` or `0`.
+ * @returns whole nanoseconds.
+ * @throws {Error} with Go's message: `time: invalid duration "x"`.
  */
 export function parseDuration(text: string): number {
   const quoted = JSON.stringify(text)
@@ -42,12 +42,12 @@ export function parseDuration(text: string): number {
   return sign === '-' && rounded !== 0 ? -rounded : rounded
 }
 
-/** Like `parseDuration`, in milliseconds, for timers. May have a fraction. */
+/** Parses a Go duration into milliseconds, which may be fractional. Throws like `parseDuration`. */
 export function parseDurationMs(text: string): number {
   return parseDuration(text) / nanosPerMs
 }
 
-/** Writes nanoseconds as Go does: `1h0m0s`, `1.5s`, `250ms`, `0s`. */
+/** Formats nanoseconds as Go does: `1h0m0s`, `1.5s`, `250ms`, `0s`. */
 export function formatDuration(nanos: number): string {
   if (nanos === 0) return '0s'
   const sign = nanos < 0 ? '-' : ''

@@ -1,4 +1,4 @@
-/** Error classes as gRPC, and so swarmkit, names them. `routes` alone maps them to HTTP statuses. */
+/** The gRPC error codes, as swarmkit uses them. Only `src/routes` maps them to HTTP statuses. */
 export type ErrorCode =
   | 'InvalidArgument'
   | 'FailedPrecondition'
@@ -26,24 +26,24 @@ export class SwarmError extends Error {
 }
 
 /**
- * A failure of a cluster operation. dockerd shows these with gRPC's prefix, which clients match on:
- * `rpc error: code = NotFound desc = service web not found`.
+ * Creates the error of a cluster operation. Like dockerd, it adds gRPC's prefix, which clients match on: `rpc error:
+ * code = NotFound desc = service web not found`.
  */
 export function clusterError(code: ErrorCode, description: string, options?: ErrorOptions): SwarmError {
   return new SwarmError(code, `rpc error: code = ${code} desc = ${description}`, options)
 }
 
-/** The text of anything that was thrown. */
+/** Returns the message of any thrown value. */
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** Whether the one that was asked may be busy or about to start, or another one may answer. */
+/** Whether the error is transient: the peer may be busy or starting, or another peer may respond. */
 export function isPassing(error: unknown): error is SwarmError {
   return error instanceof SwarmError && (error.code === 'Unavailable' || error.code === 'DeadlineExceeded')
 }
 
-/** Whether `error` is an expected failure of this class. */
+/** Whether `error` is a `SwarmError` with this code. */
 export function hasCode(error: unknown, code: ErrorCode): error is SwarmError {
   return error instanceof SwarmError && error.code === code
 }

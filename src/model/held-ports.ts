@@ -2,8 +2,8 @@ import type { Service } from './objects.js'
 import type { PortConfig } from './spec/index.js'
 
 /**
- * The allocated ports that a service still needs. Until the allocator has seen an update, the endpoint also lists the
- * ports that only the former spec named. Another service may take those, so two services can swap their ports.
+ * Returns the allocated ports that a service still needs. Until the allocator has processed an update, the endpoint
+ * also lists ports that only the previous spec used. Those count as free, so that two services can swap ports.
  */
 export function heldPorts({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
   const names = (ports: readonly PortConfig[] | undefined, port: PortConfig) =>

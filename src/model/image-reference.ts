@@ -1,13 +1,13 @@
 import { memoize } from '../env/memoize.js'
 
-/** A reference to an image, with everything spelled out. */
+/** A parsed image reference, with the default registry and namespace filled in. */
 export interface ImageReference {
-  /** `docker.io` where none is given. */
+  /** The registry. Defaults to `docker.io`. */
   readonly domain: string
-  /** `library/busybox`. */
+  /** The repository, such as `library/busybox`. */
   readonly path: string
   readonly tag?: string
-  /** `sha256:…`. */
+  /** The digest with its algorithm: `sha256:…`. */
   readonly digest?: string
 }
 
@@ -19,8 +19,8 @@ const digestPattern = /^[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9
 const digestLengths: Readonly<Record<string, number>> = { sha256: 64, sha384: 96, sha512: 128 }
 
 /**
- * Reads what users write as image: `busybox`, `localhost:5000/a/b:1.2@sha256:…`.
- * @returns undefined where it is no reference; Docker's message for that names only the text.
+ * Parses an image reference such as `busybox` or `localhost:5000/a/b:1.2@sha256:…`.
+ * @returns undefined if it is invalid. There is no reason, because Docker's error message has none either.
  * Behaviour: distribution/reference ParseNormalizedNamed.
  */
 export const parseImageReference = memoize((text): ImageReference | undefined => {

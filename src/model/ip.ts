@@ -13,12 +13,12 @@ export interface IpAddress {
 
 export interface IpSubnet {
   readonly family: IpFamily
-  /** First address. */
+  /** The subnet's first address. */
   readonly base: bigint
   readonly prefixLength: number
 }
 
-/** `10.0.1.2` or `fd00::2`; undefined for anything else, zones and IPv4 leading zeros included. */
+/** Parses `10.0.1.2` or `fd00::2`. Returns undefined if invalid, which includes zones and leading zeros in IPv4. */
 export function parseIp(text: string): IpAddress | undefined {
   const family = text.includes('%') ? 0 : isIP(text)
   if (family === 4) return { family, value: joinParts(text.split('.').map(BigInt), 8n) }
@@ -29,7 +29,7 @@ export function parseIp(text: string): IpAddress | undefined {
   return { family, value: joinParts(groups, 16n) }
 }
 
-/** The usual short form: RFC 5952 for IPv6. */
+/** Formats an address in its canonical short form (RFC 5952 for IPv6). */
 export function formatIp({ family, value }: IpAddress): string {
   if (family === 4) return [24n, 16n, 8n, 0n].map((shift) => String((value >> shift) & 0xffn)).join('.')
   const groups = [112n, 96n, 80n, 64n, 48n, 32n, 16n, 0n].map((shift) =>
@@ -41,7 +41,7 @@ export function formatIp({ family, value }: IpAddress): string {
   return `${groups.slice(0, zeros.start).join(':')}::${groups.slice(end).join(':')}`
 }
 
-/** `10.0.1.0/24` or `fd00::/64`. Bits beyond the prefix are cleared, as Go's `net.ParseCIDR` does. */
+/** Parses `10.0.1.0/24` or `fd00::/64`. Clears the host bits, as Go's `net.ParseCIDR` does. */
 export function parseIpSubnet(text: string): IpSubnet | undefined {
   const match = /^([^/]+)\/(0|[1-9]\d{0,2})$/.exec(text)
   const address = parseIp(match?.[1] ?? '')
@@ -54,13 +54,13 @@ export function formatIpSubnet({ family, base, prefixLength }: IpSubnet): string
   return `${formatIp({ family, value: base })}/${prefixLength}`
 }
 
-/** The subnet of that prefix length that has `address` in it. */
+/** Returns the subnet with this prefix length that contains the address. */
 export function subnetAround({ family, value }: IpAddress, prefixLength: number): IpSubnet {
   const hostBits = BigInt(bitsOf(family) - prefixLength)
   return { family, base: (value >> hostBits) << hostBits, prefixLength }
 }
 
-/** Number of addresses. */
+/** The number of addresses in the subnet. */
 export function sizeOf({ family, prefixLength }: IpSubnet): bigint {
   return 1n << BigInt(bitsOf(family) - prefixLength)
 }
@@ -92,7 +92,7 @@ function joinParts(parts: readonly bigint[], bits: bigint): bigint {
   return parts.reduce((value, part) => (value << bits) + part, 0n)
 }
 
-/** The groups of one side of `::`. The last may be an IPv4 address, which makes two. */
+/** Parses the 16-bit groups on one side of `::`. A trailing IPv4 address counts as two groups. */
 function groupsOf(side: string): readonly bigint[] {
   if (side === '') return []
   return side.split(':').flatMap((group) => {

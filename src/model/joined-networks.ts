@@ -1,6 +1,6 @@
 import type { ServiceSpec } from './spec/index.js'
 
-/** The networks that a service's tasks join by name. The old place in the spec counts only if the new one is empty. */
+/** Returns the networks in a service's spec: `TaskTemplate.Networks`, or the deprecated `Networks` if that is empty. */
 export function joinedNetworks({
   TaskTemplate,
   Networks,

@@ -2,18 +2,18 @@ import { SwarmError } from './errors.js'
 import type { LocalImage, Task } from './objects.js'
 import type { ServiceSpec, TaskSpec } from './spec/index.js'
 
-/** Label of a service. With the value `local`, nodes get its image from each other and never from a registry. */
+/** A service label. With the value `local`, nodes copy the image from each other and never pull it from a registry. */
 export const imageSourceLabel = 'skep.image'
 
-/** Label of an image that `skep deploy` has built, with the value `true`. Skep may remove such an image. */
+/** An image label that `skep deploy` sets to `true` on the images it builds. Skep may remove such images. */
 export const builtImageLabel = 'skep.built'
 
-/** The registry in the names that Skep gives to images. No name server resolves `.invalid`. */
+/** The registry in the names that Skep gives to images. No DNS server resolves `.invalid`. */
 export const ownRegistry = 'skep.invalid'
 
 /** An image that a manager has found on its own engine. */
 export interface FoundImage extends Pick<LocalImage, 'platform'> {
-  /** The digest of its config: `sha256:…`. */
+  /** The digest of the image's config: `sha256:…`. */
   readonly digest: string
   readonly nodeId: string
 }
@@ -36,7 +36,7 @@ export function localDigestOf(spec: ServiceSpec | undefined): string | undefined
   return pinnedDigest(spec?.Labels, spec?.TaskTemplate)
 }
 
-/** As `localDigestOf`, for a task. */
+/** The digest of the task's local image. Undefined if the image comes from a registry. */
 export function localDigestOfTask(task: Pick<Task, 'spec' | 'serviceAnnotations'>): string | undefined {
   return pinnedDigest(task.serviceAnnotations.labels, task.spec)
 }
@@ -46,9 +46,10 @@ function pinnedDigest(labels: Labels, task: TaskSpec | undefined): string | unde
 }
 
 /**
- * The name of a local image on every node that has it. Engines disagree about image IDs, so containers use this name.
- * @param role `image`: every holder has this tag. `copy`: Skep brought the image here. `unused`: a user's image that
- *   has lost all its other names.
+ * Returns the tag of a local image, which is the same on all nodes. Containers use it, because image IDs differ between
+ * engines.
+ * @param role `image`: the tag on every node that has the image. `copy`: Skep copied the image to this node. `unused`:
+ * a user's image that has lost all its other tags.
  */
 export function localImageTag(digest: string, role: 'image' | 'copy' | 'unused' = 'image'): string {
   return `${ownRegistry}/${role}:${digest.replace('sha256:', '')}`

@@ -5,9 +5,9 @@ import { expandContainerSpec, taskTemplateContext, TemplateError } from './templ
 /** A named volume, or the host path of a bind mount. */
 export type VolumeName = Pick<LocalVolume, 'type' | 'source'>
 
-/** A mount that may keep data on the task's node. Only the node knows for sure: see `TaskStatus.localMounts`. */
+/** A mount that may keep data on the task's node. Only the node can confirm that: see `TaskStatus.localMounts`. */
 export interface DataMount extends VolumeName {
-  /** Its position in the spec's `Mounts`. */
+  /** The mount's index in the spec's `Mounts`. */
   readonly index: number
 }
 
@@ -16,18 +16,18 @@ export function volumeKey({ type, source }: VolumeName): string {
   return `${type === 'bind' ? 'path' : 'volume'} ${source}`
 }
 
-/** A task's entry in `LocalVolume.users`: `db.1`. All tasks of a job are one user, named like the job. */
+/** Returns the name under which a task appears in `LocalVolume.users`: `db.1`, or just the service name for a job. */
 export function userOf(task: Pick<Task, 'serviceAnnotations' | 'slot' | 'jobIteration'>): string {
   const { serviceAnnotations, slot, jobIteration } = task
   return jobIteration === undefined ? `${serviceAnnotations.name}.${slot}` : serviceAnnotations.name
 }
 
-/** The name of a user's service. */
+/** Extracts the service name from an entry of `LocalVolume.users`: `db.1` → `db`. */
 export function serviceOfUser(user: string): string {
   return user.replace(/\.\d+$/, '')
 }
 
-/** The slot of a user. Undefined for a job. */
+/** Extracts the slot from an entry of `LocalVolume.users`: `db.1` → 1. Undefined for a job. */
 export function slotOfUser(user: string): number | undefined {
   const digits = /\.(\d+)$/.exec(user)?.[1]
   return digits === undefined ? undefined : Number(digits)
@@ -40,12 +40,12 @@ export function isWithin(path: string, folder: string): boolean {
   return namesOf(folder).every((name, at) => name === names[at])
 }
 
-/** Whether the source depends on the task or the node. */
+/** Whether the mount source is a template, so that it depends on the task or the node. */
 export function isTemplate({ source }: VolumeName): boolean {
   return source.includes('{{')
 }
 
-/** False for a copy that all its users have left behind. */
+/** False for a stale copy of a volume: all tasks that used it have moved to other nodes. */
 export function isCurrent({ users, leftBy }: LocalVolume): boolean {
   return users.length > 0 || leftBy.length === 0
 }
@@ -76,7 +76,7 @@ export function commonVolumeKeys(spec: Service['spec']): readonly string[] {
     .map(volumeKey)
 }
 
-/** Sockets, kernel interfaces and the time zone, which Compose files often mount without `:ro`. */
+/** Paths that hold no data: sockets, kernel interfaces and the time zone. Compose files often mount them writable. */
 const systemPath = /\.sock$|^\/(dev|proc|sys)(\/|$)|^\/etc\/(localtime|timezone)$/
 
 function isLocalVolume({ VolumeOptions: options }: Mount): boolean {
@@ -89,7 +89,7 @@ const networkFileSystem =
 const memoryFileSystem = /^(tmpfs|ramfs|devtmpfs|devpts|proc|sysfs|cgroup2?|mqueue|hugetlbfs|nsfs)$/
 
 /**
- * Whether files on a file system persist, and only on one node. Unknown types count as local, which is the safe error.
+ * Whether a file system stores its files persistently, and on one node only. To be safe, unknown types count as local.
  * @param type as `mount` shows it: `ext4`, `nfs4`, `fuse.glusterfs`.
  */
 export function keepsLocalData(type: string): boolean {
@@ -105,8 +105,9 @@ const anyNode = {
 }
 
 /**
- * The data mounts of a task, with its service and slot filled in. Fields of the node stay templates, so that a volume
- * has the same name before and after scheduling. A volume named after the task is left out: no later task can use it.
+ * Returns a task's data mounts, with the service and slot placeholders expanded. Node placeholders stay, so that a
+ * volume has the same name before and after scheduling. Omits volumes whose name contains the task ID, because no later
+ * task can use them.
  */
 export function dataMountsOf(task: Task): readonly DataMount[] {
   const mounts = declaredDataMounts(task.spec)

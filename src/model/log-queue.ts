@@ -2,18 +2,18 @@ interface Timed {
   readonly timestampNs: bigint
 }
 
-/** Messages of one log, or of one node, in the order of time, that wait to be merged with others. */
+/** Queues the messages of one log or one node, in time order, until they are merged with others. */
 export class LogQueue<T extends Timed> {
   #messages: (T | undefined)[] = []
   #at = 0
 
-  /** The oldest. */
+  /** The oldest message in the queue. */
   get head(): T | undefined {
     return this.#messages[this.#at]
   }
 
   push(messages: readonly T[]): void {
-    // Frees the consumed part once it is the larger one.
+    // Drop the consumed messages once they fill at least half of the array.
     if (2 * this.#at >= this.#messages.length) {
       this.#messages = this.#messages.slice(this.#at)
       this.#at = 0
@@ -21,7 +21,7 @@ export class LogQueue<T extends Timed> {
     for (const message of messages) this.#messages.push(message)
   }
 
-  /** Takes the messages that are not newer than `untilNs`, one after the other. */
+  /** Removes and yields the messages that are not newer than `untilNs`. */
   *take(untilNs: bigint | undefined): Generator<T, void, undefined> {
     for (let { head } = this; head !== undefined; head = this.head) {
       if (untilNs !== undefined && head.timestampNs > untilNs) return
@@ -32,9 +32,9 @@ export class LogQueue<T extends Timed> {
 }
 
 /**
- * Finds the queue with the oldest message, and the time up to which it can be read before another queue has an older
- * one (undefined: all of it). This merges many logs without comparing them at each message.
- * @returns undefined when all queues are empty.
+ * Finds the queue with the oldest message. It can be read up to `untilNs` (undefined: to its end) before another queue
+ * has an older one. This merges many logs without comparing all queues for each message.
+ * @returns undefined if all queues are empty.
  */
 export function oldestOf<Q extends { readonly queue: LogQueue<Timed> }>(
   owners: Iterable<Q>,

@@ -5,13 +5,13 @@ export interface LogOptions {
   readonly follow: boolean
   readonly stdout: boolean
   readonly stderr: boolean
-  /** Unix ms; only messages at or after it. */
+  /** Reads only messages at or after this time, in Unix ms. */
   readonly sinceMs?: number
-  /** Only the last so many messages of each container; absent = all. */
+  /** Reads only this many of the latest messages of each container. If absent, reads all. */
   readonly tail?: number
 }
 
-/** `LogOptions.sinceMs` in nanoseconds; 0 without one. Fractions are good for microseconds. */
+/** Converts `LogOptions.sinceMs` to nanoseconds, with microsecond precision. Returns 0 if it is absent. */
 export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
   return BigInt(Math.ceil(sinceMs * 1000)) * 1000n
 }
@@ -20,13 +20,13 @@ export interface LogMessage {
   readonly stream: 'stdout' | 'stderr'
   /** Unix nanoseconds. */
   readonly timestampNs: bigint
-  /** Key-value pairs that the container's log options ask for. Messages with the same ones may share them. */
+  /** The attributes that the container's log options select. Several messages may share one object. */
   readonly attrs: Readonly<Record<string, string>>
-  /** With its newline, unless the container wrote none. */
+  /** Includes the trailing newline, if the container wrote one. */
   readonly data: Buffer
 }
 
-/** Which tasks' logs are wanted: all of some services, or single tasks. */
+/** Selects the logs to read: those of all tasks of some services, or of single tasks. */
 export interface LogSelector {
   readonly serviceIds: readonly string[]
   readonly taskIds: readonly string[]
@@ -39,7 +39,7 @@ export interface TaskPlace {
   readonly taskId: string
 }
 
-/** Where messages come from. One object for many of them. */
+/** The origin of log messages. All messages with the same origin share one object. */
 export interface LogSource extends TaskPlace {
   readonly stream: LogMessage['stream']
   readonly attrs: LogMessage['attrs']
@@ -52,8 +52,8 @@ export interface TaskLogMessage {
 }
 
 /**
- * A place in a task's log: behind the first `skip` of the messages that have the time `sinceNs` or a later one.
- * Engines know nothing but times, and many messages may have the same.
+ * A position in a task's log: start at the time `sinceNs`, then skip `skip` messages. Engines can seek only by time,
+ * and many messages may share a timestamp.
  */
 export interface LogPosition {
   readonly sinceNs: bigint
@@ -61,15 +61,15 @@ export interface LogPosition {
 }
 
 /**
- * How much older than one before it a message may be: stdout and stderr are written to a log by two threads, and some
- * engines know whole seconds only.
+ * How far out of order log timestamps may be. Two threads write stdout and stderr to a log, and some engines record
+ * only whole seconds.
  */
 export const logDisorderNs = 1_000_000_000n
 
-/** Where reading a log begins: at a place, or so many messages before what will be its end then. */
+/** Where to start reading a log: at a position, or `tail` messages before its current end. */
 export type LogStart = LogPosition | { readonly tail: number }
 
-/** By task ID. A log that is not named is read from `LogOptions.sinceMs` on. */
+/** The start of each log, by task ID. Logs without an entry start at `LogOptions.sinceMs`. */
 export type LogStarts = ReadonlyMap<string, LogStart>
 
 /** A request for logs, to another manager or to this one. */
@@ -79,12 +79,12 @@ export interface LogRequest {
   readonly starts: LogStarts
 }
 
-/** Messages that a reader of several logs gets at a time. */
+/** A batch of messages from several logs, delivered to the reader at once. */
 export interface LogBatch {
   readonly messages: readonly TaskLogMessage[]
-  /** Where logs begin of which a `tail` was asked for, by task ID. They count before the messages. */
+  /** The resolved start positions of logs requested with `tail`, by task ID. Process them before the messages. */
   readonly positions?: ReadonlyMap<string, LogPosition>
-  /** Nodes that have been away for a while, each with one of the tasks whose logs are waited for. */
+  /** Nodes that have been unavailable for a while, each with one task whose log is still outstanding. */
   readonly absent?: readonly TaskPlace[]
 }
 

@@ -54,7 +54,7 @@ const surnames = (
   'tesla thales torvalds turing volta watt wiener wiles wu yalow'
 ).split(' ')
 
-/** A name for a service that came without one: `calm_noether`. Not always a free one. */
+/** Generates a name such as `calm_noether` for an unnamed service. The name may already be in use. */
 export function randomName(env: Pick<Env, 'randomInt'>): string {
   const pick = (words: readonly string[]) => words[env.randomInt(words.length)] ?? ''
   return `${pick(adjectives)}_${pick(surnames)}`

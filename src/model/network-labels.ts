@@ -23,7 +23,7 @@ const maxIdleMs = 7 * 24 * 60 * 60 * 1000
 const maxDrainDelayMs = 60 * 60 * 1000
 const maxPublishAddresses = 32
 
-/** Each label: what it wants, for the error text, and how to read it. */
+/** The parser of each label. `wants` describes the valid values in error messages. */
 const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
   'skep.drain-delay': {
     wants: 'a duration of at most 1h such as 10s',
@@ -66,7 +66,7 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
   },
 }
 
-/** Labels of services that say how connections reach their containers. */
+/** The service labels that control how connections reach the containers. */
 export const networkLabelNames: readonly string[] = Object.keys(readers)
 
 const defaults: NetworkLabels = {
@@ -77,8 +77,8 @@ const defaults: NetworkLabels = {
 }
 
 /**
- * Reads the labels of a service. Others are ignored.
- * @throws {SwarmError} InvalidArgument for a value that cannot be read.
+ * Parses the network settings in a service's labels, and ignores other labels.
+ * @throws {SwarmError} InvalidArgument for an invalid value.
  */
 export function parseNetworkLabels(labels: Labels): NetworkLabels {
   let options = defaults
@@ -94,7 +94,7 @@ export function parseNetworkLabels(labels: Labels): NetworkLabels {
   return options
 }
 
-/** Like `parseNetworkLabels` for labels that were checked before they were stored; what cannot be read counts as absent. */
+/** Parses the network settings in stored labels. Ignores invalid values instead of throwing. */
 export function networkLabelsOf(labels: Labels | undefined): NetworkLabels {
   let options = defaults
   for (const [name, { read }] of Object.entries(readers)) {
@@ -104,7 +104,7 @@ export function networkLabelsOf(labels: Labels | undefined): NetworkLabels {
   return options
 }
 
-/** `53/udp=eth0` has the port `53/udp`, `80=eth0` has `80/tcp`, and `eth0` an empty one. */
+/** Splits an entry of `skep.publish-addr` such as `53/udp=eth0`. `80=eth0` has the port `80/tcp`; `eth0` has ''. */
 function splitEntry(entry: string): { readonly port: string; readonly place: string } {
   const [, number, protocol = 'tcp', place = entry] =
     /^(:?[1-9]\d{0,4})(?:\/(tcp|udp|sctp))?=(.*)$/.exec(entry) ?? []
@@ -112,8 +112,9 @@ function splitEntry(entry: string): { readonly port: string; readonly place: str
 }
 
 /**
- * Finds where each port of a service is published: at the entries for its published number (`5432=127.0.0.1`), or else
- * at those for its number in the container (`:5432=127.0.0.1`), or else at those without a port. Empty: everywhere.
+ * Returns a lookup of the addresses at which a port is published. It prefers entries for the published port
+ * (`5432=127.0.0.1`), then for the container port (`:5432=127.0.0.1`), then those without a port. An empty result means
+ * all addresses.
  */
 export function placesOfPorts(
   publishAddr: readonly string[],
@@ -133,12 +134,12 @@ function readDurationMs(value: string, minMs: number, maxMs: number): number | u
     const ms = parseDurationMs(value)
     return ms >= minMs && ms <= maxMs ? ms : undefined
   } catch {
-    // The caller says what the label wants, in more words than Go has.
+    // The caller reports the valid format, which is more helpful than Go's error.
     return undefined
   }
 }
 
-/** Linux takes other names of interfaces as well, but nobody uses them; a name of digits and dots is a mistyped address. */
+/** Stricter than Linux, which also allows exotic names. A name of only digits and dots is a mistyped address. */
 export const isInterfaceName = (text: string): boolean => /^(?![\d.]+$)[a-zA-Z0-9][\w.@-]{0,14}$/.test(text)
 
 function isPlace(text: string): boolean {

@@ -1,9 +1,9 @@
 import type { Node } from './objects.js'
 
-/** The extent of an orderly stop: only the daemon, also its engine with all containers, or the whole host. */
+/** What stops in a graceful shutdown: only the daemon, also the engine with its containers, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
 
-/** How long a node without a session keeps its tasks if the evidence says that its containers run. */
+/** How long a disconnected node keeps its tasks if there is evidence that its containers still run. */
 export const restartGraceMs = 120_000
 
 /** True if the node's containers must get no connections, whatever state their tasks last reported. */

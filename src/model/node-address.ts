@@ -2,8 +2,8 @@ import { isIP } from 'node:net'
 import type { Node } from './objects.js'
 
 /**
- * `Status.Addr` of a node whose session comes from `peerAddr`. A manager's agent connects over the loopback interface,
- * so a manager has the address that it advertises, as in Docker.
+ * Returns `Status.Addr` for a node whose session comes from `peerAddr`. A manager's agent connects over loopback, so a
+ * manager shows its advertised address instead, as in Docker.
  */
 export function statusAddress(managerAddr: string | undefined, peerAddr: string): string {
   const advertised = managerAddr?.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1') ?? ''

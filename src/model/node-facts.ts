@@ -4,6 +4,6 @@ import type { NodeDescription } from './spec/index.js'
 /** The facts that a node reports about itself. */
 export interface NodeFacts {
   readonly description: NodeDescription
-  /** Absent: the node is not on the data path. */
+  /** Absent if the node takes no part in overlay networks. */
   readonly dataPath?: DataPathDescription
 }

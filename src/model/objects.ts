@@ -21,19 +21,20 @@ import type { TaskState } from './task-state.js'
 import type { MoveState } from './volume-move.js'
 
 /**
- * The objects of a cluster as the store holds them.
+ * The objects of a cluster, as the store holds them.
  *
- * They are immutable: a change makes a new object and shares every part that stays. What users wrote
- * (`spec`) keeps Docker's spelling, our own fields are camelCase, and `routes/convert` is the one place
- * that turns an object into Docker's JSON. Times are Unix milliseconds.
+ * They are immutable: a change creates a new object that shares the unchanged parts. User input (`spec`) keeps Docker's
+ * spelling, and our own fields are camelCase. Only `routes/convert` turns an object into Docker's JSON. Times are Unix
+ * milliseconds, except those marked "cluster time" (see `ClusterClock`). "Not in the API" marks fields that clients
+ * never see.
  */
 export interface Meta {
   readonly id: string
   /** Index of the log entry that wrote this version. Users see it as `Version.Index`. */
   readonly version: number
   /**
-   * Nodes, services and the cluster: the newest versions before this one that have the same spec. An update based on
-   * any of these versions is still accepted, so that writes by the managers do not make a user's update stale.
+   * The latest earlier versions with the same spec, for nodes, services and the cluster. An update based on any of them
+   * is still accepted, so that the managers' own writes do not make a user's update stale.
    */
   readonly sameSpecVersions?: readonly number[]
   readonly createdAtMs: number
@@ -42,30 +43,30 @@ export interface Meta {
 
 export interface Service extends Meta {
   readonly spec: ServiceSpec
-  /** Which version of the spec this is; tasks carry the one they were made from. */
+  /** The version of the spec. Each task records the version that it was created from. */
   readonly specVersion: number
   readonly previousSpec?: ServiceSpec
   readonly previousSpecVersion?: number
   readonly endpoint?: Endpoint
   readonly updateStatus?: UpdateStatus
   readonly jobStatus?: JobStatus
-  /** `X-Registry-Auth` for the nodes' pulls. Never shown. */
+  /** The `X-Registry-Auth` header that nodes use to pull the image. Not in the API. */
   readonly registryAuth?: string
   readonly previousRegistryAuth?: string
-  /** When somebody asked for its tasks to be spread again, cluster time; absent once that is done. Never shown. */
+  /** When a user requested a rebalance, in cluster time. Cleared once it is done. Not in the API. */
   readonly rebalanceRequestedMs?: number
-  /** From `depends_on` of the Compose file that it was deployed with. Never shown. */
+  /** The `depends_on` entries from the service's Compose file. Not in the API. */
   readonly dependsOn?: readonly Dependency[]
   /**
-   * The dependency that this deployment waits for, in words. Until it is met, new tasks get no node, and tasks of the
-   * former spec stay. Absent otherwise.
+   * Describes the unmet dependency of this deployment, if any. Until it is met, new tasks are not scheduled, and tasks
+   * with the previous spec keep running.
    */
   readonly waitsFor?: string
 }
 
 export interface Endpoint {
   readonly spec: EndpointSpec
-  /** With the published port that the allocator chose where the spec has none. */
+  /** Includes the published ports that the allocator chose where the spec names none. */
   readonly ports: readonly PortConfig[]
   readonly virtualIPs: readonly VirtualIP[]
 }
@@ -84,7 +85,7 @@ export interface UpdateStatus {
   readonly startedAtMs?: number
   readonly completedAtMs?: number
   readonly message: string
-  /** How many slots had to be updated, how many of them did not run before, and how many failed. Never shown. */
+  /** The number of slots to update, how many of them were not running before, and how many failed. Not in the API. */
   readonly rollout?: { readonly slots: number; readonly idle?: number; readonly failures: number }
 }
 
@@ -96,12 +97,12 @@ export interface JobStatus {
 export interface Task extends Meta {
   readonly spec: TaskSpec
   readonly specVersion?: number
-  /** Absent for a container that attached itself to a network. */
+  /** Absent if the task represents a standalone container that is attached to a network. */
   readonly serviceId?: string
-  /** From 1 for replicated services, from 0 for replicated jobs, 0 for global ones. */
+  /** Starts at 1 for replicated services, and at 0 for replicated jobs. Always 0 in the global modes. */
   readonly slot: number
   readonly nodeId?: string
-  /** Name and labels of the service when the task was made. */
+  /** The service's name and labels at the time when the task was created. */
   readonly serviceAnnotations: { readonly name: string; readonly labels: Readonly<Record<string, string>> }
   readonly status: TaskStatus
   readonly desiredState: TaskState
@@ -109,38 +110,40 @@ export interface Task extends Meta {
   readonly endpoint?: Endpoint
   readonly logDriver?: Driver
   readonly jobIteration?: number
-  /** Present where the task took the place of one that ended. Never shown. */
+  /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
-  /** The task replaces one with `status.portless`, so an update does not wait until it listens. Never shown. */
+  /**
+   * Set if the task replaces one with `status.portless`. An update then does not wait for it to listen. Not in the API.
+   */
   readonly replacesPortless?: true
-  /** When it was made, cluster time (see `ClusterClock`). Attachments of standalone containers lack it. Never shown. */
+  /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
   readonly madeAtMs?: number
-  /** With desired state READY: the end of the restart delay, cluster time. Never shown. */
+  /** When the restart delay of a task with desired state READY ends, in cluster time. Not in the API. */
   readonly notBeforeMs?: number
   readonly assignedGenericResources?: readonly GenericResource[]
-  /** The volumes of the cluster that the scheduler chose for its mounts. */
+  /** The cluster volumes that the scheduler chose for the task's mounts. */
   readonly volumes?: readonly TaskVolume[]
   readonly registryAuth?: string
   /**
-   * The node that the rebalancer wants the slot on, and since when, cluster time: a successor is to start there,
-   * and then this task is to stop. Never shown.
+   * The node to which the rebalancer is moving this slot, and since when (cluster time). A replacement starts there,
+   * and then this task stops. Not in the API.
    */
   readonly moveTo?: { readonly nodeId: string; readonly sinceMs: number }
-  /** Why the cluster told the task to stop, for users: no later report of its node hides it. */
+  /** Tells users why the managers stopped the task. Later status reports from the node do not overwrite it. */
   readonly stopReason?: string
-  /** Its local data is in the table `localVolumes`. A task is recorded only once. Never shown. */
+  /** Set once the task's local data is recorded in `localVolumes`, so that this happens only once. Not in the API. */
   readonly volumesRecorded?: true
 }
 
-/** Outcome of earlier tasks with the same slot and spec. */
+/** The restart history of a task: how earlier tasks with the same slot and spec ended. */
 export interface TaskRestart {
-  /** Restarts so far, this one included. */
+  /** The number of restarts so far, including this one. */
   readonly attempts: number
-  /** When they were, cluster time, oldest first: only with a restart window, and only as far back as it reaches. */
+  /** The times of the restarts within the restart window, in cluster time, oldest first. Absent without a window. */
   readonly timesMs?: readonly number[]
-  /** How many in a row ended soon after their start. */
+  /** The number of consecutive tasks that ended soon after their start. */
   readonly quickFailures: number
-  /** One of them has been counted as a failure of the update under way. */
+  /** True if an earlier task of this slot already counted as a failure of the current update. */
   readonly failedUpdate?: boolean
 }
 
@@ -150,17 +153,21 @@ export interface TaskStatus {
   readonly message: string
   readonly err?: string
   readonly container?: ContainerStatus
-  /** Host-mode ports with the numbers the engine gave. */
+  /** Host-mode ports, with the numbers that the engine assigned. */
   readonly ports?: readonly PortConfig[]
-  /** The container runs, but takes no connections yet. Never shown. */
+  /** Set while the container runs but does not accept connections yet. Not in the API. */
   readonly serving?: false
-  /** The running container has not listened on any port so far, and its node has stopped waiting. Never shown. */
+  /** Set if the container has not listened on any port, and its node has stopped waiting for that. Not in the API. */
   readonly portless?: true
-  /** From STARTING on: the positions in `Mounts` of those that keep data on the node's own disks. Never shown. */
+  /**
+   * The indexes in `Mounts` of the mounts that keep data on the node's own disks. Set from STARTING on. Not in the API.
+   */
   readonly localMounts?: readonly number[]
-  /** The container's networks end at its node: it started before the node had a data path. Never shown. */
+  /**
+   * Set if the container cannot reach other nodes, because it started before its node had a data path. Not in the API.
+   */
   readonly isolated?: true
-  /** When, cluster time, and by which manager the status was taken. */
+  /** When (in cluster time) and by which manager this status was recorded. */
   readonly appliedAtMs?: number
   readonly appliedBy?: string
 }
@@ -173,7 +180,7 @@ export interface ContainerStatus {
 
 export interface TaskNetwork {
   readonly networkId: string
-  /** CIDRs: `10.0.1.6/24`. */
+  /** Addresses in CIDR notation, such as `10.0.1.6/24`. */
   readonly addresses: readonly string[]
   readonly aliases: readonly string[]
 }
@@ -182,49 +189,49 @@ export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
 /**
- * The managers' knowledge of a node without a session.
- * - `daemon-stopped`: skepd said that it stops, and that its containers keep running.
- * - `engine-stopped`: skepd said that its containers stop with it.
+ * What the managers know about a node that has no session.
+ * - `daemon-stopped`: skepd reported that it is stopping, and that its containers keep running.
+ * - `engine-stopped`: skepd reported that its containers stop with it.
  * - `host-responds`: the host has responded to a probe since the session ended.
  */
 export type Evidence = 'daemon-stopped' | 'engine-stopped' | 'host-responds'
 
 export interface Node extends Meta {
   readonly spec: NodeSpec
-  /** The observed role; the wanted one is `spec.Role`. */
+  /** The observed role. The desired role is `spec.Role`. */
   readonly role: Role
   readonly description?: NodeDescription
   readonly status: {
     readonly state: NodeState
     readonly message: string
     readonly addr: string
-    /** Since when the node is in that state, cluster time. */
+    /** When the node entered this state, in cluster time. */
     readonly sinceMs?: number
-    /** It went down together with many others: until then, cluster time, its tasks are not moved. */
+    /** Set if many nodes went down at once. The node's tasks are not rescheduled before this cluster time. */
     readonly tasksHeldUntilMs?: number
-    /** Only in the state `disconnected`. */
+    /** Set only in the state `disconnected`. */
     readonly evidence?: Evidence
   }
   readonly certificate?: NodeCertificate
-  /** Where the node's manager listens for the cluster: `10.0.0.1:2377`. Managers only. */
+  /** The address of a manager's cluster port, such as `10.0.0.1:2377`. Absent on workers. */
   readonly managerAddr?: string
-  /** A manager that only votes: it has no state, serves nobody and runs nothing. */
+  /** Set for a manager that only votes in Raft. It has no cluster state, serves no requests and runs no tasks. */
   readonly witness?: true
-  /** As of the node's last session. Absent for builds of the first cluster version. */
+  /** The build that the node reported in its last session. Absent for builds of cluster version 1. */
   readonly build?: Build
-  /** The node's own description of its data path. Never shown to users. */
+  /** The node's own description of its data path. Not in the API. */
   readonly dataPath?: DataPathDescription
-  /** Since which index of the log it says that an address or key on the data path is its own. Never shown. */
+  /** For each data path address or key that the node claims: the log index of its first claim. Not in the API. */
   readonly claimedSince?: Readonly<Record<string, number>>
-  /** Its number on the data path, from the allocator: see `DataPathNode`. Never shown. */
+  /** The node's number on the data path, assigned by the allocator (see `DataPathNode`). Not in the API. */
   readonly index?: number
 }
 
-/** The skepd of a node. */
+/** The version of skepd that a node runs. */
 export interface Build {
-  /** `0.1.0`. Only for users: builds between two releases share it. */
+  /** The release, such as `0.1.0`. For display only, because builds between two releases share it. */
   readonly release: string
-  /** The highest one that it supports. */
+  /** The highest cluster version that this build supports. */
   readonly clusterVersion: number
 }
 
@@ -238,7 +245,7 @@ export interface NodeCertificate {
 
 export interface Network extends Meta {
   readonly spec: NetworkSpec
-  /** Set by the allocator; `vxlanIds` stand in `options` under Docker's key, as users see them. */
+  /** Set by the allocator. `options` holds the VXLAN IDs under Docker's key, as users see them. */
   readonly driverState?: { readonly name: string; readonly options: Readonly<Record<string, string>> }
   readonly ipam?: NetworkIpam
 }
@@ -256,16 +263,16 @@ export interface Config extends Meta {
   readonly spec: ConfigSpec
 }
 
-/** A volume of the cluster, made by a CSI plugin. */
+/** A cluster volume, created by a CSI plugin. */
 export interface Volume extends Meta {
   readonly spec: ClusterVolumeSpec & {
     readonly Name: string
     readonly Labels: Readonly<Record<string, string>>
     readonly Driver: { readonly Name: string; readonly Options: Readonly<Record<string, string>> }
   }
-  /** The plugin's answer. Absent until the plugin has created the volume: no task can use it before. */
+  /** The plugin's response. Absent until the plugin has created the volume; no task can use it before that. */
   readonly info?: VolumeInfo
-  /** The nodes that it is wanted on, and how far that is. */
+  /** The nodes that need the volume, and the publish state on each. */
   readonly publishStatus?: readonly VolumePublishStatus[]
   readonly pendingDelete?: boolean
 }
@@ -275,7 +282,7 @@ export interface VolumeInfo {
   readonly volumeContext: Readonly<Record<string, string>>
   /** The plugin's ID for the volume. */
   readonly volumeId: string
-  /** Where it can be reached from; empty: from everywhere. */
+  /** The topologies from which the volume is accessible. Empty means everywhere. */
   readonly accessibleTopology: readonly Topology[]
 }
 
@@ -285,7 +292,7 @@ export interface VolumePublishStatus {
   readonly publishContext: Readonly<Record<string, string>>
 }
 
-/** A volume of the cluster that a task was given. */
+/** A cluster volume that is assigned to a task. */
 export interface TaskVolume {
   readonly id: string
   /** The source of the mount: a name, or `group:NAME`. */
@@ -302,11 +309,11 @@ export interface LocalVolume extends Meta {
   /** The volume's name, or the path on the host. See `dataMountsOf` for templates. */
   readonly source: string
   readonly nodeId: string
-  /** Names the node after it was removed. */
+  /** Kept so that messages can still name the node after its removal. */
   readonly hostname: string
-  /** The slots whose data this is: `db.1`. A slot uses one copy of a volume. See `userOf`. */
+  /** The slots that use this copy, such as `db.1` (see `userOf`). Each slot uses one copy of a volume. */
   readonly users: readonly string[]
-  /** Former users that started on another node, without this data. */
+  /** The slots that used this copy, but then started on another node without its data. */
   readonly leftBy: readonly string[]
   /** While this is set, tasks that use the copy stop, and their replacements wait with this text as the reason. */
   readonly hold?: string
@@ -317,104 +324,104 @@ export interface VolumeMove extends Meta {
   readonly volumes: readonly string[]
   readonly from: MoveEnd
   readonly to: MoveEnd
-  /** The target may already have files in these volumes. */
+  /** If true, the move may replace existing files in these volumes on the target. */
   readonly replace: boolean
   readonly state: MoveState
   readonly totalBytes: number
   readonly copiedBytes: number
   /** Why the move failed, or why its step is being retried. */
   readonly error?: string
-  /** IDs of the records in `localVolumes` that exist only to carry this move's hold. */
+  /** The IDs of the `localVolumes` records that exist only to block tasks (through `hold`) during this move. */
   readonly placeholders: readonly string[]
-  /** Volumes on the target that keep the replaced files. */
+  /** The volumes on the target node that hold the replaced files. */
   readonly backups: readonly string[]
-  /** The move has ended, and the target has removed its staging volumes. */
+  /** True once the move has ended and the target has removed its staging volumes. */
   readonly isCleanedUp: boolean
 }
 
 export type MoveEnd = Pick<LocalVolume, 'nodeId' | 'hostname'>
 
 /**
- * An image of services with `skep.image=local`. Its ID is the digest of the image's config. The record goes when no
- * revision uses the image and no node has it. See `src/worker/transfer/DESIGN.md`.
+ * An image of services with `skep.image=local`. Its ID is the digest of the image's config. The record is deleted when
+ * no revision uses the image and no node has it. See `src/worker/transfer/DESIGN.md`.
  */
 export interface LocalImage extends Meta {
   readonly platform: Platform
-  /** IDs of the nodes that have it. */
+  /** The IDs of the nodes that have the image. */
   readonly holders: readonly string[]
   /** Why the last copy to a node failed, by node ID. */
   readonly failures: Readonly<Record<string, string>>
 }
 
-/** The one cluster object; its ID is the cluster's. */
+/** The singleton object with the swarm's settings. Its ID is the cluster ID. */
 export interface Cluster extends Meta {
   readonly spec: SwarmSpec
-  /** See cluster-version.ts. Absent in the first version. */
+  /** See cluster-version.ts. Absent means version 1. */
   readonly clusterVersion?: number
   readonly rootCa: RootCa
   readonly joinTokens: { readonly worker: string; readonly manager: string }
-  /** base64 of the 32-byte key that locks the managers' keys at rest. Absent without autolock. */
+  /** The 32-byte key that encrypts the managers' keys at rest, in base64. Absent without autolock. */
   readonly unlockKey?: string
-  /** Null where the user asked for an empty list. */
+  /** Null if the user explicitly passed an empty list. */
   readonly defaultAddressPools: readonly string[] | null
   readonly subnetSize: number
   readonly dataPathPort: number
-  /** Node ID to the Unix ms at which the certificate runs out: removed nodes. */
+  /** The IDs of removed nodes, each with the time (Unix ms) at which its certificate expires. */
   readonly blacklistedCertificates: Readonly<Record<string, number>>
-  /** When somebody last got a whole backup of a manager. */
+  /** When a complete backup was last taken from a manager. */
   readonly lastBackupMs?: number
 }
 
 export interface RootCa {
   readonly certPem: string
-  /** Absent with an external CA. */
+  /** Absent if an external CA holds the key. */
   readonly keyPem?: string
   readonly lastForcedRotation: number
-  /** Present while nodes are on their way to another root. */
+  /** Set while a root rotation is in progress. */
   readonly rotation?: RootRotation
 }
 
-/** The root that is to replace the present one. */
+/** The new root CA of a rotation that is in progress. */
 export interface RootRotation {
   readonly certPem: string
-  /** Absent with an external CA. */
+  /** Absent if an external CA holds the key. */
   readonly keyPem?: string
-  /** The same root as an intermediate below the present one: what it signs is valid under both. */
+  /** The new root, cross-signed by the current one, so that its certificates are valid under both roots. */
   readonly crossSignedPem: string
 }
 
-/** Why a service got another spec: a user's update, a rollback by a user, or one after a failed update. */
+/** Why a service's spec was replaced: an update, a manual rollback, or an automatic rollback after a failed update. */
 export type RevisionCause = 'update' | 'rollback' | 'failure'
 
-/** A spec that a service had before. What it has now stands in the service itself. */
+/** A previous spec of a service. The current spec is stored only in the service itself. */
 export interface Revision extends Meta {
   readonly serviceId: string
-  /** From 1, in the order in which the service had them. */
+  /** Numbers the service's specs in order, starting at 1. */
   readonly number: number
   readonly spec: ServiceSpec
   readonly specVersion: number
-  /** When the service got it. */
+  /** When this spec took effect. */
   readonly setAtMs: number
-  /** Why the service got the next one. */
+  /** Why this spec was replaced. */
   readonly replacedBy: RevisionCause
 }
 
 /** Contents of a stack after one of its deployments. */
 export interface Deployment extends Meta {
   readonly stack: string
-  /** From 1. */
+  /** Numbers the stack's deployments, starting at 1. */
   readonly number: number
-  /** When the stack became like this. */
+  /** When this deployment took effect. */
   readonly setAtMs: number
   /** The user who deployed it. Absent if the services were changed one by one. */
   readonly author?: string
   readonly networks: readonly NetworkSpec[]
-  /** They name networks, configs and secrets. */
+  /** These specs refer to networks, configs and secrets by name. */
   readonly services: readonly ServiceSpec[]
   readonly dependencies: readonly Dependency[]
 }
 
-/** Every table of the store with what it holds. */
+/** Maps each table of the store to the type of its objects. */
 export interface Tables {
   readonly services: Service
   readonly revisions: Revision
@@ -449,13 +456,13 @@ export const tableNames = [
   'tasks',
 ] as const satisfies readonly TableName[]
 
-/** Label of the swarm twins of the engine's `bridge` and `host` networks; hidden from lists. */
+/** Marks the swarm-scoped counterparts of the engine's `bridge` and `host` networks. Lists omit them. */
 export const predefinedNetworkLabel = 'com.docker.swarm.predefined'
 
-/** The option under which users give, and see, the VXLAN ids of a network, comma-separated. */
+/** The driver option that holds a network's VXLAN IDs, separated by commas. Users can set and read it. */
 export const vxlanIdsOption = 'com.docker.network.driver.overlay.vxlanid_list'
 
-/** When the task was made, cluster time. */
+/** Returns the task's creation time in cluster time. */
 export function madeAtMs(task: Pick<Task, 'madeAtMs' | 'createdAtMs'>): number {
   return task.madeAtMs ?? task.createdAtMs
 }

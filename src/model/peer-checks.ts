@@ -2,19 +2,19 @@ import type { DataPathDescription } from './data-path.js'
 import { formatIp, isInSubnet, parseIp, parseIpSubnet, subnetAround, type IpAddress } from './ip.js'
 import { reservedSubnetIn } from './reserved-ranges.js'
 
-/** A node reports its own addresses and keys, and other nodes give them to their kernels. These checks come in between. */
+/** Validates the addresses and keys that a node reports, before other nodes pass them to their kernels. */
 
 const subnets = (...texts: readonly string[]) => texts.flatMap((text) => parseIpSubnet(text) ?? [])
 const mapped = subnets('::ffff:0:0/96')
 const loopback = subnets('127.0.0.0/8', '::1/128')
-/** Unspecified, multicast, IPv4-compatible, and link-local IPv6, which means nothing without an interface. */
+/** Ranges that cannot identify a host: unspecified, multicast, IPv4-compatible, and link-local IPv6. */
 const ofNoHost = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
 
 const isIn = (ranges: typeof mapped, address: IpAddress) => ranges.some((range) => isInSubnet(range, address))
 
 /**
- * The one spelling of a host's address: `::ffff:10.0.0.1` → `10.0.0.1`, `FD00:0::1` → `fd00::1`.
- * @returns undefined if no host can have it. Loopback addresses pass, because a swarm of one node may use them.
+ * Normalizes a host address: `::ffff:10.0.0.1` → `10.0.0.1`, `FD00:0::1` → `fd00::1`.
+ * @returns undefined if no host can have it. Accepts loopback addresses, because a single-node swarm may use them.
  */
 export function hostAddress(text: string): string | undefined {
   const parsed = parseIp(text)
@@ -24,18 +24,18 @@ export function hostAddress(text: string): string | undefined {
   return isReserved || (isIn(ofNoHost, address) && !isIn(loopback, address)) ? undefined : formatIp(address)
 }
 
-/** Like `hostAddress`, but only for an address at which other hosts can reach it. */
+/** Normalizes an address like `hostAddress`, but also rejects loopback addresses, which other hosts cannot reach. */
 export function peerAddress(text: string): string | undefined {
   const address = hostAddress(text)
   return address === '::1' || address?.startsWith('127.') === true ? undefined : address
 }
 
-/** The usable ones, each once. */
+/** Normalizes the addresses, and drops duplicates and those that other hosts cannot reach. */
 export function peerAddresses(texts: readonly string[]): readonly string[] {
   return [...new Set(texts.flatMap((text) => peerAddress(text) ?? []))]
 }
 
-/** The prime of Curve25519. Larger numbers are second spellings of smaller ones. */
+/** The prime of Curve25519. A key at or above it is a non-canonical encoding of a smaller one. */
 const prime = 2n ** 255n - 19n
 /** Points of low order: each shared secret with them is zero (RFC 7748, section 6.1). */
 const lowOrder = [
@@ -46,7 +46,7 @@ const lowOrder = [
   39382357235489614581723060781553021112529911719440698176882885853963445705823n,
 ]
 
-/** Whether `text` is a usable WireGuard key in its one spelling. */
+/** Whether `text` is a usable WireGuard public key in canonical encoding. */
 export function isPublicKey(text: string): boolean {
   const bytes = Buffer.from(text, 'base64')
   if (bytes.length !== 32 || bytes.toString('base64') !== text) return false
@@ -55,9 +55,9 @@ export function isPublicKey(text: string): boolean {
 }
 
 /**
- * Cleans a node's description for the store. A node with an unusable address carries no overlay networks, and one with
- * unusable keys carries no encrypted ones.
- * @returns also `fault`, which says why the node has lost either.
+ * Sanitizes a node's description before it is stored. A node with an unusable address carries no overlay networks, and
+ * one with unusable keys carries no encrypted networks.
+ * @returns the description, and in those two cases a `fault` that explains the problem.
  */
 export function checkedDataPath(reported: DataPathDescription): {
   readonly dataPath: DataPathDescription

@@ -2,25 +2,25 @@ import { SwarmError } from './errors.js'
 import type { Node } from './objects.js'
 import type { PlacementPreference } from './spec/index.js'
 
-/** How the nodes that take a task are ranked. */
+/** The strategies for ranking the eligible nodes of a task. */
 export const strategies = ['spread', 'binpack', 'random'] as const
 export type Strategy = (typeof strategies)[number]
 
 export type RebalanceMode = 'auto' | 'off'
 
-/** If the node with its data cannot take a task, the task moves (`prefer`) or waits (`require`). */
+/** Whether a task moves (`prefer`) or waits (`require`) if the node with its data cannot run it. */
 export type Stickiness = 'prefer' | 'require' | 'off'
 
-/** Services, by whole name or by a label of theirs. */
+/** Selects services by their exact name or by a label. */
 export type ServiceSelector =
   { readonly name: string } | { readonly label: string; readonly value: string | undefined }
 
 /** Services that a task must, or must not, share a node with. */
 export interface AffinityTerm {
   readonly selector: ServiceSelector
-  /** Only a preference: nodes that meet it come first. Otherwise other nodes are refused. */
+  /** If true, matching nodes are only preferred. If false, all other nodes are excluded. */
   readonly preferred: boolean
-  /** As the user wrote it, without `prefer`. */
+  /** The term as the user wrote it, without the word `prefer`. */
   readonly text: string
 }
 
@@ -40,7 +40,7 @@ type Reader = (value: string) => Partial<PlacementLabels> | undefined
 
 const wantsTerms = 'comma-separated service names or labels of services (web, tier=cache, prefer batch)'
 
-/** Each label: what it wants, for the error text, and how to read it. */
+/** The parser of each label. `wants` describes the valid values in error messages. */
 const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
   'skep.affinity': { wants: wantsTerms, read: (value) => wrap('affinity', readTerms(value)) },
   'skep.anti-affinity': { wants: wantsTerms, read: (value) => wrap('antiAffinity', readTerms(value)) },
@@ -66,17 +66,17 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
   },
 }
 
-/** Labels of services that say where tasks run. */
+/** The service labels that control where tasks run. */
 export const placementLabelNames: readonly string[] = Object.keys(readers)
 
-/** Labels of the swarm's spec: what services do that say nothing themselves. */
+/** The swarm labels that set the placement defaults for all services. */
 export const swarmLabelNames: readonly string[] = ['skep.placement.strategy', 'skep.rebalance', 'skep.sticky']
 
 const nothing: PlacementLabels = { affinity: [], antiAffinity: [] }
 
 /**
- * Reads the labels of a service, or of the swarm. Others are ignored.
- * @throws {SwarmError} InvalidArgument for a value that cannot be read.
+ * Parses the placement labels of a service or the swarm, and ignores other labels.
+ * @throws {SwarmError} InvalidArgument for an invalid value.
  */
 export function parsePlacementLabels(labels: Labels): PlacementLabels {
   let placement = nothing
@@ -94,7 +94,7 @@ export function parsePlacementLabels(labels: Labels): PlacementLabels {
 
 const read = new WeakMap<Labels, PlacementLabels>()
 
-/** Like `parsePlacementLabels` for labels that were checked before they were stored; what cannot be read counts as absent. */
+/** Parses stored placement labels, with a cache. Ignores invalid values instead of throwing. */
 export function placementOf(labels: Labels | undefined): PlacementLabels {
   if (labels === undefined) return nothing
   let placement = read.get(labels)
@@ -109,7 +109,7 @@ export function placementOf(labels: Labels | undefined): PlacementLabels {
   return placement
 }
 
-/** Whether a selector means the service of that name and those labels. */
+/** Whether the selector matches a service with this name and these labels. */
 export function selects(selector: ServiceSelector, name: string, labels: Labels | undefined): boolean {
   if ('name' in selector) return selector.name === name
   const value = labels?.[selector.label]
@@ -126,7 +126,7 @@ function wrap(
 const namePattern = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9]+)*$/
 const labelPattern = /^[^\s=,]+$/
 
-/** `web, tier=cache, prefer tier=*`: undefined where it cannot be read. */
+/** Parses affinity terms such as `web, tier=cache, prefer tier=*`. Returns undefined if they are invalid. */
 function readTerms(value: string): readonly AffinityTerm[] | undefined {
   const terms: AffinityTerm[] = []
   for (const part of value.split(',')) {
@@ -147,7 +147,7 @@ function readSelector(text: string): ServiceSelector | undefined {
   return { label, value: value === '*' ? undefined : value }
 }
 
-/** The labels to spread over, such as `node.labels.dc`, outermost first. Docker skips all others. */
+/** Returns the labels to spread over, such as `node.labels.dc`, outermost first. Skips other kinds, as Docker does. */
 export function spreadDescriptors(
   preferences: readonly PlacementPreference[] | undefined,
 ): readonly string[] {
@@ -156,7 +156,7 @@ export function spreadDescriptors(
     .filter((descriptor) => /^(node|engine)\.labels\../i.test(descriptor))
 }
 
-/** Which branch of a label to spread over a node is in; nodes without the label are one branch. */
+/** Returns the node's value of a spread label. All nodes without the label share the value ''. */
 export function spreadValue(descriptor: string, node: Node): string {
   const [owner = '', , ...name] = descriptor.split('.')
   const labels = owner.toLowerCase() === 'node' ? node.spec.Labels : node.description?.Engine?.Labels

@@ -3,9 +3,9 @@ import { SwarmError } from './errors.js'
 import type { Cluster } from './objects.js'
 
 /**
- * Label of the swarm's spec: whether the API of a manager reaches containers of tasks on other nodes (`exec`,
- * `attach`, `logs`, `inspect`, `top`, `stats`). `on` unless it says `off`: who may use that API may run anything on
- * any node anyway, as a service.
+ * The swarm label that lets a manager's API reach task containers on other nodes (`exec`, `attach`, `logs`, `inspect`,
+ * `top`, `stats`). The default is `on`, because anyone with access to that API can already run anything on any node as
+ * a service.
  */
 export const remoteAccessLabel = 'skep.remote-access'
 
@@ -16,7 +16,7 @@ export function checkRemoteAccessLabel(labels: Readonly<Record<string, string>>)
   throw new SwarmError('InvalidArgument', `invalid label ${remoteAccessLabel}=${value}: must be on or off`)
 }
 
-/** @throws {SwarmError} PermissionDenied where the swarm's spec says so. */
+/** @throws {SwarmError} PermissionDenied if the swarm's label turns remote access off. */
 export function mustAllowRemoteAccess(view: { readonly clusters: { list(): readonly Cluster[] } }): void {
   if (clusterOf(view)?.spec.Labels?.[remoteAccessLabel] !== 'off') return
   throw new SwarmError(

@@ -1,6 +1,6 @@
 import { doSubnetsOverlap, parseIpSubnet, type IpSubnet } from './ip.js'
 
-/** Ranges that Skep uses between nodes and towards containers, so that no network of a user may have them. */
+/** Address and ID ranges that Skep uses internally. User networks must not overlap them. */
 
 /** Skep's unique local IPv6 prefix, a /48. */
 export const reservedPrefix6 = 'fd73:6b65:7000'
@@ -15,9 +15,9 @@ export function reservedSubnetIn(subnet: IpSubnet): IpSubnet | undefined {
 }
 
 /**
- * VXLAN ids of networks whose user chose none. Docker's swarm mode counts from 4096 up: in the upper half, both can
- * live in one network segment.
+ * The first automatically assigned VXLAN ID. Docker's swarm mode counts up from 4096, so by using the upper half, Skep
+ * can share a network segment with it.
  */
 export const firstVxlanId = 2 ** 23
-/** The 16 ids above it belong to the mesh between the nodes. */
+/** The 16 VXLAN IDs above this one are reserved for the mesh between the nodes. */
 export const lastVxlanId = 2 ** 24 - 1 - 16

@@ -2,8 +2,8 @@ import type { Static, TSchema } from 'typebox'
 import { Compile } from 'typebox/compile'
 
 /**
- * Checks values that come from outside. The schema is compiled on first use: a daemon knows many messages when it starts,
- * and most of them never come.
+ * Validates untrusted values against a schema. Compiles the schema on first use, because a daemon defines many message
+ * types at startup and never receives most of them.
  */
 export class Shape<S extends TSchema = TSchema> {
   readonly schema: S
@@ -17,7 +17,7 @@ export class Shape<S extends TSchema = TSchema> {
     return this.#compiled().Check(value)
   }
 
-  /** Where and why a value does not fit, behind a colon. */
+  /** Describes the first validation error as `: PATH REASON`, to append to a message. Empty if the value is valid. */
   errors(value: unknown): string {
     const [error] = this.#compiled().Errors(value)
     return error === undefined ? '' : `: ${error.instancePath} ${error.message}`

@@ -7,8 +7,8 @@ import { isWithin } from './local-volumes.js'
 import { Shape } from './shape.js'
 
 /**
- * Files of a project travel to the nodes as an archive in a secret. This label of a container lists the targets of such
- * secrets, as a JSON array. The node unpacks each one, and mounts the result read-only at its target.
+ * Project files reach the nodes as an archive in a secret. This container label lists the targets of such secrets, as a
+ * JSON array. The node unpacks each archive, and mounts the result read-only at its target.
  */
 export const shippedFilesLabel = 'skep.files'
 
@@ -28,7 +28,7 @@ const HeaderSchema = Type.Object({
 const headersShape = new Shape(Type.Array(HeaderSchema, { minItems: 1, maxItems: shippingLimits.entries }))
 const targetsShape = new Shape(Type.Array(Type.String()))
 
-/** `./a/b`, where no name is empty, `.` or `..`. */
+/** Matches paths like `./a/b`, in which no segment is empty, `.` or `..`. */
 const innerPath = /^\.(\/(?!\.\.?(\/|$))[^/]+)+$/
 
 export interface ShippedEntry extends Readonly<Omit<Static<typeof HeaderSchema>, 'size'>> {
@@ -45,7 +45,10 @@ export const emptyFolder: ShippedEntry = {
   data: Buffer.alloc(0),
 }
 
-/** A line of JSON with the headers, and then all data. It has no times, so the same files give the same bytes. */
+/**
+ * Builds a compressed archive: one line of JSON headers, then all data. It stores no timestamps, so the same files
+ * produce the same bytes.
+ */
 export function packFiles(entries: readonly ShippedEntry[]): Buffer {
   const headers = entries.map(({ path, kind, mode, uid, gid, data }) => ({
     path,
@@ -59,13 +62,13 @@ export function packFiles(entries: readonly ShippedEntry[]): Buffer {
     Buffer.from(`${JSON.stringify(headers)}\n`),
     ...entries.map(({ data }) => data),
   ])
-  // Unlike gzip, Brotli gives the same result on every processor.
+  // Unlike gzip, Brotli produces the same output on every CPU.
   return brotliCompressSync(plain, { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } })
 }
 
 /**
- * Reads what `packFiles` wrote. No entry lies outside the root or behind a link.
- * @throws {Error} for anything else.
+ * Unpacks an archive from `packFiles`.
+ * @throws {Error} if it is malformed, or if an entry lies outside the root or below a symbolic link.
  */
 export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntry[]> {
   const plain = await promisify(brotliDecompress)(archive, { maxOutputLength: 2 * shippingLimits.bytes })
@@ -87,11 +90,11 @@ export async function unpackFiles(archive: Buffer): Promise<readonly ShippedEntr
 }
 
 /**
- * Adds the places of other mounts to a folder, because the engine cannot create them once it is read-only.
- * It adds nothing behind a link or a file.
- * @param target where the container has the folder.
- * @param points paths in the container. Those outside `target` do not count.
- * @param files more such paths, which need a file instead of a folder.
+ * Adds the mount points of nested mounts to a shipped folder, because the engine cannot create them in a read-only
+ * mount. Adds nothing below a link or a file.
+ * @param target the folder's path in the container.
+ * @param points the mount points in the container. Those outside `target` are ignored.
+ * @param files additional mount points that must be files instead of folders.
  */
 export function withMountPoints(
   entries: readonly ShippedEntry[],
@@ -108,7 +111,7 @@ export function withMountPoints(
       const path = `./${names.slice(0, depth).join('/')}`
       if (all.get(posix.dirname(path))?.kind !== 'folder') continue
       const kind = depth === names.length && files.includes(point) ? 'file' : 'folder'
-      // `skep deploy` cannot know that a path of the node is a file, so it has added an empty folder.
+      // `skep deploy` cannot know that a path on the node is a file, so it added an empty folder for it.
       const isGuess =
         kind === 'file' &&
         all.get(path)?.kind === 'folder' &&
@@ -119,7 +122,7 @@ export function withMountPoints(
   return [...all.values()]
 }
 
-/** The targets in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument. */
+/** Returns the targets listed in `shippedFilesLabel`. @throws {SwarmError} InvalidArgument if it is malformed. */
 export function shippedTargets(labels: Readonly<Record<string, string>> = {}): readonly string[] {
   const value = labels[shippedFilesLabel]
   if (value === undefined) return []
@@ -131,7 +134,7 @@ export function shippedTargets(labels: Readonly<Record<string, string>> = {}): r
   )
 }
 
-/** Undefined for invalid text. The parser's error would quote it, and it may be a secret. */
+/** Returns undefined for invalid JSON. The parser's error would quote the text, which may be a secret. */
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text)

@@ -5,9 +5,9 @@ import { parseDurationMs } from './duration.js'
 export interface SimBehaviour {
   readonly pull: { readonly delayMs: number } | 'fail'
   readonly start: { readonly delayMs: number } | 'fail'
-  /** Absent: runs until it is stopped. */
+  /** If absent, the container runs until it is stopped. */
   readonly exit?: { readonly code: number; readonly afterMs: number }
-  /** In the order of time. */
+  /** The changes of the health status, in time order. */
   readonly health: readonly { readonly status: 'healthy' | 'unhealthy'; readonly afterMs: number }[]
   /** How long the process takes to end after the stop signal. */
   readonly stopMs: number
@@ -25,7 +25,7 @@ const prefix = 'skep.sim.'
 
 type Reader = (value: string) => Partial<SimBehaviour> | undefined
 
-/** Each known label: what it wants, for the error text, and how to read it. */
+/** The parser of each label. `wants` describes the valid values in error messages. */
 const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
   'skep.sim.exit': {
     wants: 'CODE@DURATION, such as 1@500ms',
@@ -93,17 +93,17 @@ function readDurationMs(value: string): number | undefined {
     const ms = parseDurationMs(value)
     return ms < 0 ? undefined : ms
   } catch {
-    // The caller describes the label's format, in more words than Go's error.
+    // The caller reports the valid format, which is more helpful than Go's error.
     return undefined
   }
 }
 
-/** The container labels that steer the simulated engine. */
+/** The container labels that control the simulated engine. */
 export const simLabelNames: readonly string[] = Object.keys(readers)
 
 /**
- * Reads the `skep.sim.*` labels of a container; what no label says is left out. Other labels are ignored.
- * @throws {SwarmError} InvalidArgument for an unknown `skep.sim.*` label or a value that cannot be read.
+ * Parses the `skep.sim.*` labels of a container, and ignores other labels. Settings without a label are omitted.
+ * @throws {SwarmError} InvalidArgument for an unknown `skep.sim.*` label or an invalid value.
  */
 export function parseSimLabels(labels: Readonly<Record<string, string>>): Partial<SimBehaviour> {
   let behaviour: Partial<SimBehaviour> = {}

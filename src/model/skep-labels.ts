@@ -10,8 +10,7 @@ import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
 
 /**
- * Options that Swarm's spec lacks are set by labels `skep.*`. An unknown label is refused, because a typing error would
- * otherwise be ignored silently.
+ * `skep.*` labels set options that Swarm's spec lacks. We reject unknown ones, so that a typo is not silently ignored.
  */
 const prefix = 'skep.'
 const simPrefix = 'skep.sim.'
@@ -56,8 +55,7 @@ export const swarmSettingLabels: readonly string[] = [
 ]
 
 /**
- * Checks the labels of the swarm's spec: defaults for services, how long the brake holds, what managers reach,
- * what services may ask for.
+ * Validates the labels of the swarm's spec.
  * @throws {SwarmError} InvalidArgument for an unknown or malformed `skep.*` label.
  */
 export function checkSwarmLabels(labels: Readonly<Record<string, string>>): void {
@@ -74,7 +72,7 @@ export function checkSwarmLabels(labels: Readonly<Record<string, string>>): void
   checkRemoteAccessLabel(labels)
 }
 
-/** Labels of which Skep is to understand something. */
+/** Returns the sorted names of all `skep.*` labels. */
 function ownNames(labels: Readonly<Record<string, string>>): readonly string[] {
   return Object.keys(labels)
     .filter((name) => name.startsWith(prefix))

@@ -4,28 +4,28 @@ import { dirname } from 'node:path'
 import type { SqlFailure, Write } from './messages.js'
 import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
-/** Distinct statements kept prepared. Far more than the program has: a bound, not a tuning knob. */
+/** The limit of the prepared statement cache. Only a safety bound: the program has far fewer statements. */
 const preparedStatements = 500
-/** Milliseconds. A disk that takes longer has the log grow. */
+/** How often to wait 1 ms for another checkpoint. If the disk takes longer, the write-ahead log keeps growing. */
 const maxCheckpointWaits = 5000
 
-/** Rows are appended, and read only at the start. The default of better-sqlite3 would fill 16 MB for nothing. */
+/** A small page cache, because rows are mostly read only at startup. The default of better-sqlite3 wastes 16 MB. */
 const cacheKiB = 1024
 
-/** How long to wait for a lock of the checkpointing connection or of a tool such as `sqlite3`. */
+/** How long to wait for a lock held by the checkpoint connection or by a tool such as `sqlite3`. */
 const busyTimeoutMs = 5000
 
 /**
- * The one connection that writes. Runs inside the worker thread; knows nothing of threads.
- * All use of better-sqlite3 is in this file, so that another engine can replace it.
+ * The only connection that writes to the database. It runs in the worker thread, but has no threading code. Only this
+ * file uses better-sqlite3, so that the library is easy to replace.
  */
 export class DatabaseConnection {
   readonly #db: Database.Database
   readonly #statements = new Map<string, Database.Statement>()
-  /** Chains of which a write failed, with that failure. */
+  /** The first failure of each write chain that has failed, by chain name. */
   readonly #broken = new Map<string, SqlFailure>()
 
-  /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be repeatable. */
+  /** Opens or creates `path` (mode 0600) and runs `schema`, whose statements must be idempotent. */
   constructor(path: string, schema: readonly string[]) {
     createPrivate(path)
     this.#db = new Database(path, { timeout: busyTimeoutMs })
@@ -44,9 +44,9 @@ export class DatabaseConnection {
   }
 
   /**
-   * Commits the writes in one transaction: one fsync for all of them. Each write is atomic: one that
-   * fails leaves no trace and does not touch the others, except later ones of its chain.
-   * Returns the failures by position.
+   * Commits the writes in one transaction, with one fsync. Each write is atomic: a failed write stores nothing and does
+   * not affect the others, except later writes of its chain.
+   * @returns the failures, keyed by the index in `writes`.
    */
   commit(writes: readonly Write[]): Map<number, SqlFailure> {
     const failures = this.#tryCommit(writes)
@@ -67,11 +67,11 @@ export class DatabaseConnection {
     } catch (error) {
       this.#rollback()
       const failure = toFailure(error)
-      // A disk that failed to write or sync is not asked again.
+      // Do not retry after the disk failed to write or sync.
       if (writes.length === 1 || failure.code.startsWith('SQLITE_IOERR')) {
         return new Map(writes.map((_, position) => [position, failure]))
       }
-      // Savepoints around each write cost time, so they are used only after a failure.
+      // A savepoint per write is slow, so we use savepoints only after a failure.
       return this.#commitOneByOne(writes)
     }
   }
@@ -103,7 +103,7 @@ export class DatabaseConnection {
     try {
       this.#run(ops)
     } catch (error) {
-      // A full disk or an I/O error ends the whole transaction by itself.
+      // SQLite aborts the whole transaction on a full disk or an I/O error.
       if (!this.#db.inTransaction) throw error
       const failure = toFailure(error)
       if (chain !== undefined) this.#broken.set(chain, failure)
@@ -126,16 +126,16 @@ export class DatabaseConnection {
   }
 
   /**
-   * Copies what is in the write-ahead log into the database file without waiting for anybody.
-   * When all of it is copied, the next commit starts the log file from its beginning.
+   * Copies the write-ahead log into the database file, without waiting for other connections. If everything was copied,
+   * the next commit reuses the log file from its start.
    */
   checkpoint(): void {
     this.#db.pragma('wal_checkpoint(PASSIVE)')
   }
 
   /**
-   * The same after another connection's checkpoint under way. SQLite would not wait for that, in no mode; its thread
-   * may want the processor that this one has.
+   * Waits for another connection's checkpoint to end, then runs a checkpoint. SQLite never waits for that itself. We
+   * sleep between attempts, because the other thread may need this CPU.
    */
   finishCheckpoint(): void {
     const nobody = new Int32Array(new SharedArrayBuffer(4))
@@ -163,8 +163,8 @@ export class DatabaseConnection {
 }
 
 /**
- * Writes the database as it is at this moment to a new file, while others go on writing to it.
- * @throws when `into` exists.
+ * Copies a consistent snapshot of the database to a new file, while other connections continue to write.
+ * @throws if `into` exists.
  */
 export function copyDatabaseFile(path: string, into: string): void {
   createPrivate(into)
@@ -176,7 +176,7 @@ export function copyDatabaseFile(path: string, into: string): void {
   }
 }
 
-/** The connection that only checkpoints, in its own thread, so that no commit waits for it. */
+/** A connection that only runs checkpoints. It has its own thread, so that commits do not wait for it. */
 export class CheckpointConnection {
   readonly #db: Database.Database
 
@@ -197,7 +197,7 @@ export class CheckpointConnection {
 function createPrivate(path: string): void {
   if (path === ':memory:' || existsSync(path)) return
   closeSync(openSync(path, 'a', 0o600))
-  // The name itself must survive power loss too.
+  // Sync the directory, so that the new file's name survives a power loss too.
   const directory = openSync(dirname(path), 'r')
   try {
     fsyncSync(directory)

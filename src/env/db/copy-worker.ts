@@ -1,4 +1,4 @@
-// Copies a database in a thread of its own: neither commits nor the event loop wait for it.
+// Copies a database in its own thread, so that neither commits nor the event loop wait for the copy.
 import { parentPort, workerData } from 'node:worker_threads'
 import { copyDatabaseFile, toFailure } from './connection.js'
 

@@ -12,7 +12,7 @@ import type { Logger } from '../log.js'
 import { silentLog } from '../log.js'
 import { stackTrace } from '../stack-trace.js'
 
-/** Beyond this a larger group gains nothing: the disk's bandwidth takes over, and latency grows. */
+/** The size limits of a group commit. Larger groups are bound by disk bandwidth, and only add latency. */
 const groupOps = 4096
 const groupBytes = 4 * 1024 * 1024
 
@@ -27,17 +27,17 @@ interface PendingRead {
 }
 
 export interface DatabaseOptions {
-  /** Statements run at every open, so each must be repeatable (`CREATE TABLE IF NOT EXISTS …`). */
+  /** Statements that run at every open, so they must be idempotent (`CREATE TABLE IF NOT EXISTS …`). */
   readonly schema: readonly string[]
   readonly log?: Logger
 }
 
 /**
- * One SQLite file (WAL, `synchronous=FULL`) behind a worker thread, so that no fsync stops the event loop.
+ * One SQLite file (WAL, `synchronous=FULL`) behind a worker thread, so that no fsync blocks the event loop.
  *
- * Group commit: everything written in one turn of the loop, and everything that arrives while the disk
- * works, becomes one transaction with one fsync. So never wait for one write before starting the next
- * unless the order of the *acknowledgements* matters: writes are always stored in the order of their calls.
+ * Group commit: all writes of one event loop turn, and all writes that arrive while the disk is busy, share one
+ * transaction and one fsync. Writes are always stored in call order. So do not wait for one write before starting the
+ * next, unless the order of the *acknowledgements* matters.
  */
 export class DatabaseThread implements Database {
   readonly path: string
@@ -55,8 +55,8 @@ export class DatabaseThread implements Database {
   #referenced = true
 
   /**
-   * Opens `path`, creating it with mode 0600 if it is absent (its directory must exist).
-   * @throws {DatabaseError} if it cannot be opened, is no database, or the schema fails.
+   * Opens `path`, creating it with mode 0600 if it is absent. Its directory must exist.
+   * @throws {DatabaseError} if the file cannot be opened or is not a database, or if the schema fails.
    */
   static async open(path: string, options: DatabaseOptions): Promise<DatabaseThread> {
     const worker = new Worker(new URL('./worker.js', import.meta.url), {
@@ -155,7 +155,7 @@ export class DatabaseThread implements Database {
       case 'written': {
         const group = this.#flushing ?? []
         this.#flushing = undefined
-        // The next group goes to the disk before anybody reacts to this one.
+        // Start writing the next group before we run the callbacks of this one.
         this.#flush()
         for (const [position, write] of group.entries()) {
           const failure = reply.failures.get(position)

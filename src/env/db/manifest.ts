@@ -3,11 +3,11 @@ import type { Sealer } from './seal.js'
 import { blobColumn, textColumn, type SqlOp, type Database } from './sql.js'
 
 /**
- * A sealed summary of some tables, which changes in the same transaction as they do. The seal of a row proves only that
- * row. The manifest proves that no row is missing, and that the unsealed columns are right.
+ * An encrypted summary of some tables, updated in the same transaction as they are. Encryption authenticates only
+ * single rows. The manifest proves that no row is missing, and that the unencrypted columns are correct.
  */
 export interface Manifest {
-  /** Names the tables in errors. */
+  /** Identifies the tables in error messages. */
   readonly name: string
   /** Plain JSON, such as counts and a digest. */
   readonly summary: object
@@ -18,7 +18,7 @@ export const manifestSchema = `CREATE TABLE IF NOT EXISTS manifests (
 
 const contextOf = (name: string) => `manifest ${name}`
 
-/** For `reseal`. */
+/** Describes the encrypted column of the `manifests` table for `reseal`. */
 export const sealedManifests: SealedColumn = {
   table: 'manifests',
   column: 'data',

@@ -1,8 +1,8 @@
 import type { SqlOp, SqlRow, SqlValue } from './sql.js'
 
 /**
- * Writes of one group, flattened: cloning thousands of small objects and buffers between threads costs
- * more than SQLite's own work on them.
+ * The writes of one group commit, as flat arrays. Cloning thousands of small objects and buffers between threads would
+ * cost more than SQLite's own work.
  */
 export interface EncodedGroup {
   readonly statements: readonly string[]
@@ -12,9 +12,9 @@ export interface EncodedGroup {
   readonly chains: readonly (string | undefined)[]
   /** Per operation: index into `statements`, then the number of parameters. */
   readonly ops: readonly number[]
-  /** Parameters of all operations, one after the other. `undefined` stands for the next blob. */
+  /** The parameters of all operations, concatenated. `undefined` is a placeholder for the next blob. */
   readonly values: readonly (Exclude<SqlValue, Uint8Array> | undefined)[]
-  /** All blobs, one after the other. */
+  /** All blobs, concatenated. */
   readonly blobs: Uint8Array
   readonly blobLengths: readonly number[]
 }
@@ -32,22 +32,22 @@ export interface SqlFailure {
 export type DatabaseReply =
   | { readonly kind: 'opened' }
   | { readonly kind: 'openFailed'; readonly failure: SqlFailure }
-  /** `failures[i]` belongs to the i-th write of the group; absent: it is on disk. */
+  /** `failures` is keyed by the write's index in the group. A write without an entry is on disk. */
   | { readonly kind: 'written'; readonly id: number; readonly failures: ReadonlyMap<number, SqlFailure> }
   | { readonly kind: 'rows'; readonly id: number; readonly rows: readonly SqlRow[] }
   | { readonly kind: 'readFailed'; readonly id: number; readonly failure: SqlFailure }
   | { readonly kind: 'closed'; readonly id: number }
-  /** A checkpoint failed. Nothing is lost by it; the write-ahead log grows. */
+  /** A checkpoint failed. No data is lost, but the write-ahead log grows. */
   | { readonly kind: 'checkpointFailed'; readonly failure: SqlFailure }
 
-/** One atomic unit. */
+/** Statements that are stored atomically. */
 export interface Write {
   readonly ops: readonly SqlOp[]
   /** Once a write of a chain has failed, later ones of the same chain fail too. */
   readonly chain: string | undefined
 }
 
-/** Packs writes so that they cross to the thread as a few flat arrays and one buffer. */
+/** Packs writes into a few flat arrays and one buffer, which are cheap to send to the database thread. */
 export function encodeGroup(writes: readonly Write[]): EncodedGroup {
   const statementIndex = new Map<string, number>()
   const opNumbers: number[] = []
@@ -80,7 +80,7 @@ export function encodeGroup(writes: readonly Write[]): EncodedGroup {
   }
 }
 
-/** In a buffer of its own, so that it can be transferred. */
+/** Concatenates the blobs into a new, unpooled buffer that can be transferred to another thread. */
 function joined(blobs: readonly Uint8Array[]): Uint8Array {
   const all = new Uint8Array(blobs.reduce((sum, { byteLength }) => sum + byteLength, 0))
   let at = 0
@@ -91,7 +91,7 @@ function joined(blobs: readonly Uint8Array[]): Uint8Array {
   return all
 }
 
-/** The writes of a group again; blobs are views into the transferred buffer. */
+/** Reverses `encodeGroup`. The blobs are views into the transferred buffer. */
 export function decodeGroup(group: EncodedGroup): Write[] {
   const { buffer, byteOffset } = group.blobs
   let opAt = 0

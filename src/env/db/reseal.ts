@@ -1,23 +1,23 @@
 import type { Sealer } from './seal.js'
 import { blobColumn, type SqlOp, type SqlRow, type SqlValue, type Database } from './sql.js'
 
-/** Where sealed payloads are: one column of a table. */
+/** A table column that holds encrypted payloads. */
 export interface SealedColumn {
   readonly table: string
   readonly column: string
   /** The table's primary key. */
   readonly key: readonly string[]
-  /** What the payload of a row was sealed with, besides the key. */
+  /** Returns the context that the row's payload was encrypted with (see `Sealer.seal`). */
   readonly context: (row: SqlRow) => string
 }
 
-/** Opening and sealing these takes some milliseconds. */
+/** The rows per batch. Re-encrypting one batch takes a few milliseconds. */
 const pageRows = 50
 
 /**
- * Seals again, with the sealer's present key, what was sealed with another one. Rows that are written
- * meanwhile stay as they are: who writes uses the present key already. May be broken off and repeated.
- * @throws {SealError} when a row does not open; {DatabaseError}; the reason of `signal`.
+ * Re-encrypts old rows with the current key. Leaves rows that are written meanwhile alone, because writers already use
+ * the current key. It is safe to abort and run again.
+ * @throws {SealError} if a row cannot be decrypted; {DatabaseError}; the reason of `signal`.
  */
 export async function reseal(
   db: Pick<Database, 'read' | 'write'>,
@@ -28,7 +28,7 @@ export async function reseal(
   const keys = key.join(', ')
   const places = key.map(() => '?').join(', ')
   const isRow = key.map((each) => `${each} = ?`).join(' AND ')
-  // What was sealed before and is not written yet comes before this.
+  // Wait for queued writes, which may still use the old key.
   await db.write([])
   let after: readonly SqlValue[] | undefined
   for (;;) {

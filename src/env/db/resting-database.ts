@@ -6,8 +6,8 @@ type Awake = Omit<Database, 'copyTo'>
 const restAfterMs = 5000
 
 /**
- * A database whose thread ends while nobody uses it, because a thread takes 10 MB. The next call opens the file again,
- * and waits for that. Calls keep their order, and work as those of `Database`.
+ * A database that stops its thread while idle, because a thread takes 10 MB. The next call reopens the file first.
+ * Calls keep their order, and behave like those of `Database`.
  */
 export class RestingDatabase {
   readonly #env: Pick<Env, 'after'>
@@ -28,7 +28,7 @@ export class RestingDatabase {
     this.#restLater()
   }
 
-  /** @throws what `open` throws. Later, the calls that wait for `open` fail, and the next call tries again. */
+  /** @throws the error of `open`. If reopening fails later, the waiting calls fail, and the next call retries. */
   static async open(env: Pick<Env, 'after'>, open: () => Promise<Awake>): Promise<RestingDatabase> {
     return new RestingDatabase(env, open, await open())
   }
@@ -74,7 +74,7 @@ export class RestingDatabase {
   }
 
   #rest(): void {
-    // The calls that waited for a failed `open` have reported its error.
+    // If `open` failed, the calls that waited for it have already reported the error.
     const ignore = () => undefined
     this.#resting = this.#awake?.then((db) => db.close(), ignore) ?? this.#resting
     this.#awake = undefined

@@ -1,7 +1,7 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { pooledRandomBytes } from '../random.js'
 
-/** Bytes that sealing adds: key id, nonce, authentication tag. */
+/** The bytes that encryption adds to a payload: key ID, nonce and authentication tag. */
 export const sealOverheadBytes = 1 + 12 + 16
 
 const keyBytes = 32
@@ -9,23 +9,24 @@ const nonceBytes = 12
 const tagBytes = 16
 const empty = new Uint8Array(0)
 
-/** A sealed value that cannot be opened: wrong key, or changed bytes. Names no content. */
+/** Thrown if a payload cannot be decrypted: the key is wrong, or the bytes have changed. Reveals no content. */
 export class SealError extends Error {
   override readonly name = 'SealError'
 }
 
 /**
- * Encrypts and authenticates payloads with AES-256-GCM before they go to disk.
- * Sealed form: key id (1 byte), nonce (12), ciphertext, tag (16). The key id lets old and new keys live side
- * by side during a rotation. Random nonces allow 2^32 payloads per key before a rotation is due.
+ * Encrypts and authenticates ("seals") payloads with AES-256-GCM before they go to disk. Format: key ID (1 byte), nonce
+ * (12), ciphertext, tag (16). The key ID lets old and new keys coexist during a rotation. Random nonces allow 2^32
+ * payloads per key before a rotation is due.
  */
 export class Sealer {
   readonly #keys = new Map<number, Uint8Array>()
   #currentKeyId: number
 
   /**
-   * @param keys 32-byte keys by id (0 to 255). @param currentKeyId the one that seals.
-   * @throws {RangeError} on a wrong key length or id.
+   * @param keys 32-byte keys by ID (0 to 255).
+   * @param currentKeyId the key that encrypts new payloads.
+   * @throws {RangeError} if a key length or an ID is invalid.
    */
   constructor(keys: ReadonlyMap<number, Uint8Array>, currentKeyId: number) {
     for (const [id, key] of keys) this.#add(id, key)
@@ -38,25 +39,26 @@ export class Sealer {
     return new Sealer(new Map([[keyId, key]]), keyId)
   }
 
-  /** The id of the key that seals now; rows with another one are waiting for rotation. */
+  /** The ID of the key that encrypts new payloads. Rows with another key ID still await re-encryption. */
   get currentKeyId(): number {
     return this.#currentKeyId
   }
 
-  /** From now on `key` seals. What former keys sealed still opens. @throws {RangeError} as the constructor. */
+  /** Encrypts with `key` from now on. Old keys still decrypt. @throws {RangeError} for an invalid key or ID. */
   rotateTo(keyId: number, key: Uint8Array): void {
     this.#add(keyId, key)
     this.#currentKeyId = keyId
   }
 
-  /** Forgets the former keys, once nothing is sealed with them. */
+  /** Discards the old keys. Call it once nothing is encrypted with them. */
   forgetFormer(): void {
     for (const id of this.#keys.keys()) if (id !== this.#currentKeyId) this.#keys.delete(id)
   }
 
   /**
-   * @param context authenticated but not stored: where the payload belongs (such as `entry/7/3`), so that a
-   * sealed value moved to another row does not open.
+   * Encrypts a payload with the current key.
+   * @param context names the payload's location, such as `entry/7/3`. It is authenticated but not stored, so a payload
+   * that is moved to another row fails to decrypt.
    */
   seal(plain: Uint8Array, context: string | Uint8Array = empty): Uint8Array {
     const nonce = pooledRandomBytes(nonceBytes)
@@ -71,7 +73,7 @@ export class Sealer {
     return sealed
   }
 
-  /** The payload again. @throws {SealError} on an unknown key id, a wrong key or context, or changed bytes. */
+  /** Decrypts a payload. @throws {SealError} on an unknown key ID, a wrong key or context, or changed bytes. */
   open(sealed: Uint8Array, context: string | Uint8Array = empty): Uint8Array {
     if (sealed.byteLength < sealOverheadBytes) throw new SealError('sealed payload is too short')
     const decipher = createDecipheriv(

@@ -1,4 +1,4 @@
-/** What a column holds or a parameter binds. Blobs read back are plain `Uint8Array`s. */
+/** The value of a column or a parameter. Reads return blobs as plain `Uint8Array`s. */
 export type SqlValue = null | number | bigint | string | Uint8Array
 
 /** One statement. Positional parameters (`?`) only. */
@@ -22,21 +22,21 @@ export class DatabaseError extends Error {
   }
 }
 
-/** The number in `row[column]`. @throws {TypeError} if it is something else: the schema is not ours. */
+/** Returns `row[column]`. @throws {TypeError} if it is not a number. */
 export function numberColumn(row: SqlRow, column: string): number {
   const value = row[column]
   if (typeof value !== 'number') throw new TypeError(`column ${column}: number expected`)
   return value
 }
 
-/** The text in `row[column]`. @throws {TypeError} if it is something else. */
+/** Returns `row[column]`. @throws {TypeError} if it is not a string. */
 export function textColumn(row: SqlRow, column: string): string {
   const value = row[column]
   if (typeof value !== 'string') throw new TypeError(`column ${column}: text expected`)
   return value
 }
 
-/** The blob in `row[column]`. @throws {TypeError} if it is something else. */
+/** Returns `row[column]`. @throws {TypeError} if it is not a blob. */
 export function blobColumn(row: SqlRow, column: string): Uint8Array {
   const value = row[column]
   if (!(value instanceof Uint8Array)) throw new TypeError(`column ${column}: blob expected`)

@@ -1,4 +1,4 @@
-// The database thread. Its counterpart is `DatabaseThread`; the messages are in `messages.ts`.
+// The entry point of the database thread. `DatabaseThread` talks to it with the messages in `messages.ts`.
 import { MessageChannel, parentPort, Worker, workerData, type MessagePort } from 'node:worker_threads'
 import { silentLog } from '../log.js'
 import { systemEnv } from '../system.js'
@@ -9,14 +9,14 @@ import { decodeGroup, type DatabaseReply, type DatabaseRequest } from './message
 const checkpointPages = 1000
 
 /**
- * A passive checkpoint never finishes while commits keep coming, so the log file would grow for as long as
- * the load lasts. Every so often the writer copies the rest itself, which the other thread kept small.
+ * A passive checkpoint never finishes while commits keep coming, so the write-ahead log would grow under load. After
+ * this many checkpoints, the writer copies the small remainder itself, which resets the log.
  */
 const checkpointsPerReset = 8
 
 const pageBytes = 4096
 
-/** The checkpointing thread ends after so long without work. */
+/** The checkpoint thread stops after it has been idle for this long. */
 const checkpointerRestMs = 2000
 
 const env = systemEnv(silentLog)
@@ -113,7 +113,10 @@ function main(): void {
   let pages = 0
   let pagesSinceReset = 0
 
-  /** Counts what a group adds to the log file (roughly: a page per operation, and its bytes). */
+  /**
+   * Estimates how much a commit adds to the write-ahead log (a page per operation, plus blobs), and starts a checkpoint
+   * if one is due.
+   */
   const afterCommit = (opCount: number, blobBytes: number) => {
     const added = opCount + Math.ceil(blobBytes / pageBytes)
     pages += added
@@ -127,7 +130,7 @@ function main(): void {
     }
     pagesSinceReset = 0
     try {
-      // Where the other thread gets no processor, it must be waited for.
+      // If the checkpoint thread is starved of CPU, we must wait for it.
       if (checkpointer.busy) connection.finishCheckpoint()
       else connection.checkpoint()
     } catch (error) {

@@ -14,9 +14,9 @@ import { goQuote } from './quote.js'
 import { isTrue, sortedEntries, typeName, type TemplateStruct, type TemplateValue } from './values.js'
 
 /**
- * Expands a template of Go's text/template. Pure: the result depends on the arguments alone.
- * @param name what error texts call the template.
- * @throws {TemplateError} with Go's text. A field that is not there and a key that a map lacks are errors.
+ * Expands a template in the syntax of Go's text/template. This function is pure.
+ * @param name the template's name in error messages.
+ * @throws {TemplateError} with Go's message. A missing field or map key is an error.
  */
 export function expandTemplate(
   name: string,
@@ -29,13 +29,13 @@ export function expandTemplate(
     const templates = parseTemplate(name, source, new Set(Object.keys(functions)))
     return new Evaluator(name, source, templates, functions).run(context)
   } catch (error) {
-    // The stack is used up, or the result is longer than any string.
+    // A RangeError means a stack overflow, or a result beyond the maximum string length.
     if (error instanceof RangeError) throw new TemplateError(`template: ${name}: too deep or too long`)
     throw error
   }
 }
 
-/** Nodes, calls and turns of loops: managers expand templates, too, and have more to do. */
+/** Limits the syntax nodes, calls and loop iterations of one expansion, so that a template cannot stall a manager. */
 const mostSteps = 100_000
 const charactersPerStep = 50
 
@@ -51,13 +51,13 @@ type Jump = 'break' | 'continue' | undefined
 
 /** Behaviour: go text/template/exec.go. */
 class Evaluator {
-  /** Of the template that is being expanded: error texts name it. */
+  /** The name of the template that is being expanded, for error messages. */
   #name: string
   readonly #parsedAs: string
   readonly #source: string
   readonly #templates: Templates
   readonly #functions: Readonly<Record<string, TemplateFunction>>
-  /** Innermost last. */
+  /** The variables in scope, innermost last. */
   #variables: Variable[] = []
   /** The node being evaluated, for error texts. */
   #node: Operand | TemplateCommand | TemplateCall | undefined
@@ -122,7 +122,7 @@ class Evaluator {
     }
   }
 
-  /** Forgets the variables that are declared meanwhile. */
+  /** Calls `run` in a new scope, and then drops the variables that it declared. */
   #scoped<T>(run: () => T): T {
     const known = this.#variables.length
     const result = run()
@@ -232,7 +232,7 @@ class Evaluator {
     }
   }
 
-  /** @param hasArguments the last field is given some, as if it were a method. */
+  /** Resolves a field path. @param hasArguments true if the last field is called with arguments, like a method. */
   #path(path: readonly string[], from: TemplateValue, hasArguments: boolean): TemplateValue {
     return path.reduce((value, field, at) => {
       const isCalled = hasArguments && at === path.length - 1
@@ -250,7 +250,7 @@ class Evaluator {
     }, from)
   }
 
-  /** @param shown what error texts of the function itself show. */
+  /** Calls a template function. @param shown the syntax node to quote if the function throws. */
   #function(
     operand: Operand & { readonly kind: 'function' },
     shown: Operand | TemplateCommand,
@@ -274,7 +274,7 @@ class Evaluator {
     const args: TemplateValue[] = []
     for (const other of others) {
       const value = this.#argument(other, parameters[args.length] ?? rest, dot)
-      // They look no further than they must.
+      // `and` and `or` short-circuit.
       if ((name === 'and' && !isTrue(value)) || (name === 'or' && isTrue(value))) return value
       args.push(value)
     }

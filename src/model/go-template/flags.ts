@@ -7,13 +7,13 @@ export interface Flags {
   zero?: boolean
   width?: number
   precision?: number
-  /** `%+v`: structs with the names of their fields. */
+  /** Set for `%+v`, which prints structs with their field names. */
   named?: boolean
-  /** `%#v`: as Go source. */
+  /** Set for `%#v`, which prints values in Go syntax. */
   asSource?: boolean
 }
 
-/** Fills a text up to the width. */
+/** Pads `text` to the width in the flags. */
 export function pad(text: string, { width = 0, minus = false, zero = false }: Flags): string {
   const missing = Math.max(0, width - Array.from(text).length)
   return minus ? text + ' '.repeat(missing) : (zero ? '0' : ' ').repeat(missing) + text

@@ -1,8 +1,9 @@
 import { pad, type Flags } from './flags.js'
 
 /**
- * Floating-point numbers as texts; `%b` and `%x` are left out. Behaviour: go strconv/ftoa.go, fmt/format.go (fmtFloat).
- * @returns undefined where the verb is not for such values.
+ * Formats a floating-point number as Go does. `%b` and `%x` are not supported.
+ * Behaviour: go strconv/ftoa.go, fmt/format.go (fmtFloat).
+ * @returns undefined if the verb does not apply to floats.
  */
 export function formatFloat(value: number, verb: string, flags: Flags): string | undefined {
   const { plus = false, space = false, minus = false, zero = false, width = 0 } = flags
@@ -30,7 +31,7 @@ function digitsOf(value: number, verb: string, { precision, sharp = false }: Fla
 
 interface Decimal {
   readonly digits: string
-  /** Of the first digit. */
+  /** The power of ten of the first digit. */
   readonly exponent: number
 }
 
@@ -48,7 +49,7 @@ function exponential({ digits, exponent }: Decimal): string {
   return `${digits.slice(0, 1)}${fraction}e${exponent < 0 ? '-' : '+'}${power}`
 }
 
-/** With an exponent only where the number would be long. */
+/** Implements `%g`, which uses an exponent only for very large or very small numbers. */
 function general(value: number, precision: number | undefined): string {
   if (value === 0) return '0'
   const count = Math.max(1, precision ?? 6)
@@ -76,7 +77,7 @@ function rounded(value: number, count: number): Decimal {
   }
 }
 
-/** The value times 10^places as the nearest integer, of two the even one. */
+/** Returns value × 10^places, rounded half to even. */
 function scaled(value: number, places: number): bigint {
   const bits = new DataView(new ArrayBuffer(8))
   bits.setFloat64(0, value)
@@ -90,7 +91,7 @@ function scaled(value: number, places: number): bigint {
   return rest > below || (rest === below && whole % 2n === 1n) ? whole + 1n : whole
 }
 
-/** `#`: with a decimal point in any case, and so many digits. */
+/** Implements the `#` flag: always prints a decimal point, and pads with zeros to `count` digits. */
 function withPoint(text: string, sharp: boolean, count: number): string {
   if (!sharp) return text
   const [mantissa = '', power] = text.split('e')

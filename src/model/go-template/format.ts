@@ -3,9 +3,9 @@ import { formatFloat } from './format-float.js'
 import { goQuote, isPrintable } from './quote.js'
 import { sortedEntries, typeName, type TemplateStruct, type TemplateValue } from './values.js'
 
-/** Values as texts. Behaviour: go fmt/format.go, fmt/print.go (printValue). */
+/** Formats template values as Go does. Behaviour: go fmt/format.go, fmt/print.go (printValue). */
 
-/** As `%v` shows it. */
+/** Formats a value as Go's `%v` does. */
 export function printed(value: TemplateValue): string {
   return formatValue(value, 'v', {})
 }
@@ -18,7 +18,7 @@ export function formatValue(value: TemplateValue, verb: string, flags: Flags): s
   return text ?? `%!${verb}(${typeName(value)}=${formatValue(value, 'v', flags)})`
 }
 
-/** Undefined where the verb is not for such values. */
+/** Formats a non-nil value. Returns undefined if the verb does not apply to its type. */
 function formatKnown(
   value: Exclude<TemplateValue, undefined>,
   verb: string,

@@ -7,9 +7,9 @@ type Parameter = 'any' | 'string'
 
 export interface TemplateFunction {
   readonly parameters: readonly Parameter[]
-  /** Any number of such arguments may follow. */
+  /** The type of the remaining arguments, if the function is variadic. */
   readonly rest?: Parameter
-  /** @throws {Error} with the text that Go's function would give. */
+  /** @throws {Error} with the same message as Go's function. */
   readonly call: (...args: readonly TemplateValue[]) => TemplateValue
 }
 
@@ -20,9 +20,9 @@ const any = (count: number, call: Call): TemplateFunction => ({
 })
 const anyMore = (count: number, call: Call): TemplateFunction => ({ ...any(count, call), rest: 'any' })
 
-/** Go's own functions. Behaviour: go text/template/funcs.go. */
+/** The built-in functions of Go templates. Behaviour: go text/template/funcs.go. */
 export const builtins: Readonly<Record<string, TemplateFunction>> = {
-  // The evaluator calls them with no more arguments than it takes to decide.
+  // The evaluator short-circuits `and` and `or`, so the last argument is always the result.
   and: anyMore(1, (...args) => args.at(-1)),
   or: anyMore(1, (...args) => args.at(-1)),
   not: any(1, (arg) => !isTrue(arg)),
@@ -47,13 +47,13 @@ export const builtins: Readonly<Record<string, TemplateFunction>> = {
   ge: any(2, (a, b) => !isLess(a, b)),
 }
 
-/** @throws {Error} where the value is no string, which the evaluator rules out for `string` parameters. */
+/** @throws {Error} if the value is not a string. The evaluator rules that out for `string` parameters. */
 export function asText(value: TemplateValue): string {
   if (typeof value === 'string') return value
   throw new Error(`wrong type for value; expected string; got ${typeName(value)}`)
 }
 
-/** Spaces stand between two values of which neither is a string. */
+/** Go's `fmt.Sprint`: adds a space between two values if neither is a string. */
 function print(args: readonly TemplateValue[]): string {
   return args
     .map((arg, at) => {
@@ -63,12 +63,12 @@ function print(args: readonly TemplateValue[]): string {
     .join('')
 }
 
-/** The text that the escaping functions escape. */
+/** Converts the arguments of `html`, `js` and `urlquery` to the text to escape. */
 function printable(args: readonly TemplateValue[]): string {
   return print(args.map((arg) => shownAlone(arg)))
 }
 
-/** The output of an action. Pointers are printed as their targets. */
+/** Prepares a value for output: nil becomes `<no value>`, and a pointer becomes its target. */
 export function shownAlone(value: TemplateValue): TemplateValue {
   if (value === undefined) return '<no value>'
   const isPointer = typeof value === 'object' && value.kind === 'struct' && value.type.startsWith('*')
@@ -144,7 +144,7 @@ function byteIndex(key: TemplateValue, most: number): number {
   return Number(at)
 }
 
-/** Of strings, by bytes as in Go. */
+/** Slices a string. The bounds are byte offsets, as in Go. */
 function slice(value: TemplateValue, ...bounds: readonly TemplateValue[]): TemplateValue {
   if (value === undefined) throw new Error('slice of untyped nil')
   if (bounds.length > 3) throw new Error(`too many slice indexes: ${bounds.length}`)

@@ -48,7 +48,7 @@ const keywords = new Set([
 ])
 
 const alphanumeric = String.raw`[\p{L}\p{Nd}_]`
-/** The space of `-}}` belongs to it. */
+/** Matches whitespace, except the space before `-}}`, which is part of that delimiter. */
 const spaces = /[ \t\r\n]+(?!-\}\})/y
 const rightDelimiter = /[ \t\r\n]-\}\}[ \t\r\n]*|\}\}/y
 const name = new RegExp(String.raw`[.$]?${alphanumeric}*`, 'uy')
@@ -65,7 +65,7 @@ const number =
   /[+-]?(?:0[xX][\da-fA-F_]*(?:\.[\da-fA-F_]*)?(?:[pP][+-]?[\d_]*)?|0[oO][0-7_]*(?:\.[0-7_]*)?|0[bB][01_]*(?:\.[01_]*)?|[\d_]*(?:\.[\d_]*)?(?:[eE][+-]?[\d_]*)?)i?/y
 const symbols: Readonly<Record<string, TokenKind>> = { '=': 'assign', '|': 'pipe' }
 
-/** All tokens of a template, up to the first that cannot be read. */
+/** Splits a template into tokens. Stops at the first error. */
 export function tokenize(source: string): readonly Token[] {
   return [...new Lexer(source).tokens()]
 }

@@ -16,16 +16,16 @@ export type TemplateNode =
 export interface TemplateCall {
   readonly kind: 'template'
   readonly name: string
-  /** The dot of that template. */
+  /** The pipeline whose value becomes `.` in the called template. */
   readonly pipe?: Pipe
   readonly at: number
 }
 
 export interface Pipe {
   readonly kind: 'pipe'
-  /** Variables that are given its value. */
+  /** The variables that receive the pipeline's value. */
   readonly variables: readonly string[]
-  /** They are there already. */
+  /** True for `=`, which assigns existing variables; false for `:=`, which declares them. */
   readonly assigns: boolean
   readonly commands: readonly TemplateCommand[]
   readonly at: number
@@ -54,10 +54,10 @@ export type Operand =
       readonly path: readonly string[]
       readonly at: number
     }
-  /** Fields of something else: `(index .A "b").C`. */
+  /** A field access on the result of an expression: `(index .A "b").C`. */
   | { readonly kind: 'chain'; readonly of: Operand; readonly path: readonly string[]; readonly at: number }
 
-/** A part of a template as Go writes it in error texts. */
+/** Formats a syntax node as Go does in error messages. */
 export function describe(node: Operand | TemplateCommand | TemplateCall): string {
   switch (node.kind) {
     case 'template':

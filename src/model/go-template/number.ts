@@ -7,10 +7,7 @@ const integer =
 const hexFloat = /^([+-]?)0[xX]([\da-fA-F]*)\.?([\da-fA-F]*)[pP]([+-]?\d+)$/
 const most = 2n ** 64n
 
-/**
- * An `int` as a bigint, a `float64` as a number.
- * @throws {Error} with Go's text.
- */
+/** Parses a number literal: Go's `int` becomes a bigint, `float64` a number. @throws {Error} with Go's message. */
 export function readNumber(text: string): bigint | number {
   if (text.endsWith('i')) throw new Error('complex numbers are not supported')
   const whole = readInteger(text)

@@ -4,15 +4,15 @@ import type { TemplateCommand, Operand, Pipe, TemplateNode } from './nodes.js'
 import { readNumber } from './number.js'
 import { goQuote, unquote } from './quote.js'
 
-/** A template that cannot be read or expanded, with Go's text. */
+/** Thrown if a template cannot be parsed or expanded. The message is the same as Go's. */
 export class TemplateError extends Error {}
 
-/** Templates by name: the one that was read, and those that it defines. */
+/** The main template and the templates that it defines, by name. */
 export type Templates = ReadonlyMap<string, readonly TemplateNode[]>
 
 /**
- * Reads a template. Behaviour: go text/template/parse/parse.go.
- * @param functions what templates may call.
+ * Parses a template. Behaviour: go text/template/parse/parse.go.
+ * @param functions the names of the functions that templates may call.
  * @throws {TemplateError}
  */
 export function parseTemplate(name: string, source: string, functions: ReadonlySet<string>): Templates {
@@ -23,7 +23,7 @@ export function parseTemplate(name: string, source: string, functions: ReadonlyS
 interface Scope {
   variables: string[]
   ranges: number
-  /** Where the action begins that is being read. */
+  /** The start offset of the action that is being parsed. */
   actionAt: number | undefined
 }
 
@@ -38,7 +38,7 @@ class Parser {
   readonly #tokens: readonly Token[]
   readonly #templates = new Map<string, readonly TemplateNode[]>()
   #next = 0
-  /** The last token that was looked at: Go names its line in errors. */
+  /** The index of the furthest token read so far. Go reports that token's line in errors. */
   #seen = 0
   #scope = newScope()
 
@@ -167,7 +167,7 @@ class Parser {
   }
 
   #else(kind: 'if' | 'with' | 'range'): readonly TemplateNode[] {
-    // `{{else if}}` shares its `{{end}}`.
+    // `{{else if}}` shares the `{{end}}` of the outer `if`.
     if (kind !== 'range' && this.#takeKeyword(kind)) return [this.#branch(kind)]
     const { nodes, end } = this.#list()
     if (end !== 'end') throw this.#error(`expected end; found {{${end}}}`)
@@ -216,7 +216,7 @@ class Parser {
     return { kind: 'pipe', variables, assigns, commands, at }
   }
 
-  /** `$x :=`, `$x =`, and for `range` two of them. */
+  /** Parses the variables before a pipeline: `$x :=` or `$x =`. `range` allows two variables. */
   #targets(context: string): Pick<Pipe, 'variables' | 'assigns'> {
     const variables: string[] = []
     for (;;) {
@@ -241,7 +241,7 @@ class Parser {
     }
   }
 
-  /** Operands with spaces between them. Takes the `|` behind it, too. */
+  /** Parses a command: operands separated by spaces. Also consumes the `|` that follows it. */
   #command(): TemplateCommand {
     const { at } = this.#peek()
     const operands: Operand[] = []
@@ -265,7 +265,7 @@ class Parser {
     if (term === undefined || first.kind !== 'field') return term
     const path: string[] = []
     while (this.#adjacent().kind === 'field') path.push(this.#take().text.slice(1))
-    // Go's position of a chain is that of its second part.
+    // Go reports a field chain at the position of its second part.
     const { at } = first
     switch (term.kind) {
       case 'field':
@@ -400,7 +400,7 @@ function shown({ kind, text }: Token): string {
     : goQuote(text)
 }
 
-/** A template of nothing but white space gives way to another of the same name. */
+/** A template that contains only whitespace may be redefined. */
 function isBlank(nodes: readonly TemplateNode[]): boolean {
   return nodes.every((node) => node.kind === 'text' && node.text.trim() === '')
 }

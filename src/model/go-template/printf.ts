@@ -7,7 +7,7 @@ export function printf(format: string, args: readonly TemplateValue[]): string {
   return new Printer(format, args).run()
 }
 
-/** No width, precision or number of an argument is larger. */
+/** The upper limit for a width, a precision or an argument index. */
 const largest = 1_000_000
 
 class Printer {
@@ -16,7 +16,7 @@ class Printer {
   #at = 0
   #arg = 0
   #out = ''
-  /** Arguments were picked by number: those left over are no mistake. */
+  /** True once the format uses an explicit argument index. Unused arguments are then not an error. */
   #isReordered = false
   #isGoodIndex = true
 
@@ -84,7 +84,7 @@ class Printer {
     return flags
   }
 
-  /** Digits, or `*` for the next argument. */
+  /** Parses a width or precision: digits, or `*` to take it from the next argument. */
   #number(bad: string): { readonly value?: number; readonly isArgument: boolean } {
     if (this.#take(/\*/y) === '') {
       const digits = this.#take(/\d*/y)
@@ -100,7 +100,7 @@ class Printer {
     return { isArgument: true }
   }
 
-  /** `[2]`: the argument by its number. @returns whether there is one. */
+  /** Parses an explicit argument index such as `[2]`. Returns whether there was a valid one. */
   #index(): boolean {
     if (this.#format[this.#at] !== '[') return false
     this.#isReordered = true

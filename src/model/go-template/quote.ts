@@ -1,4 +1,4 @@
-/** Texts and characters in quotes, as Go reads and writes them. Behaviour: go strconv/quote.go. */
+/** Quotes and unquotes strings and characters as Go does. Behaviour: go strconv/quote.go. */
 
 const escapes: Readonly<Record<string, string>> = {
   a: '\x07',
@@ -57,7 +57,7 @@ function isCharacter(point: number): boolean {
   return point <= 0x10ffff && (point < 0xd800 || point > 0xdfff)
 }
 
-/** In double quotes unless told otherwise. */
+/** Quotes and escapes a string as Go's `strconv.Quote` does. With `ascii`, also escapes non-ASCII characters. */
 export function goQuote(text: string, { ascii = false, quote = '"' } = {}): string {
   const inner = Array.from(text, (character) => {
     if (character === quote) return `\\${quote}`
@@ -75,7 +75,7 @@ export function isPrintable(character: string): boolean {
   return /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u.test(character)
 }
 
-/** `U+0023 '#'` */
+/** Formats a character for error messages: `U+0023 '#'`. */
 export function characterName(character: string): string {
   const name = `U+${hexOf(character.codePointAt(0) ?? 0, 4).toUpperCase()}`
   return isPrintable(character) ? `${name} '${character}'` : name

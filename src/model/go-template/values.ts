@@ -1,8 +1,8 @@
-/** The values that templates meet: Go's nil is undefined, an `int` a bigint, a `float64` a number. */
+/** A value in a template. Go's nil is undefined, an `int` is a bigint, and a `float64` is a number. */
 export type TemplateValue =
   string | boolean | bigint | number | undefined | TemplateByte | TemplateMap | TemplateStruct
 
-/** A byte of a string, as an index returns it. */
+/** One byte of a string, as the `index` function returns it. */
 export interface TemplateByte {
   readonly kind: 'uint8'
   readonly value: bigint
@@ -16,12 +16,12 @@ export interface TemplateMap {
 
 export interface TemplateStruct {
   readonly kind: 'struct'
-  /** As Go prints it: `template.Platform`, with a star where it is a pointer. */
+  /** The Go type name, such as `template.Platform`. A pointer type starts with `*`. */
   readonly type: string
   readonly fields: Readonly<Record<string, TemplateValue>>
 }
 
-/** Go's notion of true: not the type's zero value. A struct always is. */
+/** Truth in Go templates: a value is true unless it is zero or empty. A struct is always true. */
 export function isTrue(value: TemplateValue): boolean {
   if (typeof value !== 'object') return Boolean(value)
   if (value.kind === 'uint8') return value.value !== 0n
@@ -33,7 +33,7 @@ export function integerOf(value: TemplateValue): bigint | undefined {
   return typeof value === 'object' && value.kind === 'uint8' ? value.value : undefined
 }
 
-/** For error texts; a value that is not there has no type. */
+/** Returns the Go type name of a value, for error messages. */
 export function typeName(value: TemplateValue): string {
   switch (typeof value) {
     case 'string':
@@ -52,7 +52,7 @@ export function typeName(value: TemplateValue): string {
   }
 }
 
-/** In the order in which Go goes through a map. */
+/** Sorts a map's entries by key, the order in which Go templates iterate over it. */
 export function sortedEntries({ entries }: TemplateMap): readonly (readonly [string, string])[] {
   return Object.entries(entries).sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)))
 }

@@ -10,9 +10,9 @@ interface Node {
 }
 
 /**
- * A spec as Docker shows it after it was stored: members in the order of the Go struct, zero values left
- * out or written as `presence` says, keys of maps in order. Two specs that mean the same come out equal.
- * Members that the schema does not know are dropped.
+ * Normalizes a spec to the form that Docker returns after storing it. Fields follow the order of the Go struct, zero
+ * values are omitted or kept according to `presence`, and map keys are sorted. Unknown fields are dropped. Equivalent
+ * specs produce equal results.
  */
 export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S> {
   return writerOf(schema)(value) as Spec<S>
@@ -20,7 +20,7 @@ export function canonical<S extends TSchema>(schema: S, value: Spec<S>): Spec<S>
 
 type Writer = (value: unknown) => unknown
 
-/** Each schema is read once, because reading it takes longer than writing a spec. */
+/** Compiles each schema to a writer once, because walking the schema takes longer than writing a spec. */
 const writerOf = cached((schema: Node): Writer => {
   if (schema.properties !== undefined) return structWriter(schema.properties)
   if (schema.type === 'array') {
@@ -32,7 +32,9 @@ const writerOf = cached((schema: Node): Writer => {
   return (value) => value ?? zero
 })
 
-/** The map itself where its keys are in order, as they are in all that was stored: copying a large one takes long. */
+/**
+ * Sorts a map by key. Returns it unchanged if it is already sorted, as stored maps are, because large copies are slow.
+ */
 function sorted(map: Readonly<Record<string, unknown>>): object {
   const names = Object.keys(map)
   if (names.every((name, at) => at === 0 || (names[at - 1] ?? '') < name)) return map
@@ -48,7 +50,7 @@ function structWriter(properties: Readonly<Record<string, Node>>): Writer {
   }))
   return (value) => {
     const given = (value ?? {}) as Readonly<Record<string, unknown>>
-    // Most members are absent, and V8 finds that out faster in a short list than in the object.
+    // Most fields are absent, and V8 detects that faster in a short list of keys than in the object.
     const names = Object.keys(given)
     const out: Record<string, unknown> = {}
     for (const { name, write, isAlways, keepsZero } of members) {

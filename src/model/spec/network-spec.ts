@@ -1,6 +1,6 @@
 import { example, flag, list, stringMap, struct, text, type Spec } from './schema.js'
 
-/** Members that requests and answers have in common. */
+/** The fields that requests and responses have in common. */
 export const ipamConfigMembers = {
   Subnet: example('10.30.0.0/24', text('Subnet in CIDR notation.')),
   IPRange: example(
@@ -42,7 +42,7 @@ export const NetworkConfigReferenceSchema = struct(
   },
 )
 
-/** Members that requests and answers have in common. */
+/** The fields that requests and responses have in common. */
 export const networkMembers = {
   Internal: flag('Isolates the network from the outside: containers only reach each other.'),
   Attachable: flag('Allows containers that belong to no service to join a network of the swarm.'),

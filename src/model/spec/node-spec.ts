@@ -6,7 +6,7 @@ import { TopologySchema } from './volume-spec.js'
 const availabilityText =
   'Whether the node runs tasks: `active` accepts new ones, `pause` keeps only those that it has, `drain` moves them to other nodes.'
 
-/** Of a node that enters a swarm. */
+/** The availability with which a node enters a swarm. */
 export const firstAvailability = word(
   ['active', 'pause', 'drain'],
   `${availabilityText} If empty, \`active\`.`,
