@@ -1,6 +1,6 @@
-/** Labels that Docker's CLI writes on all that belongs to a stack. */
+/** The label that Docker's CLI sets on every object of a stack. */
 export const stackLabel = 'com.docker.stack.namespace'
-/** On a service: the image as the file names it, without the digest. */
+/** The service label that holds the image name from the Compose file, without the digest. */
 export const stackImageLabel = 'com.docker.stack.image'
 
 interface Labelled {

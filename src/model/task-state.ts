@@ -1,5 +1,5 @@
 /**
- * Task states in the order in which a task goes through them; the numbers only grow.
+ * Task states in life cycle order. A task only ever moves to a higher number.
  * Source: moby/swarmkit api/types.proto.
  */
 export const TaskState = {
@@ -15,7 +15,7 @@ export const TaskState = {
   Shutdown: 640,
   Failed: 704,
   Rejected: 768,
-  /** Only ever a desired state: the task's object is to go once it has stopped. */
+  /** Used only as a desired state: delete the task once it has stopped. */
   Remove: 800,
   Orphaned: 832,
 } as const
@@ -32,7 +32,7 @@ export function taskStateName(state: TaskState): string {
   return names.get(state) ?? 'unknown'
 }
 
-/** The state that Docker calls `name` (any case), or undefined. */
+/** Parses Docker's name of a state, ignoring case. Returns undefined for an unknown name. */
 export function parseTaskState(name: string): TaskState | undefined {
   return byName.get(name.toLowerCase())
 }

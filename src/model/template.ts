@@ -45,13 +45,13 @@ export function taskTemplateContext(
 
 /** Templates in secrets and configs can also read the secrets and configs of their task. */
 export interface PayloadSources {
-  /** Data by the target's file name. */
+  /** The content of each secret, keyed by its target file name. */
   readonly secrets: Readonly<Record<string, string>>
   readonly configs: Readonly<Record<string, string>>
   readonly env: Readonly<Record<string, string>>
 }
 
-/** Stands in for a task where a spec is only checked. It has no labels, so that naming one must fail. */
+/** A placeholder context for validating a spec. It has no labels, so a template that names a label fails. */
 export const dummyTemplateContext: TemplateContext = {
   service: { id: 'serviceid', name: 'servicename', labels: {} },
   node: { id: 'nodeid', hostname: 'hostname', architecture: 'architecture', os: 'os' },
@@ -59,9 +59,9 @@ export const dummyTemplateContext: TemplateContext = {
 }
 
 /**
- * Expands the templates of a container spec: host name, values of the environment, sources and targets of
- * mounts, and labels and driver options of their volumes.
- * @throws {TemplateError} with Go's text, prefixed with where it stood.
+ * Expands the templates in a container spec: the host name, environment values, mount sources and targets, and the
+ * labels and driver options of volumes.
+ * @throws {TemplateError} with Go's message, prefixed with the field that failed.
  * Behaviour: moby/swarmkit template/expand.go.
  */
 export function expandContainerSpec(spec: ContainerSpec, context: TemplateContext): ContainerSpec {

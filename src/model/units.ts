@@ -1,11 +1,11 @@
-/** `1.5` for 1,500,000,000. */
+/** Formats nano-CPUs as CPUs: 1,500,000,000 becomes `1.5`. */
 export function cpuText(nanoCpus: number): string {
   return String(Math.round(nanoCpus / 1e6) / 1e3)
 }
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
-/** `1.2 GiB`. */
+/** Formats a byte count with a binary unit, such as `1.2 GiB`. */
 export function byteText(bytes: number): string {
   const power = Math.min(units.length - 1, Math.max(0, Math.floor(Math.log2(Math.abs(bytes) || 1) / 10)))
   return `${Math.round((bytes / 2 ** (10 * power)) * 10) / 10} ${units[power]}`

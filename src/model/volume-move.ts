@@ -1,7 +1,7 @@
 /** The names that engines accept for local volumes. */
 export const volumeNamePattern = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
 
-/** The steps of a move, in their order, and then its outcomes. */
+/** The states of a volume move: first its steps in order, then the final states. */
 export const moveStates = [
   'checking',
   'stopping',

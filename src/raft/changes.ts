@@ -7,7 +7,7 @@ interface PendingChange {
   readonly reject: (error: Error) => void
 }
 
-/** Changes of members that were proposed here and wait for their commit. */
+/** Tracks the membership changes that this member has proposed, until they are committed. */
 export class PendingChanges {
   #changes: PendingChange[] = []
 
@@ -15,7 +15,7 @@ export class PendingChanges {
     return new Promise((resolve, reject) => this.#changes.push({ index, term, resolve, reject }))
   }
 
-  /** `entry` was applied: it is the change of that index, or took its place. */
+  /** Settles the change at the index of the applied `entry`. Rejects it if another leader's entry replaced it. */
   onApplied(entry: Entry): void {
     const change = this.#changes.find(({ index }) => index === entry.index)
     if (change === undefined) return

@@ -2,7 +2,7 @@ import type { MemberId, Rules } from './core/index.js'
 import type { StateMachine, Transport } from './interfaces.js'
 import type { LogStorage } from './log/log-storage.js'
 
-/** Entries kept behind the compacted index, so that a follower that is a little slow needs no snapshot. */
+/** The number of entries that compaction keeps, so that a slightly slow follower needs no snapshot. */
 export const defaultLogEntriesForSlowFollowers = 500
 
 export interface RaftDriverOptions {
@@ -10,19 +10,19 @@ export interface RaftDriverOptions {
   readonly storage: LogStorage
   readonly stateMachine: StateMachine
   readonly transport: Transport
-  /** Given for the very first member of a cluster; ignored if the log is not empty. */
+  /** Set for the first member of a new cluster. Ignored if the log is not empty. */
   readonly bootstrap?: { readonly context: string }
   /**
-   * The member stopped because it could not go on without risk: a write failed, apply threw, or the log is
-   * damaged. Nothing that is not on disk was acknowledged. Called once.
+   * Called once if the member stops on a fatal error: a failed write, an exception in `apply`, or a corrupt log.
+   * Everything that it has acknowledged is on disk.
    */
   readonly onFatal: (error: Error) => void
-  /** Default 100. Heartbeats go out every tick; a follower campaigns after 10 to 20. */
+  /** Default 100. The leader sends a heartbeat every tick, and a follower campaigns after 10 to 20 silent ticks. */
   readonly tickMs?: number
   readonly electionTicks?: number
-  /** Default 1 MiB. A single larger entry still goes out whole. */
+  /** Default 1 MiB. A single larger entry is still sent in one message. */
   readonly maxMessageBytes?: number
   readonly logEntriesForSlowFollowers?: number
-  /** Replaced only by tests that break them on purpose. */
+  /** Only tests override Raft's safety rules, to break them on purpose. */
   readonly rules?: Rules
 }

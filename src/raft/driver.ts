@@ -27,20 +27,20 @@ import { Saves } from './saves.js'
 import { Snapshots } from './snapshots.js'
 import { bestSuccessor, statusOf } from './status.js'
 
-/** A leader without other members has no heartbeats to send and no election to fear, so it ticks this much more rarely. */
+/** A leader without other members ticks this many times more slowly, because it needs no heartbeats or elections. */
 const restingTicks = 50
 
-/** The numbers of reads fit into 53 bits forever. */
+/** The limit for the random first ID of read requests. It is low enough that the IDs never exceed 53 bits. */
 const maxFirstContext = 2 ** 47
 
-/** Compactions worth a write. */
+/** The minimum number of entries that makes a compaction worth a disk write. */
 const minCompactionEntries = 100
 
 /**
  * Runs a `RaftCore` with a clock, a disk, a network and a state machine.
  *
- * Everything asked for in one turn of the event loop becomes one write; the next one may be asked for while
- * the disk works. A leader sends before its own disk is done, and the commit index is what a majority has.
+ * All proposals of one event loop turn become one disk write, and the next write may start while the disk is busy. A
+ * leader sends entries before its own write completes. An entry is committed once a majority has it on disk.
  */
 export class RaftDriver {
   readonly #env: Env
@@ -61,13 +61,13 @@ export class RaftDriver {
   #deferred = false
   #compacting: Promise<void> | undefined
   #cancelTick: (() => void) | undefined
-  /** The next tick was scheduled while this member was the only one. */
+  /** True if the next tick was scheduled at the slow rate of a single-member cluster. */
   #isResting = false
   #stopped = false
 
   /**
-   * Loads the log and takes part from then on.
-   * @throws if the log cannot be read, or does not fit the state machine's state.
+   * Loads the log and starts the member.
+   * @throws if the log cannot be read, or is inconsistent with the state machine.
    */
   static async start(env: Env, options: RaftDriverOptions): Promise<RaftDriver> {
     const { storage, stateMachine, id, bootstrap } = options
@@ -106,7 +106,7 @@ export class RaftDriver {
     this.#wake()
   }
 
-  // ---- What the node asks
+  // ---- Calls from the node
 
   get leadership(): Leadership {
     return this.#leadership
@@ -122,10 +122,10 @@ export class RaftDriver {
   }
 
   /**
-   * Puts `data` into the log, at the index returned. It is written and sent at the end of the turn together
-   * with all other proposals of the turn, and comes back through `apply` with this index, this term and this
-   * very object; if another object comes under this index, the proposal was lost.
-   * @throws {NotLeaderError} and nothing happened, unless this member leads and has applied its log.
+   * Appends `data` to the log, and returns its index. All proposals of an event loop turn are written and sent
+   * together. Once committed, `apply` receives the same object at this index and term. If another object arrives at
+   * this index, the proposal was lost.
+   * @throws {NotLeaderError} without effect, unless this member leads and has applied its log.
    */
   propose(data: Uint8Array): number {
     if (!this.#isLeader()) throw new NotLeaderError(this.#core.leaderId)
@@ -146,12 +146,12 @@ export class RaftDriver {
     return read
   }
 
-  /** Whether a read is linearizable without `readIndex`: this member alone decides, and has applied all commits. */
+  /** Whether a read is linearizable without `readIndex`: this is the only member, and it has applied all commits. */
   get canReadNow(): boolean {
     return !this.#stopped && this.#isSoleLeader() && this.#appliedIndex === this.#core.log.committed
   }
 
-  /** Calls `listener` after each change of leader, term or readiness. Returns a function that ends it. */
+  /** Calls `listener` after each change of leader, term or readiness. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -167,14 +167,14 @@ export class RaftDriver {
   }
 
   /**
-   * Adds a member that gets no payloads and never leads; a learner at first, like any other.
-   * @throws {MembershipError} (as a rejection) if there is a witness already.
+   * Adds a witness, which receives no payloads and never leads. Like any member, it starts as a learner.
+   * @throws {MembershipError} (as a rejection) if there already is a witness.
    */
   addWitness(id: MemberId, context: string): Promise<void> {
     return this.#change({ type: 'add', member: { id, kind: 'learner', witness: true, context } })
   }
 
-  /** Gives a learner that has caught up its vote. @throws {MembershipError} if it has not (yet). */
+  /** Promotes a learner to a voter. @throws {MembershipError} if it has not caught up yet. */
   promoteMember(id: MemberId): Promise<void> {
     return this.#change({ type: 'promote', id })
   }
@@ -184,15 +184,14 @@ export class RaftDriver {
     return this.#change({ type: 'update', id, context })
   }
 
-  /** A leader that removes itself names a successor and stops leading. */
+  /** Removes a member. A leader that removes itself nominates a successor and steps down. */
   removeMember(id: MemberId): Promise<void> {
     return this.#change({ type: 'remove', id })
   }
 
   /**
-   * Hands leadership over; without `id` to the voter that has most of the log. Resolves when it is done.
-   * @throws {NotLeaderError} (as a rejection) if this member does not lead, or still does after an election
-   * timeout.
+   * Transfers leadership to `id`, or by default to the voter with the longest log. Resolves once a new leader is known.
+   * @throws {NotLeaderError} (as a rejection) if this member does not lead, or if the transfer times out.
    */
   transferLeadership(id?: MemberId): Promise<void> {
     const target = id ?? bestSuccessor(this.#core)
@@ -221,8 +220,8 @@ export class RaftDriver {
   }
 
   /**
-   * The state up to `index` is on disk: the log may forget what is before, except for some entries that
-   * spare slow followers a snapshot. Cheap to call often.
+   * Compacts the log, given that the state up to `index` is on disk. Keeps some entries, so that slow followers need no
+   * snapshot. Cheap to call often.
    */
   compactTo(index: number): Promise<void> {
     const keep = this.#options.logEntriesForSlowFollowers ?? defaultLogEntriesForSlowFollowers
@@ -238,18 +237,18 @@ export class RaftDriver {
     return this.#compacting
   }
 
-  /** Stops taking part; resolves when the disk is quiet. What was proposed and not applied is unknown. */
+  /** Stops the member, and waits for pending disk writes. Proposals that are not applied yet may or may not commit. */
   async stop(): Promise<void> {
     this.#halt(new Error('this raft member was stopped'))
     await this.#saves.idle()
     await this.#compacting
   }
 
-  // ---- What the network brings
+  // ---- Calls from the transport
 
   /**
-   * Messages from another member, in any order; snapshots come through `receiveSnapshot`.
-   * @throws {RefusedMessageError} if no honest member sends one of them; those behind it are not looked at.
+   * Handles messages from another member, in any order. Snapshots go through `receiveSnapshot` instead.
+   * @throws {RefusedMessageError} if no correct member would send one of them. The remaining ones are dropped.
    */
   receive(messages: readonly Message[]): void {
     if (this.#stopped) return
@@ -261,9 +260,9 @@ export class RaftDriver {
   }
 
   /**
-   * A snapshot and its content. Resolves when it was taken, or was not needed.
-   * @throws (as a rejection) if another one is being received or the content is broken; the leader tries again.
-   *   Also as `receive`.
+   * Receives a snapshot and its content. Resolves once the snapshot is accepted, or turns out to be unnecessary.
+   * @throws (as a rejection) if another snapshot is in progress or the content is corrupt; the leader then retries.
+   * @throws {RefusedMessageError} if no correct member would send the message.
    */
   async receiveSnapshot(message: MessageOf<'snapshot'>, content: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#stopped) throw new Error('this raft member is stopped')
@@ -290,13 +289,13 @@ export class RaftDriver {
     this.#wake()
   }
 
-  /** The process of `id` has ended, as its host says. */
+  /** Reports that the process of `id` has ended, according to its host. */
   reportGone(id: MemberId): void {
     this.#core.reportGone(id)
     this.#wake()
   }
 
-  /** @throws {RefusedMessageError}; any other error is this member's own, and ends it. */
+  /** @throws {RefusedMessageError}. Any other error is a local fault, and stops this member. */
   #step(message: Message): void {
     if (this.#stopped) return
     try {
@@ -307,12 +306,12 @@ export class RaftDriver {
     }
   }
 
-  // ---- The turn
+  // ---- Processing
 
   #scheduleTick(): void {
     this.#isResting = this.#isSoleLeader()
     this.#cancelTick = this.#env.after(this.#tickMs * (this.#isResting ? restingTicks : 1), () => {
-      // A late timer is one tick: the messages that came meanwhile have not been seen yet.
+      // A late timer counts as only one tick, because we have not yet read the messages that arrived meanwhile.
       this.#scheduleTick()
       this.#guard(() => this.#core.tick())
       this.#reads.onTick(this.#core)
@@ -343,7 +342,7 @@ export class RaftDriver {
         return
       }
       this.#handle(ready)
-      // There may be more to do; the loop gets a turn in between so that a long replay blocks nobody.
+      // There may be more work. Yield to the event loop first, so that a long replay does not block it.
       this.#wake()
     })
   }
@@ -356,7 +355,7 @@ export class RaftDriver {
     }
     this.#saves.add(ready)
     this.#afterSaves()
-    // A leader that was deposed says so before it applies what others wrote.
+    // A deposed leader notifies its listeners before it applies the new leader's entries.
     if (this.#leadership.isLeader && !this.#isLeader()) this.#updateLeadership()
     this.#apply(ready)
     this.#updateLeadership()
@@ -400,7 +399,7 @@ export class RaftDriver {
     }
   }
 
-  /** Until the state machine holds the snapshot, nothing else is written, sent or applied. */
+  /** Installs a snapshot. Nothing else is written, sent or applied until the state machine holds it. */
   async #install(ready: Ready, snapshot: SnapshotMetadata): Promise<void> {
     this.#installing = true
     try {
@@ -468,7 +467,7 @@ export class RaftDriver {
     )
   }
 
-  /** No other member can have acknowledged anything. */
+  /** Whether this leader is the only member, so that no other member can have acknowledged a write. */
   #isSoleLeader(): boolean {
     return this.#isLeader() && this.#core.membership.members.length === 1
   }
@@ -505,9 +504,9 @@ export class RaftDriver {
     this.#options.transport.updateMembers(this.#membership)
   }
 
-  // ---- The end
+  // ---- Stopping
 
-  /** A broken invariant or a failed apply ends the member instead of spreading. */
+  /** Runs `fn`, and stops the member if it throws, so that a broken invariant or a failed apply cannot spread. */
   #guard(fn: () => void): void {
     try {
       fn()

@@ -9,12 +9,12 @@ import type {
 } from './core/index.js'
 
 /**
- * Carries messages between members. It may lose, repeat, delay and reorder them; it must not change them.
- * On the other side they go into `RaftDriver.receive` and `receiveSnapshot`.
+ * Carries messages between members. It may lose, duplicate, delay and reorder them, but must not change them. The
+ * receiving side passes them to `RaftDriver.receive` and `receiveSnapshot`.
  */
 export interface Transport {
   send(to: MemberId, messages: readonly Message[]): void
-  /** Streams the message and then the content. Resolves when the other side has taken all of it. */
+  /** Streams the message and then the content. Resolves when the receiver has accepted all of it. */
   sendSnapshot(
     to: MemberId,
     message: MessageOf<'snapshot'>,
@@ -24,7 +24,7 @@ export interface Transport {
   updateMembers(membership: RaftMembership): void
 }
 
-/** For a single member: there is nobody to talk to. */
+/** A transport that sends nothing, for a single-member cluster. */
 export const noTransport: Transport = {
   send: () => undefined,
   sendSnapshot: () => Promise.reject(new Error('this member has no transport')),
@@ -34,30 +34,27 @@ export const noTransport: Transport = {
 /** The state machine. The same entries in the same order give the same state on every member. */
 export interface StateMachine {
   /**
-   * Asked once, at the start: the last index whose effect is on disk. Entries after it are applied again.
-   * It must not be ahead of the log: write the state after the log, to the same database.
+   * The last index whose effect is on disk. Raft reads it once at startup, and applies the later entries again. It must
+   * not be ahead of the log: write the state after the log, to the same database.
    */
   readonly appliedIndex: number
   /**
-   * Applies a committed entry: synchronous, without time, randomness or I/O. `data` is the very object that
-   * was proposed, if it was proposed here since the start. A throw stops the member: going on could make
-   * members differ. Entries that are not the state machine's use up indexes, so these grow with gaps.
+   * Applies a committed entry. It must be synchronous, and must not use time, randomness or I/O. If this process
+   * proposed the entry, `data` is the same object. An exception stops the member, because members could otherwise
+   * diverge. The indexes have gaps, because Raft's own entries are not passed here.
    */
   apply(index: number, term: number, data: Uint8Array): void
-  /** The state as it is at this moment, in pieces. Later changes must not show in it. */
+  /** Streams the current state in chunks. Later changes must not appear in the stream. */
   snapshot(): AsyncIterable<Uint8Array>
-  /**
-   * Takes the content of another member's snapshot without touching the state yet. May take long.
-   * Called once at a time.
-   */
+  /** Reads another member's snapshot without changing the state yet. May take long. Calls never overlap. */
   restore(snapshot: SnapshotMetadata, content: AsyncIterable<Uint8Array>): Promise<StagedState>
 }
 
-/** A snapshot's content, complete and checked, waiting to become the state. */
+/** A complete and validated snapshot that is ready to replace the state. */
 export interface StagedState {
-  /** Becomes the state, with `appliedIndex` the snapshot's. Resolves when that is on disk. */
+  /** Replaces the state, and sets `appliedIndex` to the snapshot's index. Resolves when that is on disk. */
   install(): Promise<void>
-  /** It is not needed after all. */
+  /** Drops the snapshot without installing it. */
   discard(): void
 }
 
@@ -73,9 +70,9 @@ export interface MemberStatus {
   readonly kind: MemberKind
   readonly isWitness: boolean
   readonly context: string
-  /** Last entry known to be on its disk; for others known by the leader only. */
+  /** The last entry known to be on the member's disk. Only the leader knows this for other members. */
   readonly matchIndex: number | undefined
-  /** Heard from within about an election timeout; known by the leader only. */
+  /** Whether the member has replied within about an election timeout. Only the leader knows this for other members. */
   readonly active: boolean | undefined
 }
 

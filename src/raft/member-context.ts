@@ -1,7 +1,7 @@
-/** A member's context in the log: JSON that managers write and raft does not read. */
+/** The node and address of a Raft member. Managers store it in the log as JSON; Raft does not interpret it. */
 export interface MemberContext {
   readonly nodeId: string
-  /** Where the member's cluster port is reached: `10.0.0.1:2377`. */
+  /** The address of the member's cluster port, such as `10.0.0.1:2377`. */
   readonly addr: string
 }
 
@@ -9,7 +9,7 @@ export function encodeMemberContext({ nodeId, addr }: MemberContext): string {
   return JSON.stringify({ nodeId, addr })
 }
 
-/** @returns undefined for a context that some other version wrote. */
+/** @returns undefined if the context has an unknown format. */
 export function decodeMemberContext(text: string): MemberContext | undefined {
   let value: unknown
   try {

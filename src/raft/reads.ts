@@ -1,6 +1,6 @@
 import type { MemberId, ReadState } from './core/index.js'
 
-/** No leader answers, so nobody can say what was committed. */
+/** A linearizable read failed, because no leader is available to confirm the commit index. */
 export class NoLeaderError extends Error {
   override readonly name = 'NoLeaderError'
 }
@@ -10,30 +10,30 @@ interface Waiter {
   readonly reject: (error: Error) => void
 }
 
-/** The core, as reads use it. */
+/** The part of `RaftCore` that reads need. */
 export interface ReadIndexer {
   readIndex(context: number): boolean
   readonly leaderId: MemberId | undefined
 }
 
 /**
- * Linearizable reads that wait. All reads of one turn share one question to the leader; a question without
- * an answer is asked again, because messages get lost and leaders change.
+ * Tracks pending linearizable reads. All reads of one event loop turn share one request to the leader. A request
+ * without a response is retried, because messages get lost and leaders change.
  */
 export class PendingReads {
   readonly #retryTicks: number
   readonly #leaderlessTicks: number
   #unsent: Waiter[] = []
   readonly #asked = new Map<number, { readonly waiters: readonly Waiter[]; readonly tick: number }>()
-  /** Answered, waiting for the state machine to get there. */
+  /** Reads that the leader has confirmed, and that wait until the state machine has applied their index. */
   #confirmed: { readonly index: number; readonly waiters: readonly Waiter[] }[] = []
   #nextContext: number
   #tick = 0
   #leaderless = 0
 
   /**
-   * @param options.firstContext another one after each start: answers to questions of an earlier process, which
-   *   may still be on their way, are not for this one.
+   * @param options.firstContext the first request ID. It must differ after each restart, so that a late response to the
+   * previous process is not mistaken for ours.
    */
   constructor(options: {
     readonly retryTicks: number
@@ -49,7 +49,7 @@ export class PendingReads {
     return new Promise((resolve, reject) => this.#unsent.push({ resolve, reject }))
   }
 
-  /** Asks for everything that came since the last call. */
+  /** Sends one read index request for all reads added since the last call. */
   ask(core: ReadIndexer): void {
     if (this.#unsent.length === 0) return
     const context = this.#nextContext++

@@ -7,12 +7,12 @@ interface PendingSave {
 }
 
 export interface SavesHost {
-  /** A write is on disk: `takeDone` may have more. */
+  /** Called when a write is on disk, so `takeDone` may return more. */
   readonly onSaved: () => void
   readonly onFailed: (error: unknown) => void
 }
 
-/** Writes under way, oldest first; they are reported in their order. */
+/** Tracks the disk writes in progress, and reports their completion in order. */
 export class Saves {
   readonly #storage: LogStorage
   readonly #host: SavesHost
@@ -24,7 +24,7 @@ export class Saves {
     this.#host = host
   }
 
-  /** Writes what `ready` asks for. What has nothing to write is done when all before it is. */
+  /** Starts the write for `ready`. If it has nothing to write, it completes together with the earlier writes. */
   add(ready: Ready): void {
     const save: PendingSave = { ready, saved: !ready.mustPersist }
     this.#saves.push(save)
@@ -41,17 +41,17 @@ export class Saves {
     )
   }
 
-  /** It is on disk already, and so is all before it. */
+  /** Adds a `ready` that the caller has already written, as well as all earlier ones. */
   addDone(ready: Ready): void {
     this.#saves.push({ ready, saved: true })
   }
 
-  /** The next one that is done with all before it; undefined if there is none. */
+  /** Removes and returns the oldest `Ready` if its write is complete. Otherwise returns undefined. */
   takeDone(): Ready | undefined {
     return this.#saves[0]?.saved === true ? this.#saves.shift()?.ready : undefined
   }
 
-  /** Resolves when no write is under way. */
+  /** Resolves when no write is in progress. */
   async idle(): Promise<void> {
     if (this.#saves.every((save) => save.saved)) return
     await new Promise<void>((resolve) => this.#idle.push(resolve))

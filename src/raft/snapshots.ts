@@ -2,7 +2,7 @@ import type { MessageOf, Ready, SnapshotMetadata } from './core/index.js'
 import type { StagedState, StateMachine } from './interfaces.js'
 import type { LogStorage } from './log/log-storage.js'
 
-/** Takes snapshots of other members: first all of the content, then, in one stretch, state and log. */
+/** Receives a leader's snapshot in two steps: it stages the whole content, and then replaces the state and the log. */
 export class Snapshots {
   readonly #storage: LogStorage
   readonly #stateMachine: StateMachine
@@ -14,7 +14,7 @@ export class Snapshots {
     this.#stateMachine = stateMachine
   }
 
-  /** @throws (as a rejection) if another one is under way, or the content is broken. */
+  /** @throws (as a rejection) if another snapshot is being received, or the content is corrupt. */
   async receive(message: MessageOf<'snapshot'>, content: AsyncIterable<Uint8Array>): Promise<void> {
     if (this.#isReceiving) throw new Error('a snapshot is being received already')
     this.#isReceiving = true
@@ -35,7 +35,7 @@ export class Snapshots {
     await this.#storage.save({ hardState: ready.hardState, snapshot, entries: ready.entries })
   }
 
-  /** The log may have caught up meanwhile. */
+  /** Drops a received snapshot that was not installed, for example because the log caught up meanwhile. */
   discardUnused(): void {
     this.#staged?.discard()
     this.#staged = undefined

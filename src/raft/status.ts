@@ -25,7 +25,7 @@ export function statusOf(core: RaftCore, driver: Pick<RaftStatus, 'appliedIndex'
   }
 }
 
-/** For a leader: the other that has most of the log, of those that answer if there are any. */
+/** Picks the best target for a leadership transfer: the active voter with the longest log, or else an inactive one. */
 export function bestSuccessor(core: RaftCore): MemberId | undefined {
   const followers = new Map(core.followers)
   const candidates = core.membership.members.filter(mayLead).flatMap(({ id }) => {

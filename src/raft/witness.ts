@@ -3,11 +3,11 @@ import type { RaftDriverOptions } from './driver-options.js'
 import { RaftDriver } from './driver.js'
 import type { StagedState, StateMachine } from './interfaces.js'
 
-/** Entries after which the log is cut off; what stays shows a leader where the logs agree. */
+/** The witness compacts its log after this many entries. It keeps a few, so a leader can find where the logs match. */
 const compactEvery = 64
 const keptEntries = 16
 
-/** The empty state machine of a witness. Throws if the log has data after all. */
+/** The empty state machine of a witness. Throws if it receives a payload. */
 class WitnessMachine implements StateMachine {
   readonly appliedIndex: number
   readonly #onApplied: (index: number) => void
@@ -17,7 +17,7 @@ class WitnessMachine implements StateMachine {
     this.#onApplied = onApplied
   }
 
-  /** @throws {Error} if there is anything to apply. */
+  /** @throws {Error} if the entry has a payload. */
   apply(index: number, _term: number, data: Uint8Array): void {
     if (data.byteLength > 0) throw new Error('a witness takes no payloads')
     this.#onApplied(index)
@@ -36,9 +36,9 @@ class WitnessMachine implements StateMachine {
 }
 
 /**
- * A member that votes and acknowledges, and never leads: of the log it keeps where its end is. The others must
- * have added it with `addWitness`.
- * @throws as `RaftDriver.start`.
+ * Starts a witness: a member that votes and acknowledges entries, but never leads and stores no payloads. The leader
+ * must have added it with `addWitness`.
+ * @throws the same errors as `RaftDriver.start`.
  */
 export async function startWitness(
   env: Env,
@@ -49,7 +49,7 @@ export async function startWitness(
   let applied = 0
   const onApplied = (index: number) => {
     applied++
-    // A failed write ends the member, which `onFatal` tells.
+    // No error handling is needed: a failed write stops the member and calls `onFatal`.
     if (applied % compactEvery === 0) void running.driver?.compactTo(index)
   }
   running.driver = await RaftDriver.start(env, {

@@ -2,8 +2,8 @@ import type { Revision, TableName, Tables, Task } from '../model/objects.js'
 import { checkSupported, UnsupportedStateError } from './unsupported.js'
 
 /**
- * Effect of a log entry on one object. Updates carry deltas, only the top-level fields that changed: a task's new
- * status costs 150 bytes instead of its whole spec.
+ * The effect of a log entry on one object. An update carries only the top-level fields that changed, so a task's new
+ * status takes about 150 bytes instead of its whole spec.
  */
 export type Action =
   { [K in TableName]: TableAction<K> }[TableName] | CreateSharingTask | CreateSharingRevision
@@ -20,14 +20,14 @@ export type TableAction<K extends TableName> =
     }
   | { readonly op: 'remove'; readonly table: K; readonly id: string }
 
-/** A new task whose spec is the one its service has at this point of the log. */
+/** Creates a task without logging its spec. It shares the spec that its service has at this point in the log. */
 export interface CreateSharingTask {
   readonly op: 'create-sharing'
   readonly table: 'tasks'
   readonly object: Omit<NewObject<Task>, 'spec'>
 }
 
-/** A revision whose spec is the one its service has at this point of the log. */
+/** Creates a revision without logging its spec. It shares the spec that its service has at this point in the log. */
 export interface CreateSharingRevision {
   readonly op: 'create-sharing'
   readonly table: 'revisions'
@@ -37,7 +37,7 @@ export interface CreateSharingRevision {
 /** An object before the log has given it a version. */
 export type NewObject<T> = Omit<T, 'version' | 'sameSpecVersions'>
 
-/** What each write sets by itself. */
+/** The fields that the store sets automatically. */
 type Stamps = 'id' | 'version' | 'sameSpecVersions' | 'createdAtMs' | 'updatedAtMs'
 
 /** Fields to change; `undefined` removes an optional one. */
@@ -48,14 +48,14 @@ export type Patch<T> = {
 /** Entries are JSON: as fast as any binary format here, and readable in a debugger. */
 export function encodeActions(actions: readonly Action[]): Uint8Array {
   const text = JSON.stringify(actions)
-  // The log keeps an entry for long. A piece of the pool of `Buffer.from` would keep all 8 kB of it.
+  // The log keeps entries for a long time. A pooled buffer from `Buffer.from` would retain the whole 8 kB pool.
   const data = Buffer.allocUnsafeSlow(Buffer.byteLength(text))
   data.write(text)
   return data
 }
 
 /**
- * Only for bytes that some build's `encodeActions` made: they are authenticated where they are stored and sent.
+ * Decodes the output of `encodeActions`. It trusts the input, which is authenticated on disk and on the wire.
  * @throws {UnsupportedStateError} if this build does not understand all actions.
  */
 export function decodeActions(data: Uint8Array): readonly Action[] {

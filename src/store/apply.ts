@@ -3,11 +3,11 @@ import type { Meta, Revision, TableName, Tables, Task } from '../model/objects.j
 import type { Action } from './action.js'
 import type { TableSet } from './schema.js'
 
-/** Tables whose objects users update by version, and managers write as well. */
+/** The tables that both users and managers write. Their objects track `sameSpecVersions`. */
 const specIsVersioned: ReadonlySet<TableName> = new Set<TableName>(['clusters', 'nodes', 'services'])
 const keptVersions = 16
 
-/** One object before and after. `before` is absent for what was created, `after` for what was removed. */
+/** An object before and after a change. `before` is undefined for a creation, and `after` for a removal. */
 export type Change = { [K in TableName]: TableChange<K> }[TableName]
 
 export interface TableChange<K extends TableName> {
@@ -18,13 +18,13 @@ export interface TableChange<K extends TableName> {
 }
 
 /**
- * Applies an action to the tables: a pure function of both, used for the leader's draft and for the applied log alike,
- * so that every member gets the same objects. Writes nothing.
- * @throws {SwarmError} when the object is there already, or is not there.
+ * Computes the change that an action makes, without writing it. The leader's draft and the committed log both use this
+ * pure function, so every member gets the same objects.
+ * @throws {SwarmError} AlreadyExists or NotFound.
  */
 export function evaluate(tables: TableSet, index: number, action: Action): Change {
   switch (action.op) {
-    // New members come first: V8 takes a microsecond for each that follows a spread.
+    // New fields come before the spread, because V8 needs a microsecond for each field that follows one.
     case 'create':
       return created(tables, action.table, { version: index, ...action.object })
     case 'create-sharing': {
@@ -65,7 +65,7 @@ export function evaluate(tables: TableSet, index: number, action: Action): Chang
   }
 }
 
-/** Files `object` under `id`; the table's name and the object's kind belong together by construction. */
+/** Stores `object` under `id`, or removes it if undefined. The caller ensures that its type matches the table. */
 export function put(tables: TableSet, table: TableName, id: string, object: Meta | undefined): void {
   const target: { set(id: string, object: never): void } = tables[table]
   target.set(id, object as never)
@@ -75,7 +75,7 @@ export function singular(table: TableName): string {
   return table.slice(0, -1)
 }
 
-/** Versions that one entry makes on its way are seen by nobody. */
+/** Adds the object's version to its history, unless the same entry created it: no client saw that version. */
 function sameSpecVersions({ version, sameSpecVersions: earlier = [] }: Meta, index: number) {
   return version === index ? earlier : [...earlier, version].slice(-keptVersions)
 }

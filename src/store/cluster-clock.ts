@@ -2,15 +2,15 @@ import type { Env } from '../env/env.js'
 import type { TableName, Tables } from '../model/objects.js'
 
 /**
- * The time by which things in the store wait. Wall clocks are set, and managers do not agree about them. This clock goes
- * on at the same pace whatever they do, from one leader to the next: who applies a leader's writes learns from them how
- * late it is. It begins as Unix time and may differ from that later, so users never see it.
+ * "Cluster time": the clock for delays and timeouts that are kept in the store. Wall clocks jump, and differ between
+ * managers. This clock runs steadily, even across leader changes, because followers set it from the timestamps in the
+ * leader's writes. It starts as Unix time but may drift from it, so users never see it.
  */
 export class ClusterClock {
   readonly #env: Env
-  /** What it is ahead of the monotonic clock. */
+  /** The offset from the monotonic clock. */
   #aheadMs: number
-  /** The newest that was learned, by this clock and by its writer's wall clock. */
+  /** The latest timestamp seen in a write, in cluster time and in the writer's wall clock time. */
   #learned: { readonly atMs: number; readonly wallMs: number } | undefined
 
   constructor(env: Env) {
@@ -22,7 +22,7 @@ export class ClusterClock {
     return Math.floor(this.#env.monotonicMs() + this.#aheadMs)
   }
 
-  /** Another member, or an earlier run of this one, wrote this object. */
+  /** Advances the clock to the timestamps in an object that another member, or an earlier run of this one, wrote. */
   learn(table: TableName, object: Tables[TableName] | undefined): void {
     const atMs = object === undefined ? -Infinity : latestTime(table, object)
     if (object === undefined || atMs <= (this.#learned === undefined ? -Infinity : this.nowMs())) return
@@ -31,8 +31,8 @@ export class ClusterClock {
   }
 
   /**
-   * This member leads, and no other has since it started. Perhaps none was there: then only the wall clock knows for how
-   * long, and is believed this once, unless it says less than nothing.
+   * Call this when this member is the first leader since its start. The whole cluster may have been down, and only the
+   * wall clock knows for how long. So we trust it this once, but never move backwards.
    */
   resume(): void {
     if (this.#learned === undefined) return
@@ -43,7 +43,7 @@ export class ClusterClock {
   }
 }
 
-/** When something happened to the object last, by the cluster's clock; -Infinity where it does not say. */
+/** Returns the object's latest timestamp in cluster time, or -Infinity if it has none. */
 function latestTime(table: TableName, object: Tables[TableName]): number {
   return Math.max(...timesOf(table, object).map((atMs) => atMs ?? -Infinity))
 }

@@ -7,7 +7,7 @@ import { TaskState } from '../model/task-state.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
-/** Records the images of a write, in the transaction that starts to use them. */
+/** Records local images in the store. Call it in the transaction that first uses them. */
 export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
   for (const { digest, platform, nodeId } of images) {
     if (tx.localImages.get(digest) !== undefined) setHolder(tx, digest, nodeId, true)
@@ -15,7 +15,7 @@ export function recordImages(tx: Tx, images: readonly FoundImage[] = []): void {
   }
 }
 
-/** Records whether a node has an image, and forgets its last failure. Writes nothing if that is no change. */
+/** Records whether a node has an image, and clears its last failure. Writes nothing if nothing changes. */
 export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean): void {
   const image = tx.localImages.get(digest)
   if (image === undefined) return
@@ -36,13 +36,13 @@ function storesImages(node: Node): boolean {
 
 interface AwaitedImage {
   readonly image: LocalImage
-  /** Never empty. */
+  /** The nodes that still lack the image. Never empty. */
   readonly nodes: readonly Node[]
 }
 
 /**
- * The nodes that must get the service's image before an update stops a task with another image. These are all nodes
- * that could run the service, because the scheduler chooses only after the old task has made room.
+ * Returns the nodes that must receive the service's image before an update stops a task with the old one. All eligible
+ * nodes need it, because the scheduler chooses a node only after the old task has stopped.
  */
 export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | undefined {
   const digest = localDigestOf(spec)
@@ -70,7 +70,7 @@ export function awaitedImage(view: View, { id, spec }: Service): AwaitedImage | 
 
 const namedNodes = 3
 
-/** `waits for its image to reach node-2, node-3`, with the reason if a copy has failed. */
+/** Formats a status such as `waits for its image to reach node-2, node-3`. Adds the reason if a copy has failed. */
 export function imageWaitText(view: View, service: Service): string | undefined {
   const awaited = awaitedImage(view, service)
   if (awaited === undefined) return undefined

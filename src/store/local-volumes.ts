@@ -19,7 +19,7 @@ export function copyOn(
   return view.localVolumes.get(copyId(volume, nodeId))
 }
 
-/** Like `copyOn`, but creates a missing record, without users. */
+/** Returns the record of a volume on one node. Creates it, without users, if it is missing. */
 export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string): LocalVolume {
   const id = copyId({ type, source }, nodeId)
   const hostname = tx.nodes.get(nodeId)?.description?.Hostname || nodeId
@@ -29,19 +29,19 @@ export function ensureCopy(tx: Tx, { type, source }: VolumeName, nodeId: string)
   )
 }
 
-/** The tasks on a node that mount the volume, and whose end the node has not reported. */
+/** Returns the tasks on a node that mount the volume and may still be running. */
 export function tasksUsing(view: Pick<View, 'tasks'>, volume: VolumeName, nodeId: string): readonly Task[] {
   return view.tasks
     .by('localVolume', volumeKey(volume))
     .filter((task) => task.nodeId === nodeId && mayRun(task))
 }
 
-/** Why the task may not run on the node now, if it would use a held copy there. */
+/** Returns why the task must wait, if one of its volumes on that node is on hold (`LocalVolume.hold`). */
 export function holdOn(view: Pick<View, 'localVolumes'>, task: Task, nodeId: string): string | undefined {
   return dataMountsOf(task).flatMap((mount) => copyOn(view, mount, nodeId)?.hold ?? [])[0]
 }
 
-/** Whether a node has got the task, and has not reported its end. */
+/** Whether the task is assigned to a node that has not yet reported its end. */
 export function mayRun({ status }: Task): boolean {
   return status.state >= TaskState.Assigned && status.state <= TaskState.Running
 }

@@ -5,39 +5,39 @@ import type { Commit, Store, View } from './store.js'
 import type { Completer } from './transaction.js'
 
 /**
- * A part of the manager that works on the leader: it watches the store, decides, and writes back to it.
- * Loops know nothing of each other. A loop may also complete new objects; it is asked after the loops before it.
+ * A control loop on the leader: it watches the store, decides, and writes back to it. Loops do not know each other. A
+ * loop may also fill in new objects as a `Completer`; completers run in the order of the loops.
  */
 export interface Loop extends Completer {
-  /** For the log: `replicated orchestrator`. */
+  /** The name in log messages, such as `replicated orchestrator`. */
   readonly name: string
-  /** Rebuilds all state from the store. Called once, in the same turn as the first possible commit. */
+  /** Rebuilds the loop's state from the store. Called once, right before `onCommit` is subscribed. */
   start(view: View): void
-  /** Notes what there is to do. No writes, no waiting. */
+  /** Records the work that a commit causes. Must not write or wait. */
   onCommit(commit: Commit): void
-  /** Whether a tick would do anything now; asked after each commit. Loops without it are taken to have work. */
+  /** Whether a tick would do anything now. Checked after each commit. If absent, every commit causes a tick. */
   readonly hasWork?: boolean
   /**
-   * Does all pending work once. Runs after `start`, after commits and when woken, never twice at the same time.
-   * After `signal` aborts nothing may be written any more.
+   * Does all pending work once. Runs after `start`, after commits and when woken, but never concurrently. Must not
+   * write after `signal` has aborted.
    */
   tick(signal: AbortSignal): Promise<void>
   /** Cancels timers. */
   stop(): void
 }
 
-/** Makes a loop; `wake` asks for a `tick`, say when a timer of the loop has fired. */
+/** Creates a loop. The loop calls `wake` to request a `tick`, for example when one of its timers fires. */
 export type LoopFactory = (env: Env, store: Store, wake: () => void) => Loop
 
-/** A failed tick is tried again after so long, doubled with each failure in a row up to the limit. */
+/** The delay before retrying a failed tick. It doubles with each consecutive failure. */
 const tickBackoff = { firstMs: 100, maxMs: 5000 }
 /**
- * A loop ticks at once as long as commits are few. Under a stream of them it ticks at most once in so long,
- * so that what they bring becomes one transaction instead of one for each. Behaviour: the pauses between
- * commits of moby/swarmkit manager/scheduler/scheduler.go.
+ * While commits are rare, a loop ticks immediately. Under load, it ticks at most once per this period, so that it
+ * handles many commits in one transaction.
+ * Behaviour: the pauses between commits of moby/swarmkit manager/scheduler/scheduler.go.
  */
 const tickPeriodMs = 50
-/** Ticks that come at once after a time of quiet: one change of a user makes a few. */
+/** The burst of ticks allowed without delay after an idle period. One change by a user needs a few ticks. */
 const ticksAtOnce = 4
 
 /** Runs loops while this member leads. */
@@ -52,12 +52,12 @@ export class LoopRunner {
     for (const run of this.#runs) run.start()
   }
 
-  /** For the state dump. */
+  /** The status of each loop, for the daemon's state dump. */
   get state(): readonly object[] {
     return this.#runs.map((run) => run.state)
   }
 
-  /** Resolves when no tick is running. */
+  /** Stops all loops, and resolves when no tick is running. */
   async stop(): Promise<void> {
     await Promise.all(this.#runs.map((run) => run.stop()))
   }
@@ -74,7 +74,7 @@ class LoopRun {
   #running: Promise<void> | undefined
   #desired = false
   #failures = 0
-  /** How long the ticks so far last, at one in each period. Monotonic ms. */
+  /** Rate limiter: each tick moves this monotonic time (ms) forward by one `tickPeriodMs`. */
   #spentUntilMs = 0
 
   constructor(env: Env, store: Store, factory: LoopFactory) {
@@ -108,8 +108,8 @@ class LoopRun {
   }
 
   /**
-   * Commits of one turn are one tick. A timer that runs already stays: put off with every commit, it would
-   * never fire under load, and after a failure it is the pause before the next try.
+   * Schedules a tick, which all commits of one event loop turn share. A pending timer is kept: if each commit reset it,
+   * it would never fire under load, and it may be the backoff after a failure.
    */
   #wake(delayMs = 0): void {
     this.#desired = true

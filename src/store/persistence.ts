@@ -19,22 +19,21 @@ import { decodeSnapshot } from './snapshot.js'
 import type { StoredObject } from './spec-sharing.js'
 import type { Commit, Store } from './store.js'
 
-/** What changes often is written once: most tasks are RUNNING by then. Until it is written, the log has it. */
+/** Delays the flush, so that short-lived states are never written. Until then, the Raft log holds the changes. */
 const flushDelayMs = 5000
-/** So many outdated entries are kept, whatever the number of objects. */
+/** This many outdated entries are always tolerated on disk, so that a small store is not rewritten all the time. */
 const sparedEntries = 1000
-/** Objects of a snapshot that are collected before they are written. */
+/** How many objects of an incoming snapshot are written at a time. */
 const snapshotChunk = 500
 
-/** What becomes durable along with the objects, such as the events of the same commits. */
+/** Other data that is persisted together with the objects, such as the events of the same commits. */
 export interface Companion {
   /**
-   * The writes of what has come up by now, each encoded when it is asked for. They are done in the transaction that
-   * makes the objects of the same moment count. `done` is called when they are on disk, and only then; otherwise they
-   * are asked for again.
+   * Returns the pending writes, which are encoded lazily. They run in the transaction that commits the flush. `done` is
+   * called once they are on disk. If the flush fails, the next `take` must return them again.
    */
   take(): { readonly ops: Iterable<SqlOp>; readonly done: () => void }
-  /** What of it is sealed with the data key. */
+  /** The column that holds this data, encrypted with the data key. */
   readonly sealed: SealedColumn
 }
 
@@ -43,16 +42,16 @@ interface Staged {
   readonly objects: readonly StoredObject[]
 }
 
-/** A snapshot that is on disk and does not count yet. */
+/** A snapshot that is on disk but not yet installed. */
 export interface StagedObjects {
-  /** Becomes the state: on disk first, then in memory. */
+  /** Replaces the state with the snapshot, first on disk and then in memory. */
   install(): Promise<void>
   discard(): void
 }
 
 /**
- * Writes the store's objects into the database that holds the log, while the store goes on. A restart reads them and
- * applies only the end of the log, so the log can be compacted up to here. `segments.ts` explains when they count.
+ * Writes the store's objects, in the background, to the database that holds the Raft log. A restart loads them and
+ * applies only the later entries, so the log can be compacted. `segments.ts` describes the format.
  */
 export class ObjectPersistence {
   readonly #env: Env
@@ -65,7 +64,7 @@ export class ObjectPersistence {
   /** IDs of the objects that have changed since the last flush. */
   #dirty = new Map<TableName, Set<string>>()
   #cancelTimer: (() => void) | undefined
-  /** Ends when nobody writes segments: a flush, or a snapshot from its first segment until it is settled. */
+  /** A lock that resolves when no one writes segments. A flush holds it, and so does a staged snapshot. */
   #busy: Promise<void> = Promise.resolve()
   #discardStaged: (() => void) | undefined
   #state: SegmentState | undefined
@@ -89,7 +88,7 @@ export class ObjectPersistence {
     this.#unwatch = store.watch((commit) => this.#onCommit(commit))
   }
 
-  /** Writes all that is applied now. Rejects when the disk refuses; the changes are kept for the next time. */
+  /** Writes all applied changes. If the disk fails, it rejects and keeps the changes for the next flush. */
   async flush(): Promise<void> {
     this.#cancelTimer?.()
     this.#cancelTimer = undefined
@@ -101,7 +100,7 @@ export class ObjectPersistence {
     }
   }
 
-  /** Writes what is left and stops. A staged snapshot is discarded. */
+  /** Writes the remaining changes and stops. Discards a staged snapshot. */
   async stop(): Promise<void> {
     this.#stop.abort()
     this.#unwatch()
@@ -110,9 +109,9 @@ export class ObjectPersistence {
   }
 
   /**
-   * Takes another member's snapshot as of `index` onto the disk. Until it is installed or discarded, the
-   * state stays as it is and is not written back.
-   * @throws when the content is not whole, or the disk refuses; nothing of it counts.
+   * Writes another member's snapshot at `index` to disk, without changing the state. Flushes wait until the snapshot is
+   * installed or discarded.
+   * @throws without effect if the content is incomplete or the disk fails.
    */
   async stage(index: number, content: AsyncIterable<Uint8Array>): Promise<StagedObjects> {
     const release = await this.#acquire()
@@ -148,10 +147,7 @@ export class ObjectPersistence {
     }
   }
 
-  /**
-   * Seals what an earlier data key has sealed with the present one, while nothing else is written. May be
-   * broken off and repeated.
-   */
+  /** Re-encrypts old rows with the current data key, and blocks flushes meanwhile. It is safe to abort and run again. */
   async reseal(signal: AbortSignal): Promise<void> {
     const release = await this.#acquire()
     try {
@@ -196,7 +192,7 @@ export class ObjectPersistence {
     })
   }
 
-  /** The present state, without segments that do not count: a flush or snapshot may have been broken off. */
+  /** Returns the segment state, after deleting the stray segments that an interrupted flush or snapshot left. */
   async #cleanState(): Promise<SegmentState> {
     this.#state ??= await readSegmentState(this.#db, this.#sealer)
     await deleteStraySegments(this.#db, this.#state)
@@ -209,7 +205,7 @@ export class ObjectPersistence {
     if (index === state.appliedIndex) return
     const dirty = this.#dirty
     const isComplete = this.#isMostlyOutdated(state)
-    // The objects as they are at `index`: later changes make new objects and a new flush.
+    // Capture the objects at `index`. They are immutable, so later changes go into the next flush.
     const changes = isComplete ? this.#allObjects() : this.#changesOf(dirty)
     this.#dirty = new Map()
     const companion = this.#companion?.take()
@@ -230,7 +226,7 @@ export class ObjectPersistence {
     if (isComplete) await this.#deleteOutdated()
   }
 
-  /** Whether writing all objects again costs no more than the outdated entries that it removes. */
+  /** Whether the outdated entries on disk outnumber the live objects, so that a full rewrite is worthwhile. */
   #isMostlyOutdated({ entries }: SegmentState): boolean {
     const present = tableNames.reduce((sum, table) => sum + this.#store.view[table].size, 0)
     return entries > 2 * present + sparedEntries
@@ -253,7 +249,7 @@ export class ObjectPersistence {
     })
   }
 
-  /** Should this fail, the next flush does it. */
+  /** Deletes outdated segments. If this fails, the next flush retries. */
   async #deleteOutdated(): Promise<void> {
     await this.#cleanState().catch((error: unknown) => {
       this.#env.log.warn({ err: errorText(error) }, 'could not delete outdated objects; retrying later')
@@ -294,7 +290,7 @@ export class ObjectPersistence {
     await this.#deleteOutdated()
   }
 
-  /** Runs statements in transactions of a few milliseconds. @returns those of the last one, which is left to the caller. */
+  /** Runs the statements in short transactions. Returns those of the last one, for the caller to commit. */
   async #writeAllButLast(ops: Iterable<SqlOp>): Promise<readonly SqlOp[]> {
     const some: SqlOp[] = []
     for (const op of ops) {
@@ -310,7 +306,7 @@ function* putAll(segments: FlushSegments, changes: Iterable<ChangedObjects>): Ge
   for (const change of changes) yield* segments.put(change)
 }
 
-/** Passes on all items, and throws as soon as `signal` aborts, even if no item comes. */
+/** Yields the items of `content`, and throws as soon as `signal` aborts, even while it waits for an item. */
 async function* until<T>(signal: AbortSignal, content: AsyncIterable<T>): AsyncGenerator<T> {
   const iterator = content[Symbol.asyncIterator]()
   const aborted = new Promise<never>((_, reject) => {

@@ -2,15 +2,15 @@ import type { Revision, RevisionCause, Service } from '../model/objects.js'
 import type { View } from './schema.js'
 import type { Tx } from './transaction.js'
 
-/** Former specs that are kept of each service. */
+/** How many previous specs are kept per service. */
 export const revisionLimit = 10
 
-/** Former specs of a service, the oldest first. */
+/** Returns the previous specs of a service, oldest first. */
 export function revisionsOf(view: Pick<View, 'revisions'>, serviceId: string): readonly Revision[] {
   return view.revisions.by('service', serviceId).toSorted((a, b) => a.number - b.number)
 }
 
-/** The number of the spec that the service has now, and since when it has it, in Unix ms. */
+/** Returns the revision number of the service's current spec, and when it took effect (Unix ms). */
 export function currentRevision(
   view: Pick<View, 'revisions'>,
   service: Service,
@@ -21,8 +21,8 @@ export function currentRevision(
 }
 
 /**
- * Keeps the spec that a service has, in the transaction that is about to give it another one. Beyond the
- * limit the oldest is forgotten.
+ * Saves the service's current spec as a revision. Call it in the transaction that replaces the spec. Deletes the oldest
+ * revisions beyond `revisionLimit`.
  */
 export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause): void {
   const { id: serviceId, spec, specVersion } = service
@@ -40,7 +40,7 @@ export function keepRevision(tx: Tx, service: Service, replacedBy: RevisionCause
   })
 }
 
-/** Former specs go with their service. */
+/** Deletes all revisions of a service. */
 export function removeRevisions(tx: Tx, serviceId: string): void {
   for (const { id } of revisionsOf(tx, serviceId)) tx.remove('revisions', id)
 }

@@ -24,21 +24,21 @@ const byName = <T extends { readonly spec: { readonly Name?: string } }>() =>
 const targets = (spec: ServiceSpec) =>
   [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])].flatMap(({ Target }) => Target ?? [])
 
-/** Asked for, or given by the allocator. */
+/** The ports that the spec requests or the allocator has assigned. */
 const publishedPorts = ({ spec, endpoint }: Service) =>
   [...(spec.EndpointSpec?.Ports ?? []), ...(endpoint?.ports ?? [])]
     .filter(({ PublishedPort: port }) => (port ?? 0) !== 0)
     .map(({ PublishedPort: port, Protocol: protocol }) => `${port}/${protocol ?? 'tcp'}`)
 
 /**
- * The index of each table that its lookups need. Names are filed in lower case: they are unique whatever
- * the case, except for nodes, whose name is the hostname and need not be unique at all.
+ * The secondary indexes of each table. Names are indexed in lower case, because they must be unique regardless of case.
+ * Nodes are the exception: their name is the host name, which need not be unique.
  */
 const indexes = {
   clusters: { name: byName<Cluster>() },
   nodes: {
     name: indexBy(({ description }: Node) => description?.Hostname, lowerCase),
-    /** By the request that its certificate answers. */
+    /** Indexed by the signing request of the node's certificate. */
     csr: indexBy(({ certificate }: Node) => certificate?.csrPem, itself),
   },
   networks: { name: byName<Network>() },
@@ -46,13 +46,13 @@ const indexes = {
   configs: { name: byName<Config>() },
   volumes: { name: byName<Volume>() },
   localVolumes: {
-    /** By `volumeKey`. */
+    /** Indexed by `volumeKey`. */
     volume: indexBy((copy: LocalVolume) => volumeKey(copy), itself),
     user: indexBy(
       ({ users }: LocalVolume) => users,
       (users) => users,
     ),
-    /** By the name of a service whose slot has left the data behind. */
+    /** Indexed by the name of each service whose task moved away from this data. */
     leftBy: indexBy(
       ({ leftBy }: LocalVolume) => leftBy,
       (users) => users.map(serviceOfUser),
@@ -62,13 +62,13 @@ const indexes = {
   localImages: {},
   services: {
     name: byName<Service>(),
-    /** By the ID of a network that its tasks join. */
+    /** Indexed by the ID of each network that the service's tasks join. */
     network: indexBy(({ spec }: Service) => spec, targets),
-    /** By `volumeKey`. */
+    /** Indexed by `volumeKey`. */
     localVolume: indexBy(({ spec }: Service) => spec, commonVolumeKeys),
-    /** By a port that it publishes: `8080/tcp`. */
+    /** Indexed by each published port, such as `8080/tcp`. */
     publishedPort: indexBy((service: Service) => service, publishedPorts),
-    /** By the ID of a secret that the current spec refers to. */
+    /** Indexed by the ID of each secret that the current spec refers to. */
     secret: indexBy(
       ({ spec }: Service) => spec.TaskTemplate?.ContainerSpec?.Secrets,
       (refs) => refs?.flatMap(({ SecretID }) => SecretID ?? []),
@@ -83,7 +83,7 @@ const indexes = {
   tasks: {
     service: indexBy(({ serviceId }: Task) => serviceId, itself),
     node: indexBy(({ nodeId }: Task) => nodeId, itself),
-    /** By what one replica is. */
+    /** Indexed by replica: see `slotKey`. */
     slot: {
       hasSameKeys: (a: Task, b: Task) =>
         a.slot === b.slot && a.nodeId === b.nodeId && a.serviceId === b.serviceId,
@@ -96,7 +96,7 @@ const indexes = {
       ({ networks }: Task) => networks,
       (networks) => networks.map(({ networkId }) => networkId),
     ),
-    /** By the `volumeKey` of each data mount. */
+    /** Indexed by the `volumeKey` of each data mount. */
     localVolume: {
       hasSameKeys: (a: Task, b: Task) => a.spec === b.spec,
       keysOf: (task: Task) => {
@@ -104,7 +104,7 @@ const indexes = {
         return keys.length > 1 ? [...new Set(keys)] : keys
       },
     },
-    /** By the ID of a volume of the cluster that it was given. */
+    /** Indexed by the ID of each cluster volume assigned to the task. */
     volume: indexBy(
       ({ volumes }: Task) => volumes,
       (volumes) => volumes?.map(({ id }) => id),
@@ -118,7 +118,7 @@ function itself(key: string | undefined): string | undefined {
 
 export type IndexName<K extends TableName> = keyof (typeof indexes)[K] & string
 
-/** All tables, to be read. */
+/** Read-only access to all tables. */
 export type View = { readonly [K in TableName]: ReadTable<Tables[K], IndexName<K>> }
 
 export type TableSet = { readonly [K in TableName]: Table<Tables[K], IndexName<K>> }
@@ -128,7 +128,7 @@ type UniquelyNamed = Exclude<
   'nodes' | 'revisions' | 'deployments' | 'tasks' | 'localVolumes' | 'volumeMoves' | 'localImages'
 >
 
-/** Whether no two objects of the table may have the same name, whatever the case. */
+/** Whether names in this table must be unique, ignoring case. */
 export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
   return (
     table !== 'nodes' &&

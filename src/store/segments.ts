@@ -17,10 +17,10 @@ import type { TaskSpec } from '../model/spec/index.js'
 import { SpecSharing, type StoredObject } from './spec-sharing.js'
 
 /**
- * The store's objects in SQLite. Every write-back ("flush") adds segments: sealed JSON with the objects that have
- * changed since the flush before. The newest segment that names an object has its state. `segment_state` says which
- * flushes count: from `base` to `flush`. So a large flush can be written in many small transactions, between which the
- * log gets its turn, and becomes valid as a whole with one row.
+ * Stores the objects in SQLite. Every flush adds segments: encrypted JSON with the objects that changed since the
+ * previous flush. The newest segment that contains an object holds its state. `segment_state` records the range of
+ * valid flushes, from `base` to `flush`. So a large flush can use many small transactions, which do not block the Raft
+ * log, and still becomes valid atomically.
  */
 export const objectSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS segments (
@@ -31,17 +31,17 @@ export const objectSchema: readonly string[] = [
   manifestSchema,
 ]
 
-/** What is needed of the node's database. */
+/** The part of the node's database that object persistence needs. */
 export type ObjectDatabase = Pick<Database, 'read' | 'write'>
 
-/** Which segments count, and of which index of the log they are. */
+/** The range of valid flushes (`base` to `flush`), and the log index that they reflect. */
 export interface SegmentState {
   readonly appliedIndex: number
   readonly base: number
   readonly flush: number
-  /** Objects in all segments that count, with outdated and deleted ones. */
+  /** The number of objects in the valid segments, including outdated and deleted ones. */
   readonly entries: number
-  /** Hash chain over the text of those segments. Only the manifest stores it. */
+  /** A hash chain over the text of the valid segments. Only the manifest stores it. */
   readonly digest: string
 }
 
@@ -58,7 +58,7 @@ export interface ChangedObjects {
 
 type AnyObject = StoredObject['object']
 
-/** What is sealed. In `objects`, each task has the position of its spec in `specs` instead of the spec. */
+/** The decrypted content of a segment. Each task in `objects` holds an index into `specs` instead of its spec. */
 interface Segment {
   readonly table: TableName
   readonly objects: readonly AnyObject[]
@@ -67,19 +67,19 @@ interface Segment {
 }
 
 export interface StoredState {
-  /** The objects are as of this index of the log; what comes after it has to be applied again. */
+  /** The log index that the objects reflect. Later entries must be applied again. */
   readonly appliedIndex: number
   readonly objects: readonly StoredObject[]
-  /** Describes what was read. It equals the stored manifest unless the database is damaged. */
+  /** A summary of the loaded data. It equals the stored manifest unless the database is corrupt. */
   readonly manifest: Manifest
 }
 
-/** Length of a segment's JSON: encoding and sealing it takes less than a millisecond. */
+/** The target length of a segment's JSON. Encoding and encrypting that much takes less than a millisecond. */
 const segmentLength = 64 * 1024
-/** Segments that one transaction writes or deletes, or one query reads. */
+/** How many segments one transaction writes or deletes, and one query reads. */
 export const segmentsAtOnce = 8
 
-/** Makes the segments of one flush. */
+/** Builds the segments of one flush. */
 export class FlushSegments {
   readonly #sealer: Sealer
   readonly #flush: number
@@ -88,7 +88,7 @@ export class FlushSegments {
   #entries: number
   #digest: string
 
-  /** @param isComplete the flush has all objects, so that earlier segments no longer count. */
+  /** @param isComplete true if the flush contains all objects, so that it replaces all earlier segments. */
   constructor(sealer: Sealer, previous: SegmentState, isComplete: boolean) {
     const kept = isComplete ? emptyState : previous
     this.#sealer = sealer
@@ -98,7 +98,7 @@ export class FlushSegments {
     this.#digest = kept.digest
   }
 
-  /** The state in which the segments so far count. */
+  /** Returns the state that makes the segments built so far valid. */
   stateAt(appliedIndex: number): SegmentState {
     return {
       appliedIndex,
@@ -109,7 +109,7 @@ export class FlushSegments {
     }
   }
 
-  /** Each statement is made when it is asked for. */
+  /** Lazily yields the statements that store the changes of one table. */
   *put({ table, objects, gone }: ChangedObjects): Generator<SqlOp> {
     let segment = new SegmentText(table)
     for (const object of objects) {
@@ -135,7 +135,7 @@ export class FlushSegments {
   }
 }
 
-/** The JSON of a segment, object by object. */
+/** Builds the JSON of a segment, one object at a time. */
 class SegmentText {
   readonly #table: TableName
   readonly #objects: string[] = []
@@ -175,16 +175,16 @@ class SegmentText {
   }
 }
 
-/** A task on its way from the disk. The spec keeps its place among the fields, because states are compared as JSON. */
+/** A task that is being loaded. Its spec is replaced in place, because field order matters when states are compared. */
 interface LoadedTask extends Meta {
-  /** At first its position in the segment's `specs`. */
+  /** Initially an index into the segment's `specs`, and then the spec itself. */
   spec: TaskSpec | number | undefined
 }
 
 /**
- * Reads all objects. Writes nothing.
- * @throws {SealError} when a segment does not open: another key, or a damaged file.
- * @throws {Error} when objects are missing.
+ * Loads all objects, without writing anything.
+ * @throws {SealError} if a segment cannot be decrypted, because the key is wrong or the file is corrupt.
+ * @throws {Error} if objects are missing.
  */
 export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<StoredState> {
   const state = await readStateRow(db)
@@ -196,7 +196,7 @@ export async function loadObjects(db: ObjectDatabase, sealer: Sealer): Promise<S
     digest = extendDigest(digest, text)
     if (table === 'tasks')
       for (const task of objects as readonly LoadedTask[]) task.spec = specs[Number(task.spec)]
-    // The table of a newer build is passed on, so that the caller refuses it.
+    // Keep unknown tables from a newer build, so that the caller can reject them.
     const found = tables.get(table) ?? new Map<string, AnyObject>()
     tables.set(table, found)
     for (const object of objects) found.set(object.id, object)
@@ -232,7 +232,7 @@ function shareSpecs(services: readonly Service[], tasks: readonly LoadedTask[]):
   }
 }
 
-/** In the order in which they were written. The next ones are read while these are opened. */
+/** Yields the decrypted segments in write order. Prefetches the next batch while it decrypts the current one. */
 async function* readSegments(
   db: ObjectDatabase,
   sealer: Sealer,
@@ -246,7 +246,7 @@ async function* readSegments(
     )
   for (let rows = await readAfter(undefined); rows.length > 0;) {
     const next = readAfter(rows.at(-1))
-    // If opening a segment throws below, nobody waits for these.
+    // Prevent an unhandled rejection in case decryption throws below.
     next.catch(() => undefined)
     for (const row of rows) {
       const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...placeOf(row)))
@@ -256,7 +256,7 @@ async function* readSegments(
   }
 }
 
-/** From the manifest, so that a damaged number never decides which segments are deleted. */
+/** Reads the state from the authenticated manifest, so that a corrupt row never decides which segments are deleted. */
 export async function readSegmentState(db: ObjectDatabase, sealer: Sealer): Promise<SegmentState> {
   return ((await readManifest(db, sealer, manifestName)) as SegmentState | undefined) ?? emptyState
 }
@@ -281,7 +281,7 @@ export function putSegmentState(sealer: Sealer, state: SegmentState): readonly S
   return [row, putManifest(sealer, { name: manifestName, summary: state })]
 }
 
-/** Deletes all segments that do not count, in steps that let the log get its turn. */
+/** Deletes all segments outside the valid range, in small batches that do not block the Raft log. */
 export async function deleteStraySegments(db: ObjectDatabase, { base, flush }: SegmentState): Promise<void> {
   for (;;) {
     const strays = await db.read(
@@ -298,7 +298,7 @@ export async function deleteStraySegments(db: ObjectDatabase, { base, flush }: S
   }
 }
 
-/** For `reseal`. */
+/** Describes the encrypted column of the `segments` table for `reseal`. */
 export const sealedObjects: SealedColumn = {
   table: 'segments',
   column: 'data',
@@ -310,7 +310,7 @@ function placeOf(row: SqlRow): [flush: number, number: number] {
   return [numberColumn(row, 'flush'), numberColumn(row, 'number')]
 }
 
-/** Binds a sealed segment to its place. */
+/** The encryption context, which binds a segment to its row. */
 function segmentContext(flush: number, number: number): string {
   return `segment ${flush} ${number}`
 }

@@ -7,9 +7,9 @@ import { SpecSharing, type StoredObject } from './spec-sharing.js'
 import { checkSupported, UnsupportedStateError } from './unsupported.js'
 
 /**
- * The store's content as a stream for members that the log does not reach back for: lines of JSON. The first
- * one names the format, then comes one per object, at the end their number. A task's spec is a line of its own
- * and the tasks refer to it by number, so that 1000 tasks carry one spec.
+ * One JSON line of a snapshot, which sends the whole store to a member that is too far behind for the log. The first
+ * line names the format, one line per object follows, and the last line has the object count. Task specs have their own
+ * lines, and tasks refer to them by number, so 1,000 tasks can share one spec.
  */
 type Line =
   | { readonly format: string }
@@ -22,7 +22,7 @@ type Line =
 const format = 'skep objects 1'
 const pieceBytes = 64 * 1024
 
-/** The objects as they are now; what is written later does not show. Gives way to other work between pieces. */
+/** Streams the current objects, unaffected by later writes. Yields to the event loop between chunks. */
 export function encodeSnapshot(env: Env, view: View): AsyncIterable<Uint8Array> {
   const tables = tableNames.map((table) => ({ table, objects: view[table].list() }))
   return pieces(env, lines(tables))
@@ -70,8 +70,9 @@ async function* pieces(env: Env, all: Iterable<Line>): AsyncGenerator<Uint8Array
 }
 
 /**
- * The objects of a snapshot, as they arrive; pieces may be cut anywhere.
- * @throws {UnsupportedStateError} if it needs a newer build; Error if it is not whole.
+ * Yields the objects of a snapshot as they arrive. The chunks may be split anywhere.
+ * @throws {UnsupportedStateError} if the snapshot needs a newer build.
+ * @throws {Error} if it is incomplete.
  */
 export async function* decodeSnapshot(content: AsyncIterable<Uint8Array>): AsyncGenerator<StoredObject> {
   const specs: TaskSpec[] = []

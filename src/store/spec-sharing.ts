@@ -5,8 +5,8 @@ import type { TaskSpec } from '../model/spec/index.js'
 export type StoredObject = { [K in TableName]: { readonly table: K; readonly object: Tables[K] } }[TableName]
 
 /**
- * Makes specs that were read from disk one object again where they are equal: the service's and those of its
- * tasks. It saves memory, and comparing specs stays a matter of identity. Services are learnt first.
+ * Deduplicates loaded specs, so that a service and its tasks share one object again. This saves memory, and lets
+ * callers compare specs by identity. Call `learn` for the services first.
  */
 export class SpecSharing {
   readonly #specs = new Map<string, TaskSpec>()
@@ -16,7 +16,7 @@ export class SpecSharing {
       if (template !== undefined) this.share(template)
   }
 
-  /** The first spec that is equal to this one. */
+  /** Returns the first spec seen that is equal to `spec`. */
   share(spec: TaskSpec): TaskSpec {
     const key = JSON.stringify(spec)
     const known = this.#specs.get(key)

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { tableNames } from '../model/objects.js'
 import type { View } from './schema.js'
 
-/** A hash of every object: equal on all members at equal index, or one of them has gone astray. */
+/** Hashes all objects. Members at the same log index have the same hash, unless one of them has diverged. */
 export function stateHash(view: View): string {
   const hash = createHash('sha256')
   for (const table of tableNames) {

@@ -14,7 +14,7 @@ import { TaskState } from '../model/task-state.js'
 import { mayRun } from './local-volumes.js'
 import type { View } from './schema.js'
 
-/** How closely a task follows its data, by the current labels of its service and of the swarm. */
+/** Returns how strictly a task is tied to its data's node, from the current labels of its service and the swarm. */
 export function stickinessOf(view: View, task: Task): Stickiness {
   const spec = view.services.get(task.serviceId ?? '')?.spec
   const job = spec?.Mode?.ReplicatedJob
@@ -29,12 +29,12 @@ export function stickinessOf(view: View, task: Task): Stickiness {
   return spreads ? 'off' : stickiness
 }
 
-/** Whether the node has reported the start of the task. Nodes of cluster version 1 report no mounts. */
+/** Whether the node has reported the task's start. Also checks the state, because version 1 nodes report no mounts. */
 export function hasStarted({ status: { state, localMounts } }: Task): boolean {
   return localMounts !== undefined || state === TaskState.Running || state === TaskState.Complete
 }
 
-/** Whether the task may have written data that no record shows yet. */
+/** Whether the task may have written local data that is not yet recorded in `localVolumes`. */
 export function isUnrecorded(view: View, task: Task): boolean {
   return (
     task.volumesRecorded !== true && (mayRun(task) || hasStarted(task)) && stickinessOf(view, task) !== 'off'
@@ -63,8 +63,8 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
 }
 
 /**
- * Whether a first replica without data takes the place of `user`, a slot that its service no longer has. Docker and
- * cluster version 1 may keep any slot when they scale down, but a new deployment counts from 1.
+ * Whether `task`, a first replica without data, inherits the data of `user`, a slot that its service no longer has.
+ * Docker and cluster version 1 may keep any slot when they scale down, but a new deployment starts at slot 1.
  */
 export function succeeds(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
@@ -75,19 +75,19 @@ export function succeeds(view: View, task: Task, user: string): boolean {
   return slot > replicas && !view.tasks.by('service', serviceId).some(isInSlot)
 }
 
-/** Whether the task's slot has recorded data, and returns to it. */
+/** Whether the task's slot has recorded local data, and its tasks are placed where that data is. */
 export function followsData(view: View, task: Task): boolean {
   return view.localVolumes.countBy('user', userOf(task)) > 0 && stickinessOf(view, task) !== 'off'
 }
 
-/** The current name of the node that has a copy, or its last name. */
+/** Returns the host name of the node that has this copy, or its last known name if the node was removed. */
 export function hostnameOfCopy(view: View, { nodeId, hostname }: LocalVolume): string {
   return view.nodes.get(nodeId)?.description?.Hostname || hostname
 }
 
 /** Data that stayed on a node when its slot started on another one. */
 export interface LeftData extends Pick<LocalVolume, 'type' | 'source' | 'nodeId' | 'hostname'> {
-  /** `db.1`. */
+  /** The service and slot, such as `db.1`. */
   readonly replica: string
   readonly text: string
 }

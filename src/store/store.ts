@@ -8,7 +8,7 @@ import type { Proposer } from './proposer.js'
 import { emptyTables, type TableSet, type View } from './schema.js'
 import { Draft, type Completer, type Tx } from './transaction.js'
 
-/** What one entry of the log changed. Given to watchers once the entry is applied. */
+/** The changes of one log entry. Watchers receive them once the entry is applied. */
 export interface Commit {
   readonly index: number
   readonly changes: readonly Change[]
@@ -16,11 +16,11 @@ export interface Commit {
 
 export type CommitListener = (commit: Commit) => void
 
-/** A promise as a callback's result does not compile: a transaction must not wait. */
+/** Rejects async callbacks at compile time, because a transaction must be synchronous. */
 type NotPromise<T> = T extends PromiseLike<unknown> ? never : T
 
 interface Pending {
-  /** Monotonic. */
+  /** On the monotonic clock. */
   readonly proposedAtMs: number
   readonly index: number
   readonly data: Uint8Array
@@ -29,23 +29,23 @@ interface Pending {
   readonly reject: (error: SwarmError) => void
 }
 
-/** Said of writes whose end this member does not see, since it leads no more. */
+/** The error for a write whose outcome is unknown, because this member lost leadership before the commit. */
 export const lostLeadershipText = 'raft: failed to process the request: node lost leader status'
 
-/** Longest entry that a transaction may make. Behaviour: moby/swarmkit manager/state/store/memory.go. */
+/** The maximum size of a transaction's log entry. Behaviour: moby/swarmkit manager/state/store/memory.go. */
 export const maxEntryBytes = 1.5 * 1024 * 1024
 
 /**
- * The cluster's objects in memory: written by transactions that become entries of the log, changed only
- * by applying the log. See DESIGN.md.
+ * Holds the cluster's objects in memory. Transactions become log entries, and only applying the log changes the
+ * committed objects. See DESIGN.md.
  */
 export class Store {
   /** Committed objects, as of `appliedIndex`. */
   readonly view: View
-  /** For all that waits: see `ClusterClock`. */
+  /** The cluster time, for stored delays and timeouts. */
   readonly clock: ClusterClock
   readonly #committed: TableSet
-  /** The committed objects with all entries in flight applied: what transactions build on. */
+  /** The committed objects plus all entries in flight. Transactions read and write these tables. */
   readonly #head: TableSet
   readonly #pending: Pending[] = []
   readonly #listeners = new Set<CommitListener>()
@@ -69,11 +69,11 @@ export class Store {
   }
 
   /**
-   * Runs `fn` against the newest state, entries in flight included, and makes one log entry of what it
-   * wrote. Resolves with `fn`'s result once that entry is committed and applied here; when `fn` throws,
-   * nothing has happened. Transactions do not wait for each other's commits.
-   * @throws {SwarmError} Unavailable where this member does not lead; Unknown when it lost the lead
-   *   before the commit was seen: the outcome is then open.
+   * Runs `fn` on the newest state, including entries in flight, and proposes its writes as one log entry. Resolves with
+   * the result of `fn` once that entry is committed and applied here. If `fn` throws, nothing changes. Transactions do
+   * not wait for each other's commits.
+   * @throws {SwarmError} Unavailable if this member does not lead. Unknown if it lost leadership before it saw the
+   * commit; the write may or may not take effect.
    */
   update<T>(fn: (tx: Tx) => NotPromise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
@@ -96,7 +96,7 @@ export class Store {
       } finally {
         this.#isDrafting = false
       }
-      // What was read may still be in flight: the caller hears of it only when it is real.
+      // A read-only transaction may have seen entries in flight, so it resolves only when those are committed.
       const last = this.#pending.at(-1)
       if (last === undefined) resolve(result)
       else this.#pending[this.#pending.length - 1] = alsoSettle(last, () => resolve(result), reject)
@@ -104,9 +104,9 @@ export class Store {
   }
 
   /**
-   * Applies the entry at `index`; empty data (raft's own entries) only moves the index. Called by the log
-   * alone, in its order, on every member. Throws on what cannot be: then the process must stop.
-   * @throws {UnsupportedStateError} before it changes an object.
+   * Applies the committed entry at `index`. Empty data (Raft's own entries) only advances the index. Only the log calls
+   * this, in order, on every member. If it throws on an inconsistency, the process must stop.
+   * @throws {UnsupportedStateError} before it changes any object.
    */
   apply(index: number, data: Uint8Array): void {
     if (index <= this.#appliedIndex)
@@ -121,7 +121,7 @@ export class Store {
       own.resolve()
       return
     }
-    // Somebody else's entry in between, or in its place: this member leads no more, though nobody said so.
+    // Another leader's entry precedes or replaces ours: this member has lost leadership but was not notified yet.
     if (own !== undefined && (data.length > 0 || own.index <= index)) this.leadershipLost()
     const changes = decodeActions(data).map((action) => {
       const change = evaluate(this.#committed, index, action)
@@ -135,7 +135,7 @@ export class Store {
     this.#publish(index, changes)
   }
 
-  /** This member no longer leads: entries in flight may or may not be committed later, by others. */
+  /** Rolls back and rejects all entries in flight. The next leader may or may not commit them. */
   leadershipLost(): void {
     const lost = this.#pending.splice(0)
     for (const { changes } of lost.toReversed()) {
@@ -148,21 +148,21 @@ export class Store {
   }
 
   /**
-   * Calls `listener` after each applied entry, in the same turn, so that reading `view` and then watching
-   * misses nothing. Listeners only note what to do; a listener that throws stops the process.
+   * Calls `listener` synchronously after each applied entry, so reading `view` and then watching misses nothing. A
+   * listener should only record work for later. If it throws, the process stops.
    */
   watch(listener: CommitListener): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
-  /** `completer` is asked about new objects after those that were added before it. Returns what ends it. */
+  /** Registers a completer, which runs after those added earlier. Returns a function that removes it. */
   addCompleter(completer: Completer): () => void {
     this.#completers.add(completer)
     return () => this.#completers.delete(completer)
   }
 
-  /** Replaces everything: at start from disk, later from a snapshot. Watchers hear of the difference. */
+  /** Replaces all objects, from disk at startup or later from a snapshot. Watchers receive the differences. */
   restore(
     index: number,
     objects: Iterable<{ readonly table: TableName; readonly object: Tables[TableName] }>,

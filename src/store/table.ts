@@ -1,32 +1,32 @@
 import type { Meta } from '../model/objects.js'
 
-/** Reads of one table. What comes out is immutable and shared: never change it. */
+/** Read access to one table. The returned objects and lists are shared, so never modify them. */
 export interface ReadTable<T extends Meta, I extends string = string> {
   get(id: string): T | undefined
   /** All objects, sorted by ID. */
   list(): readonly T[]
-  /** The same in any order, which takes no sorting: for those who look at everything once. */
+  /** All objects in any order. Faster than `list` for a single scan, because it does not sort. */
   unsorted(): readonly T[]
   readonly size: number
   /** Objects whose ID starts with `prefix`, sorted by ID. */
   byIdPrefix(prefix: string): readonly T[]
   /** Objects under `key` of an index, sorted by ID. */
   by(index: I, key: string): readonly T[]
-  /** How many there are, without making a list. */
+  /** Counts the objects under `key` of an index, without building a list. */
   countBy(index: I, key: string): number
 }
 
-/** How an index files objects: under keys that follow from some part of them. Most changes leave that part alone. */
+/** Defines a secondary index: the keys of an object, and a cheap check that an update has not changed them. */
 export interface IndexRule<T> {
-  /** Whether both are filed under the same keys. May be false where they are: then the keys are compared. */
+  /** Whether both objects have the same keys. A false negative is safe: the keys are then compared. */
   readonly hasSameKeys: (a: T, b: T) => boolean
-  /** None, one, or several. */
+  /** Returns the object's keys in this index: none, one or several. */
   readonly keysOf: (object: T) => readonly string[]
 }
 
 const none: readonly never[] = []
 
-/** Files objects under what `keys` makes of a part of them. */
+/** Creates an index rule. `partOf` selects a part of the object, and `keys` derives the index keys from that part. */
 export function indexBy<T, P>(
   partOf: (object: T) => P,
   keys: (part: P) => string | readonly string[] | undefined,
@@ -38,15 +38,15 @@ export function indexBy<T, P>(
   return { hasSameKeys: (a, b) => partOf(a) === partOf(b), keysOf }
 }
 
-/** Where an object is filed, whatever its version. A new version takes the place, and no index has to know. */
+/** Holds the current version of an object. Indexes point to rows, so most updates do not touch them. */
 interface Row<T> {
   readonly id: string
   object: T
 }
 
 /**
- * Places by ID that can be read in order. The sorted list is made when somebody asks; from then on, what comes and goes
- * is noted and worked into a new list at the next question, so that a list of 100,000 is not sorted again for a few.
+ * Rows by ID, with a sorted list that is built lazily. Later insertions and deletions are merged into it on the next
+ * read, so that a few changes do not re-sort 100,000 rows.
  */
 class SortedRows<T> {
   readonly #rows = new Map<string, Row<T>>()
@@ -85,7 +85,7 @@ class SortedRows<T> {
   #noteChange(id: string): void {
     if (this.#list === undefined) return
     this.#changedIds.add(id)
-    // With so many changes sorting again costs no more, and the list would only keep old objects alive.
+    // After this many changes, a full sort is just as cheap, and the old list would only keep deleted objects alive.
     if (this.#changedIds.size > 16 + this.#list.length / 4) {
       this.#list = undefined
       this.#changedIds.clear()
@@ -110,12 +110,12 @@ function push<T>(list: T[], item: T | undefined): void {
   if (item !== undefined) list.push(item)
 }
 
-/** Up to so many objects under one key of an index are just a sorted list. */
+/** An index bucket with at most this many objects is a plain sorted array. */
 const maxFew = 32
 
 /**
- * The objects under one key of an index. Most keys have one or two (the tasks of a slot), and there are as many
- * keys as tasks: so those are one small array each, made again when it gains or loses one, and only a long one gets maps.
+ * The objects under one key of an index. There can be as many keys as tasks, and most have only one or two objects. To
+ * save memory, a small bucket is an array that is copied on change. Only a large one uses `SortedRows`.
  */
 class IndexBucket<T> {
   #few: readonly Row<T>[]
@@ -130,7 +130,10 @@ class IndexBucket<T> {
     return this.#many?.size ?? this.#few.length
   }
 
-  /** The same list for as long as nothing in it changes, so that others can tell. A single object is no list to keep. */
+  /**
+   * Returns the same array while its objects are unchanged, so callers can cache by identity. A list of one is always
+   * new.
+   */
   list(): readonly T[] {
     const rows = this.#many?.list() ?? this.#few
     if (rows.length < 2) return rows.map(({ object }) => object)
@@ -163,13 +166,13 @@ interface Index<T> {
 }
 
 /**
- * A table in memory with secondary indexes. Two of them stand behind each table of the store: what is
- * committed, and what it will be once the entries in flight are.
+ * An in-memory table with secondary indexes. The store keeps two of each: one with the committed objects, and one that
+ * also includes the entries in flight.
  */
 export class Table<T extends Meta, I extends string> implements ReadTable<T, I> {
   readonly #rows = new SortedRows<T>()
   readonly #indexes: ReadonlyMap<string, Index<T>>
-  /** Since the last change. */
+  /** The cached result of `list()`. Every change clears it. */
   #list: readonly T[] | undefined
 
   constructor(rules: Readonly<Record<I, IndexRule<T>>>) {
@@ -210,7 +213,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     return this.#indexes.get(index)?.entries.get(key)?.size ?? 0
   }
 
-  /** Puts `object` in the place of what has its ID; undefined removes it. */
+  /** Inserts or replaces the object with this ID. Passing undefined removes it. */
   set(id: string, object: T | undefined): void {
     const known = this.#rows.get(id)
     const old = known?.object
@@ -251,7 +254,7 @@ function refile<T>(
   }
 }
 
-/** Position of the first object whose ID is not below `id`. */
+/** Returns the position of the first object whose ID is at least `id`. */
 function lowerBound(sorted: readonly { readonly id: string }[], id: string): number {
   let low = 0
   let high = sorted.length

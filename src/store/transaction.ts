@@ -7,11 +7,11 @@ import { evaluate, mustBeNew, put, singular, type Change } from './apply.js'
 import type { ClusterClock } from './cluster-clock.js'
 import { isUniquelyNamed, type TableSet, type View } from './schema.js'
 
-/** A transaction: reads see its own writes and everything in flight before it. */
+/** A transaction. Reads see its own writes, and all earlier entries in flight. */
 export interface Tx extends View {
-  /** The one time of this transaction: what it creates or updates is stamped with it. For users only. */
+  /** The wall clock time of this transaction, stamped on the objects that it writes. For display only. */
   readonly nowMs: number
-  /** The same by the cluster's clock: for all that waits. */
+  /** The time of this transaction in cluster time. Use it for delays and timeouts. */
   readonly clusterMs: number
   /**
    * @returns the object; its version is filled in when the transaction ends.
@@ -31,22 +31,22 @@ export interface Tx extends View {
 }
 
 /**
- * A part of the leader that adds to new objects what it can give them at once, in the transaction that creates them.
- * Otherwise each addition would be an entry of the log of its own.
+ * A part of the leader that fills in new objects within the transaction that creates them, for example with addresses
+ * or a node. Otherwise each addition would need its own log entry.
  */
 export interface Completer {
-  /** @returns `service` itself where there is nothing to add, or not yet. */
+  /** @returns the completed service, or `service` itself if there is nothing to add yet. */
   completeService?(tx: Tx, service: NewObject<Service>): NewObject<Service>
   completeTask?(tx: Tx, task: NewObject<Task>): NewObject<Task>
   completeNode?(tx: Tx, node: NewObject<Node>): NewObject<Node>
-  /** The transaction failed: what was given to the object is free again. */
+  /** Called if the transaction fails, to release the resources assigned to the object. */
   discarded?(id: string): void
 }
 
-/** Version of objects that a draft has written and the log has not numbered yet. */
+/** The placeholder version of a draft's objects, until the log assigns an index. */
 const unnumbered = -1
 
-/** The transaction under way: writes straight into the head tables and can take all of it back. */
+/** A running transaction. It writes directly into the head tables, and can undo all its writes. */
 export class Draft implements Tx {
   readonly nowMs: number
   readonly clusterMs: number
@@ -67,7 +67,7 @@ export class Draft implements Tx {
   readonly tasks: View['tasks']
   readonly #head: TableSet
   readonly #completers: Iterable<Completer>
-  /** Objects that completers may have given something. */
+  /** The IDs of the objects to which completers may have assigned resources. */
   readonly #completedIds: string[] = []
   #isOpen = true
 
@@ -123,7 +123,7 @@ export class Draft implements Tx {
     }
   }
 
-  /** A callback that kept the transaction cannot write with it later. */
+  /** Ends the transaction, so that a callback that kept a reference cannot write with it later. */
   close(): void {
     this.#isOpen = false
   }
@@ -136,7 +136,7 @@ export class Draft implements Tx {
   #complete(table: TableName, object: { readonly id: string }): object {
     if (table !== 'services' && table !== 'tasks' && table !== 'nodes') return object
     this.#mustBeOpen()
-    // What cannot be created gets nothing: its ID may be that of an object that is there.
+    // Check for conflicts before completers assign resources, because the ID may belong to an existing object.
     mustBeNew(this.#head, table, object.id)
     this.#checkName(table, object)
     this.#completedIds.push(object.id)
@@ -146,7 +146,7 @@ export class Draft implements Tx {
     return completed
   }
 
-  /** @throws {SwarmError} where the action is not possible now. */
+  /** @throws {SwarmError} if the action is not valid in the current state. */
   #write<K extends TableName>(table: K, action: Action): Tables[K] {
     this.#mustBeOpen()
     const feature = tableFeatures[table]

@@ -3,11 +3,11 @@ import { SwarmError } from '../model/errors.js'
 import { tableNames } from '../model/objects.js'
 
 /**
- * The log, a snapshot or the database holds something that only a newer build understands. To skip it would make the
- * managers differ, so the store refuses it before it changes anything.
+ * The log, a snapshot or the database holds something that only a newer build understands. Skipping it would make the
+ * managers diverge, so the store rejects it before it changes anything.
  */
 export class UnsupportedStateError extends SwarmError {
-  /** @param what `the table "quotas"`. */
+  /** @param what the unsupported item, such as `the table "quotas"`. */
   constructor(what: string) {
     super(
       'FailedPrecondition',
@@ -19,8 +19,9 @@ export class UnsupportedStateError extends SwarmError {
 const knownTables: ReadonlySet<string> = new Set(tableNames)
 
 /**
- * New fields are not checked: the cluster version rises before any of them matters.
- * @param fields of an object in `table`, or of a change to one.
+ * Rejects an unknown table or a newer cluster version. Unknown fields need no check, because the cluster version rises
+ * before any of them matters.
+ * @param fields the fields of an object in `table`, or of an update to one.
  * @throws {UnsupportedStateError}
  */
 export function checkSupported(table: string, fields: object): void {

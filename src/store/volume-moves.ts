@@ -27,7 +27,7 @@ export function holdVolumes(tx: Tx, { id, volumes, from, to }: VolumeMove): void
   tx.update('volumeMoves', id, { state: 'stopping', placeholders, error: undefined })
 }
 
-/** Hands the source's users to the target, and lets them start. */
+/** Transfers the slots that use the source volumes to the target node, and lets their tasks start. */
 export function completeMove(
   tx: Tx,
   { id, volumes, from, to }: VolumeMove,
@@ -44,7 +44,7 @@ export function completeMove(
   tx.update('volumeMoves', id, { state: 'done', backups, error: undefined })
 }
 
-/** Lets the users start again where they were. With an error the move has failed, otherwise it is cancelled. */
+/** Ends a move, and lets the tasks start on their old node. It counts as failed with `error`, or else as cancelled. */
 export function abandonMove(
   tx: Tx,
   { id, volumes, from, to, placeholders }: VolumeMove,
@@ -54,7 +54,7 @@ export function abandonMove(
     for (const { nodeId } of [from, to]) {
       const copy = copyOn(tx, volume, nodeId)
       if (copy?.hold === undefined) continue
-      // A record that only carried the hold would attract tasks to a node without the data.
+      // Delete a placeholder record, because it would attract tasks to a node without the data.
       if (placeholders.includes(copy.id) && copy.users.length === 0) tx.remove('localVolumes', copy.id)
       else tx.update('localVolumes', copy.id, { hold: undefined })
     }

@@ -3,21 +3,21 @@ import { ownTurn } from '../env/turns.js'
 import type { Store } from './store.js'
 import type { Tx } from './transaction.js'
 
-/** Objects looked at or changed before other work of the process gets its turn. */
+/** How many objects a loop may read or change before it yields to the event loop. */
 const costPerTurn = 100
-/** Transactions in flight before the first of them is waited for. */
+/** With this many transactions in flight, a loop waits for the oldest one. */
 const maxInFlight = 64
 /** If a commit takes longer, the managers are busy. More transactions would only delay the writes of clients. */
 const maxCommitLagMs = 5
 
 /**
- * The writes of one tick of a loop. Transactions follow each other without waiting, as long as the log keeps up.
- * The tick ends when all of them are committed.
+ * Manages the writes of one tick of a control loop. Transactions are pipelined as long as the log keeps up. The tick
+ * ends when all of them are committed.
  */
 export class Work {
   readonly #store: Store
   readonly #signal: AbortSignal
-  /** With the time at which each was proposed, oldest first. */
+  /** The transactions in flight, oldest first, each with the time at which it was proposed. */
   readonly #inFlight = new Map<Promise<void>, number>()
   #failure: Error | undefined
   #cost = 0
@@ -27,14 +27,15 @@ export class Work {
     this.#signal = signal
   }
 
-  /** False once the lead is lost or something has failed: then nothing more is begun. */
+  /** False once leadership is lost or a transaction has failed. The loop must then start no more work. */
   get mayGoOn(): boolean {
     return this.#failure === undefined && !this.#signal.aborted
   }
 
   /**
-   * Runs `fn` now. `redo` is called if it fails, or if its commit does; `end` then throws. `done` is called
-   * when it is committed.
+   * Runs `fn` as a transaction, without waiting for its commit.
+   * @param redo called if `fn` or its commit fails. `end` then throws.
+   * @param done called once the transaction is committed.
    */
   update(fn: (tx: Tx) => void, redo?: () => void, done?: () => void): void {
     const write: Promise<void> = this.#store.update(fn).then(
@@ -61,9 +62,9 @@ export class Work {
   }
 
   /**
-   * Takes the IDs that are in `dirty` now, in their order, and runs one transaction for each.
+   * Removes each current ID from `dirty`, in sorted order, and runs one transaction for it.
    * @param fn returns how many objects it has read or changed.
-   * @param failed gets the IDs whose transaction fails.
+   * @param failed receives the IDs whose transaction fails.
    */
   async updateEach(dirty: Set<string>, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
     for (const id of [...dirty].sort()) {

@@ -2,18 +2,18 @@ import { Type, type TSchema } from 'typebox'
 import { lastTimeMs } from '../model/time.js'
 
 /**
- * How long and how large what comes from a node may be. Managers write it into the log, keep it, and show it to
- * everybody: one number that clients cannot read makes a whole list unreadable.
+ * Limits for the data that nodes send. Managers store that data and show it to all clients, and a single number that a
+ * client cannot parse makes a whole list unreadable.
  */
 
-/** The longest message of a node. */
+/** The maximum size of a message from a node. */
 export const maxAgentMessageBytes = 2 * 1024 * 1024
-/** The longest one in which a node describes itself. A manager that relays keeps it for the next leader. */
+/** The maximum size of a node's description message. A relaying manager keeps that message for the next leader. */
 export const maxDescriptionBytes = 256 * 1024
 
-/** The longest log message: Dockerd cuts lines at 16 KB, but other engines may not. */
+/** The maximum size of a log message. dockerd splits lines at 16 KB, but other engines may not. */
 export const maxLogMessageBytes = 1024 * 1024
-/** The longest message of a manager: `ws` as a client closes the connection at 100 MiB. */
+/** The maximum size of a message from a manager. A `ws` client closes the connection at 100 MiB. */
 export const maxManagerMessageBytes = 96 * 1024 * 1024
 
 const maxTextLength = 64 * 1024
@@ -21,19 +21,19 @@ const maxItems = 16 * 1024
 
 /** IDs of tasks, containers and subscriptions. */
 export const Id = Type.String({ maxLength: 128 })
-/** One that JavaScript and Go both read as it is written. */
+/** An integer that both JavaScript and Go can read without loss. */
 export const WholeNumber = Type.Integer({
   minimum: Number.MIN_SAFE_INTEGER,
   maximum: Number.MAX_SAFE_INTEGER,
 })
-/** Unix ms. Years with five digits have no RFC 3339 text. */
+/** A time in Unix ms, up to the year 9999. RFC 3339 cannot represent later years. */
 export const Time = Type.Number({ minimum: 0, maximum: lastTimeMs })
-/** Text that may have several lines: see `plain`. */
+/** A string that may contain line breaks. `plain` strips them from all other strings. */
 export const Lines = (maxLength: number) => Type.String({ maxLength, multiline: true })
 
-/** `text` cut to so many bytes of UTF-8, at a character border. */
+/** Truncates `text` to at most `maxBytes` of UTF-8, at a character boundary. */
 export function cutText(text: string, maxBytes: number): string {
-  // None takes more than three.
+  // One UTF-16 code unit takes at most three bytes in UTF-8.
   if (3 * text.length <= maxBytes) return text
   const bytes = Buffer.from(text)
   if (bytes.length <= maxBytes) return text
@@ -42,7 +42,7 @@ export function cutText(text: string, maxBytes: number): string {
   return bytes.toString('utf8', 0, end)
 }
 
-/** What this file looks at in a schema. */
+/** The parts of a JSON schema that this file reads. */
 interface SchemaNode {
   readonly type?: string
   readonly format?: string
@@ -53,8 +53,8 @@ interface SchemaNode {
 }
 
 /**
- * A schema of src/model/spec with limits. Those schemas say what users may write, which is checked elsewhere.
- * @param exceptions schemas of members that need other limits, by name.
+ * Adds size and range limits to a schema from src/model/spec, which has none because user input is checked elsewhere.
+ * @param exceptions replacement schemas for fields that need other limits, by field name.
  */
 export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSchema>> = {}): TSchema {
   const within = (inner: unknown) => bounded(inner as TSchema, exceptions)
@@ -80,7 +80,7 @@ export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSc
   }
 }
 
-/** As Go writes it. */
+/** Matches padded standard base64, as Go writes it. */
 const base64 = '^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$'
 
 function rangeOf(format = ''): { readonly minimum: number; readonly maximum: number } {
@@ -90,19 +90,19 @@ function rangeOf(format = ''): { readonly minimum: number; readonly maximum: num
   }
 }
 
-/** Control characters, which move the cursor of a terminal; what turns the direction of text; halves of characters. */
+/** Matches control characters (which can steer a terminal), text direction overrides, and lone surrogates. */
 const unprintable = /[\p{Cc}\p{Cs}\u2028-\u202e\u2066-\u2069]+/gu
 const unprintableButLineEnds = /[^\P{Cc}\t\n]|[\p{Cs}\u202a-\u202e\u2066-\u2069]/gu
 
 /**
- * The known members of a checked value, with printable text only. Unknown members would otherwise be stored: Go takes
- * `targetport` for `TargetPort`.
+ * Sanitizes a validated value by removing unknown fields and unprintable characters. Unknown fields must not be stored,
+ * because Go clients would read `targetport` as `TargetPort`.
  */
 export function plain(schema: TSchema, value: unknown): unknown {
   return plainValue(schema, value)
 }
 
-/** Copies only what must change: nearly all messages are plain already. */
+/** Copies only the parts that change, because nearly all messages are already clean. */
 function plainValue(schema: SchemaNode, value: unknown): unknown {
   if (typeof value === 'string') {
     const pattern = unprintableIn(schema.multiline)

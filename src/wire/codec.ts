@@ -18,15 +18,15 @@ export function encodeMessage(message: AgentMessage | ManagerMessage): string {
   return JSON.stringify({ type, ...rest })
 }
 
-/** Whether an encoded message of a manager lets a node send log data. The type comes first, so relays need not parse it. */
+/** Whether an encoded manager message lets a node send log data. The type comes first, so relays need no parsing. */
 export function asksForLogs(data: string | Uint8Array): boolean {
   return typeof data === 'string' && /^\{"type":"log-(subscribe|credit)"/.test(data.slice(0, 32))
 }
 
 /**
- * Decodes an agent's message, without members that this version does not know, and without unprintable text.
- * @returns undefined for a type that this version does not know.
- * @throws {SwarmError} InvalidArgument naming the first thing that is wrong; never quoting the content.
+ * Decodes an agent's message, and removes unknown fields and unprintable characters.
+ * @returns undefined for a message type that this version does not know.
+ * @throws {SwarmError} InvalidArgument with the first validation error. It never quotes the content.
  */
 export function decodeAgentMessage(text: string): AgentMessage | undefined {
   checkJsonWeight(text)
@@ -37,7 +37,7 @@ export function decodeAgentMessage(text: string): AgentMessage | undefined {
   return plain(decoded.schema, decoded.value) as AgentMessage
 }
 
-/** Whether a node may describe itself with so long a message. @throws {SwarmError} InvalidArgument. */
+/** @throws {SwarmError} InvalidArgument if a node's description message is too long. */
 export function checkDescription(message: string): void {
   if (Buffer.byteLength(message) > maxDescriptionBytes)
     throw new SwarmError(
@@ -46,7 +46,7 @@ export function checkDescription(message: string): void {
     )
 }
 
-/** What a manager sent, as it is; else as `decodeAgentMessage`. */
+/** Decodes a manager's message like `decodeAgentMessage`, but without sanitizing it. */
 export function decodeManagerMessage(text: string): ManagerMessage | undefined {
   return decode(managerShapes, text)?.value as ManagerMessage | undefined
 }
@@ -59,7 +59,7 @@ function decode(
   try {
     value = JSON.parse(text)
   } catch {
-    // The parser's own text quotes the input, which may hold a secret.
+    // The parser's error message quotes the input, which may hold a secret.
     throw new SwarmError('InvalidArgument', 'malformed message: not JSON')
   }
   const type = typeof value === 'object' && value !== null && 'type' in value ? value.type : undefined
@@ -73,7 +73,7 @@ function decode(
   )
 }
 
-/** The search for a fault takes a hundred times as long as the check. */
+/** Only small messages get a detailed error, because locating it takes a hundred times as long as validating. */
 const isSmall = (text: string) => jsonWeight(text, 2000) !== Infinity
 
 function shapesOf(schemas: Readonly<Record<string, TSchema>>): ReadonlyMap<string, Shape> {

@@ -1,58 +1,58 @@
 import { cutText } from './bounds.js'
 
 /**
- * A message connection between an agent and a manager, whatever carries it. Messages keep their borders
- * and their order; none is lost while the connection lives.
+ * A message connection between an agent and a manager, independent of the transport. It preserves message boundaries
+ * and order, and loses nothing while it is open.
  */
 export interface Connection {
-  /** Queues a message. After the connection has closed it does nothing: `onClose` tells. */
+  /** Queues a message. Does nothing if the connection has closed; `onClose` reports that. */
   send(data: string | Uint8Array): void
-  /** Bytes that `send` took and the network did not take yet. */
+  /** The bytes that are queued but not yet written to the network. */
   readonly bufferedAmount: number
   /**
-   * Ends the connection once what was queued is sent. The other side is told `code` (see `CloseCode`) and
-   * `reason` (at most 123 bytes of UTF-8; longer ones are cut). May be called twice.
+   * Sends the queued messages, and then closes the connection with `code` (see `CloseCode`) and `reason` (truncated to
+   * 123 bytes of UTF-8). May be called twice.
    */
   close(code: number, reason: string): void
-  /** The one receiver of messages: text as string, binary as Buffer. What came before the call is kept for it. */
+  /** Sets the only message listener, which also receives earlier messages. Text is a string, binary data a Buffer. */
   onMessage(listener: (data: string | Buffer) => void): void
-  /** Called once, also when the connection has closed already. */
+  /** Calls `listener` once when the connection closes, or if it is already closed. */
   onClose(listener: (code: number, reason: string) => void): void
 }
 
 /** Why a connection was closed. Numbers below 4000 are WebSocket's own. */
 export const CloseCode = {
-  /** Orderly end of the process. */
+  /** The process is shutting down gracefully. */
   GoingAway: 1001,
-  /** The connection broke. Never sent. */
+  /** The connection broke. This code is only reported locally, never sent. */
   Broken: 1006,
-  /** The manager that relayed the connection is gone. Never sent. */
+  /** The manager that relayed the connection is gone. This code is only reported locally, never sent. */
   RelayGone: 4000,
-  /** A message is longer than the other side takes. */
+  /** A message exceeds the receiver's size limit. */
   TooLong: 1009,
-  /** A message is not part of this protocol. */
+  /** A message violates the protocol. */
   BadMessage: 4400,
-  /** The node may not do that. */
+  /** The node is not authorized for this request. */
   Refused: 4403,
-  /** This manager knows no such node. */
+  /** The manager does not know this node. */
   NotFound: 4404,
-  /** Nothing was heard for too long. */
+  /** The peer was silent for too long. */
   Silent: 4408,
-  /** A newer session of the same node took over. */
+  /** A newer session of the same node replaced this one. */
   Replaced: 4409,
-  /** The node was removed from the swarm and will never be let in again under its ID. */
+  /** The node was removed from the swarm, and can never reconnect with its ID. */
   NodeRemoved: 4410,
-  /** Another manager is to serve the session. */
+  /** The node should connect to another manager. */
   Elsewhere: 4421,
-  /** None of the protocol versions is known to both. */
+  /** The two sides have no protocol version in common. */
   Version: 4426,
-  /** Too many sessions in a short time. */
+  /** The node has opened too many sessions in a short time. */
   RateLimit: 4429,
-  /** This manager does not lead, or no longer. Another one may. */
+  /** This manager is not the leader, or has lost leadership. The node should try another one. */
   NotLeader: 4503,
 } as const
 
-/** `reason` cut to what fits into a close frame. */
+/** Truncates `reason` to fit into a WebSocket close frame. */
 export function closeReason(reason: string): string {
   return cutText(reason, 123)
 }

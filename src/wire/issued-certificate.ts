@@ -6,12 +6,12 @@ export const IssuedCertificateSchema = Type.Object({
   certificatePem: Type.String(),
   rootPem: Type.String(),
   /**
-   * base64 of the key that locks managers' key files, and the version of the cluster that says so. Comes with
-   * the certificate, so that a manager's key is never on disk in clear.
+   * The unlock key in base64, and the version of the cluster object that holds it. It comes with the certificate, so
+   * that a manager's private key is never on disk unencrypted.
    */
   unlockKey: Type.Optional(Type.String()),
   unlockKeyVersion: Type.Optional(Type.Integer()),
-  /** As sessions tell them: without them, all nodes that join would open their first session with the leader. */
+  /** The managers to connect to. Without this list, every new node would open its first session with the leader. */
   managers: Type.Optional(
     Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Number() })),
   ),

@@ -1,25 +1,27 @@
 import { SwarmError } from '../model/errors.js'
 
-/** What JSON costs depends on its structure more than on its length. This finds the cost without parsing. */
+/**
+ * Estimates the cost ("weight") of parsing JSON without parsing it. The cost depends more on structure than on length.
+ */
 
-/** Messages of nodes have fewer than ten levels. */
+/** Valid messages from nodes are nested fewer than ten levels deep. */
 const maxDepth = 32
-/** A status with the most ports that it may have weighs 82,000, and the longest texts of a report 88,000. */
+/** Fits the heaviest valid messages: a status with the most ports weighs 82,000, and the longest report 88,000. */
 export const maxJsonWeight = 100_000
-/** The parser builds a new class for each new set of member names, which takes much longer than a value. */
+/** A new field name weighs more than a value, because V8 builds a hidden class for each new sequence of names. */
 const nameWeight = 8
 
 const quote = 0x22
 const backslash = 0x5c
 
 /**
- * About the number of values, escapes and control characters in `text`, plus `nameWeight` for each new way to reach a member name. Text that is not JSON
- * weighs at least as much as the part that a parser would read.
+ * Returns roughly the number of values, escapes and control characters in `text`, plus `nameWeight` for each new
+ * sequence of field names. Invalid JSON weighs at least as much as the part that a parser would read.
  * @returns `Infinity` as soon as the text is too deep, or heavier than `limit`.
  */
 export function jsonWeight(text: string, limit = maxJsonWeight): number {
   const root: Names = { name: '', next: new Map() }
-  /** For each open object, the names so far, as a place in the tree of all sequences of names. */
+  /** For each open object, its field names so far, as a node in the trie of all name sequences. */
   const open: Names[] = []
   let weight = 0
   let stringAt = 0
@@ -51,11 +53,11 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
       case 0x3a: {
         // :
         const names = open.pop()
-        // No new string before a colon: a parser stops here.
+        // A colon without a preceding string is invalid, so a parser would stop here.
         if (names === undefined || stringAt === stringEnd) return weight
         const name = text.slice(stringAt, stringEnd)
         stringAt = stringEnd
-        // Items of a list usually have the same names, and comparing is faster than a look-up.
+        // List items usually have the same field names, and a comparison is faster than a map lookup.
         let next = names.last?.name === name ? names.last : names.next.get(name)
         if (next === undefined) {
           names.next.set(name, (next = { name, next: new Map() }))
@@ -76,7 +78,7 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
 interface Names {
   readonly name: string
   readonly next: Map<string, Names>
-  /** The one of `next` that came last. */
+  /** Caches the most recently used entry of `next`. */
   last?: Names
 }
 

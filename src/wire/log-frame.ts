@@ -6,12 +6,13 @@ import { plain } from './bounds.js'
 import { checkJsonWeight } from './json-weight.js'
 
 /**
- * A binary frame of log messages: length of the header (4 bytes, big-endian) and the header as JSON; for each
- * message 16 bytes (number of its source, length of its data, time); then the data of all messages, one after the
- * other. Lines need no base64 that way, and cost little more than their own bytes.
+ * A binary frame of log messages. It avoids base64, so lines cost little more than their own bytes. Layout:
+ * 1. the header's length (4 bytes, big-endian), and the header as JSON;
+ * 2. 16 bytes for each message: source index, data length and timestamp;
+ * 3. the data of all messages, concatenated.
  */
 export interface LogFrame extends LogBatch {
-  /** Empty between managers, where a connection has one reader. */
+  /** Empty between managers, where each connection has only one reader. */
   readonly subscriptionId: string
 }
 
@@ -81,21 +82,21 @@ export function encodeLogFrame({ subscriptionId, messages, positions, absent }: 
   return Buffer.concat([length, head, records, ...messages.map(({ data }) => data)])
 }
 
-/** An agent sends a frame as soon as it has 512 messages. */
+/** The limit for messages in an agent's frame. A correct agent sends a frame as soon as it has 512. */
 const maxAgentMessages = 4096
 
-/** The JSON at the start of a frame, or what the frame has of it. */
+/** Returns the JSON header of a log frame, or as much of it as a truncated frame contains. */
 export function logFrameHeader(frame: Buffer): string {
   return frame.length < 4 ? '' : frame.toString('utf8', 4, 4 + frame.readUInt32BE(0))
 }
 
-/** Like `decodeLogFrame`, but refuses a frame that would take long to decode. */
+/** Decodes a log frame from an untrusted agent. Rejects a frame that would take too long to decode. */
 export function decodeAgentLogFrame(frame: Buffer): LogFrame {
   checkJsonWeight(logFrameHeader(frame))
   return decodeLogFrame(frame, maxAgentMessages)
 }
 
-/** @throws {SwarmError} InvalidArgument when the frame is not one. */
+/** @throws {SwarmError} InvalidArgument if the frame is malformed. */
 export function decodeLogFrame(frame: Buffer, maxMessages = Infinity): LogFrame {
   if (frame.length < 4) throw malformed('no header')
   const headEnd = 4 + frame.readUInt32BE(0)

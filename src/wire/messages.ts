@@ -11,20 +11,21 @@ import { DataPathDescriptionSchema, networkAgentSchemas, networkManagerSchemas }
 /**
  * Messages between managers and agents.
  *
- * Each message is one text frame of JSON with a `type`; log data alone comes in binary frames (log-frame.ts).
- * A receiver ignores types that it does not know, so that either side can be newer; what cannot be ignored
- * raises `protocolVersion`.
+ * Each message is one text frame of JSON with a `type`. Only log data uses binary frames (log-frame.ts). A receiver
+ * ignores unknown types, so that either side can be newer. A change that cannot be ignored must raise
+ * `protocolVersion`.
  * Behaviour: moby/swarmkit api/dispatcher.proto, api/logbroker.proto.
  */
 export const protocolVersion = 1
 
-/** Longest text that explains something, such as the `err` of a status. Agents cut theirs to so many bytes. */
+/** The maximum length of an explanation, such as a status's `err`. Agents truncate theirs to this many bytes. */
 export const maxStatusTextLength = 4096
-/** Statuses in one report, and what could not be read of the logs for one reader, at most. */
+/** The maximum number of task statuses in one report. */
 export const maxUpdatesPerReport = 100
+/** The maximum number of read errors that a node reports for one log subscription. */
 export const maxLogErrors = 100
 
-/** An object that is not looked into: its sender has checked it. */
+/** An object whose content is not validated, because its sender has already done that. */
 const opaque = <T>() => Type.Unsafe<T>({ type: 'object' })
 /** Gives `schema` the static type that the model has for it. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
@@ -74,7 +75,7 @@ const FileAssignmentSchema = Type.Object({
   data: Type.String(),
   templating: Type.Optional(Type.String()),
 })
-/** The content of a secret or config, for the tasks of one node that refer to it. */
+/** The content of a secret or config, sent to a node whose tasks use it. */
 export type FileAssignment = Readonly<Static<typeof FileAssignmentSchema>>
 
 const AssignmentChangeSchema = Type.Union([
@@ -90,12 +91,12 @@ const AssignmentChangeSchema = Type.Union([
     id: Type.String(),
   }),
 ])
-/** One step of an assignment set. */
+/** Adds, updates or removes one task, secret or config of a node. */
 export type AssignmentChange = Static<typeof AssignmentChangeSchema>
 
 const AssignmentsSchema = Type.Object({
   type: Type.Literal('assignments'),
-  /** `complete` replaces all that the node has; `incremental` only fits on the set that it names. */
+  /** `complete` replaces all of the node's assignments. `incremental` applies only on top of the set `appliesTo`. */
   kind: Type.Union([Type.Literal('complete'), Type.Literal('incremental')]),
   appliesTo: Type.Integer(),
   resultsIn: Type.Integer(),
@@ -103,7 +104,7 @@ const AssignmentsSchema = Type.Object({
 })
 export type AssignmentsMessage = Static<typeof AssignmentsSchema>
 
-/** What a node is told of itself. */
+/** The node's own object, as a session sends it to the node. */
 export type SessionNode = Pick<Node, 'id' | 'spec' | 'role'> & {
   readonly certificateStatus?: string
 }
@@ -114,11 +115,13 @@ const SessionSchema = Type.Object({
   /** Time between two heartbeats of this node. */
   heartbeatPeriodMs: Type.Number({ minimum: 1 }),
   node: typed<SessionNode>(Type.Object({ id: Type.String(), spec: opaque(), role: Type.String() })),
-  /** Where managers can be reached. */
+  /** The managers' addresses. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Number() })),
-  /** Nodes whose manager is gone come back within this, so that not all of them come at once. */
+  /**
+   * Nodes that lose their manager reconnect at a random time within this period, so that they do not all come at once.
+   */
   reconnectSpreadMs: Type.Optional(Type.Number({ minimum: 0, maximum: 10_000 })),
-  /** Certificates of the cluster's root, PEM. */
+  /** The cluster's root certificates in PEM. */
   rootCaPem: Type.String(),
 })
 export type SessionMessage = Static<typeof SessionSchema>
@@ -136,22 +139,22 @@ const LogSubscribeSchema = Type.Object({
   serviceIds: Type.Array(Type.String()),
   taskIds: Type.Array(Type.String()),
   options: LogOptionsSchema,
-  /** Of tasks of this node. */
+  /** Where to start reading the log of each task on this node. */
   starts: LogStartsSchema,
-  /** How much the node may send ahead of what the reader took, counted by `logMessageBytes`. */
+  /** The flow control window: how much unconsumed log data the node may send, as counted by `logMessageBytes`. */
   windowBytes: Type.Integer({ minimum: 1 }),
 })
 export type LogSubscribeMessage = Static<typeof LogSubscribeSchema>
 
 /**
- * Somebody wants to speak with this node's engine about a container of one of its tasks: the node opens a WebSocket
- * to the manager at `addr`, and names the tunnel there.
+ * Asks the node to open a tunnel, so that a manager can reach a task's container through the node's engine. The node
+ * opens a WebSocket to the manager at `addr`, and presents `tunnelId` there.
  */
 const TunnelSchema = Type.Object({
   type: Type.Literal('tunnel'),
   tunnelId: Type.String(),
   addr: Type.String(),
-  /** For the node's log: who does what. */
+  /** Describes who uses the tunnel and why, for the node's log. */
   purpose: Type.String(),
 })
 export type TunnelMessage = Static<typeof TunnelSchema>
@@ -171,7 +174,7 @@ export const managerMessageSchemas = {
     type: Type.Literal('log-unsubscribe'),
     subscriptionId: Type.String(),
   }),
-  /** The reader took so many bytes; as many more may be sent. */
+  /** The reader has consumed `bytes`, so the node may send that many more. */
   'log-credit': Type.Object({
     type: Type.Literal('log-credit'),
     subscriptionId: Type.String(),
@@ -183,13 +186,13 @@ export const managerMessageSchemas = {
   ...networkManagerSchemas,
 }
 
-/** A few certificates. */
+/** Large enough for a few certificates. */
 const TrustRootSchema = Lines(64 * 1024)
 const DescriptionSchema = typed<NodeDescription>(
   bounded(NodeDescriptionSchema, { Hostname: Type.String({ maxLength: 255 }), TrustRoot: TrustRootSchema }),
 )
 
-/** Each has limits: see bounds.ts. */
+/** The messages that an agent sends. All fields have size limits: see bounds.ts. */
 export const agentMessageSchemas = {
   /** The first message of a session. */
   hello: Type.Object({
@@ -199,17 +202,17 @@ export const agentMessageSchemas = {
       Type.Object({ release: Type.String({ maxLength: 64 }), clusterVersion: WholeNumber }),
     ),
     description: DescriptionSchema,
-    /** Absent: the node has no part in the data path. */
+    /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
   }),
   heartbeat: Type.Object({ type: Type.Literal('heartbeat') }),
   description: Type.Object({
     type: Type.Literal('description'),
     description: DescriptionSchema,
-    /** Absent: the node has no part in the data path. */
+    /** Absent if the node takes no part in overlay networks. */
     dataPath: Type.Optional(DataPathDescriptionSchema),
   }),
-  /** A gap in the chain of assignment sets: the manager answers with a complete one. */
+  /** The agent has missed an incremental assignment set. The manager responds with a complete one. */
   resync: Type.Object({ type: Type.Literal('resync') }),
   status: Type.Object({
     type: Type.Literal('status'),
@@ -218,13 +221,13 @@ export const agentMessageSchemas = {
       maxItems: maxUpdatesPerReport,
     }),
   }),
-  /** The node goes for good, or for long: its tasks are to run elsewhere from now on. */
+  /** The node is leaving permanently or for a long time, so its tasks should be rescheduled now. */
   leave: Type.Object({
     type: Type.Literal('leave'),
-    /** What users read of the node; without it, that it left the swarm. */
+    /** The status message that users see for the node. By default, it says that the node left the swarm. */
     reason: Type.Optional(Lines(maxStatusTextLength)),
   }),
-  /** The daemon stops in order. */
+  /** The daemon is shutting down gracefully. */
   stopping: Type.Object({
     type: Type.Literal('stopping'),
     scope: Type.Unsafe<StopScope>({ enum: ['daemon', 'engine', 'host'] }),
@@ -233,7 +236,7 @@ export const agentMessageSchemas = {
   'log-end': Type.Object({
     type: Type.Literal('log-end'),
     subscriptionId: Id,
-    /** What could not be read. */
+    /** Describes the logs that could not be read. */
     errors: Type.Array(Lines(maxStatusTextLength), { maxItems: maxLogErrors }),
   }),
   ...networkAgentSchemas,
@@ -241,12 +244,12 @@ export const agentMessageSchemas = {
 
 type MessageOf<S extends Readonly<Record<string, TSchema>>> = { [K in keyof S]: Static<S[K]> }[keyof S]
 
-/** Manager to agent. */
+/** A message from a manager to an agent. */
 export type ManagerMessage = MessageOf<typeof managerMessageSchemas>
-/** Agent to manager. */
+/** A message from an agent to a manager. */
 export type AgentMessage = MessageOf<typeof agentMessageSchemas>
 
-/** What a message counts: its data, and what it takes to keep it. So millions of empty lines are many, too. */
+/** The size of a log message for flow control: its data plus a fixed overhead, so that empty lines count too. */
 export function logMessageBytes({ data }: { readonly data: Buffer }): number {
   return data.length + 64
 }

@@ -9,18 +9,18 @@ import type {
 import { PortConfigSchema } from '../model/spec/index.js'
 import { Lines, WholeNumber } from './bounds.js'
 
-/** How managers and agents exchange what `model/data-path.ts` describes. */
+/** The messages in which managers and agents exchange the types of `model/data-path.ts`. */
 
 /** Gives `schema` the static type that the model has for it. */
 const typed = <T>(schema: TSchema) => Type.Unsafe<T>(schema)
 
-/** Longest text in a `DataPathDescription`, and how many warnings it may have. Agents cut theirs to it. */
+/** The limits for texts and warnings in a `DataPathDescription`. Agents truncate theirs to fit. */
 export const maxDataPathTextLength = 1024
 export const maxDataPathWarnings = 20
-/** Most addresses of a host that matter besides its data path address. */
+/** The maximum number of addresses that a host reports besides its data path address. */
 export const maxOtherAddrs = 64
 
-/** Complete, because nodes write addresses into commands and packet filters. */
+/** Validated strictly, because nodes write addresses into commands and packet filters. */
 const AddressSchema = Type.Union([Type.String({ format: 'ipv4' }), Type.String({ format: 'ipv6' })])
 const PublicKeysSchema = Type.Optional(
   Type.Array(Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' }), { minItems: 2, maxItems: 2 }),
@@ -90,24 +90,24 @@ const ServiceSchema = typed<DataPathService>(
   }),
 )
 
-/** What is new in the table of one network. */
+/** The changes to the table of one network. */
 const NetworkChangeSchema = Type.Object({
   id: Type.String(),
-  /** Present: the node forgets what it had of the network, and begins with this. */
+  /** If present, the node discards its table for this network and starts a new one. */
   network: Type.Optional(NetworkSchema),
   endpoints: Type.Array(EndpointSchema),
   services: Type.Array(ServiceSchema),
-  /** IDs of endpoints and services. */
+  /** The IDs of the removed endpoints and services. */
   removed: Type.Array(Type.String()),
 })
 export type NetworkChange = Static<typeof NetworkChangeSchema>
 
 const NetworkTablesSchema = Type.Object({
   type: Type.Literal('network-tables'),
-  /** `complete` replaces all that the node has; `incremental` only fits on the revision that it names. */
+  /** `complete` replaces all of the node's tables. `incremental` applies only on top of the revision `appliesTo`. */
   kind: Type.Union([Type.Literal('complete'), Type.Literal('incremental')]),
   appliesTo: Type.Integer(),
-  /** Index of the log entry up to which the tables are right. */
+  /** The Raft log index that the tables reflect. */
   revision: Type.Integer(),
   /** UDP port of the data path. */
   port: Type.Integer(),
@@ -118,11 +118,11 @@ const NetworkTablesSchema = Type.Object({
 })
 export type NetworkTablesMessage = Static<typeof NetworkTablesSchema>
 
-/** Manager to agent. */
+/** The network messages from a manager to an agent. */
 export const networkManagerSchemas = { 'network-tables': NetworkTablesSchema }
 
-/** Agent to manager. */
+/** The network messages from an agent to a manager. */
 export const networkAgentSchemas = {
-  /** The node's kernel has the tables of that revision. */
+  /** Confirms that the node has applied the tables of this revision to its kernel. */
   'network-ack': Type.Object({ type: Type.Literal('network-ack'), revision: WholeNumber }),
 }

@@ -3,34 +3,33 @@ import { SwarmError } from '../model/errors.js'
 import { Shape } from '../model/shape.js'
 
 /**
- * Messages between two managers about the agents that one of them relays to the other: one connection carries the
- * sessions of many nodes, each in a channel of its own.
+ * The frames with which a manager relays agent sessions to the leader. One connection carries the sessions of many
+ * nodes, each in its own channel.
  *
- * A frame is one byte for its kind, the channel (4 bytes, big-endian), and what belongs to the kind: a message
- * as it is, or JSON.
+ * A frame has one byte for its kind, the channel (4 bytes, big-endian), and a payload: a raw message, or JSON.
  */
 export type RelayFrame =
-  /** To the leader: the node has connected. Its greeting is the next frame of the channel. */
+  /** To the leader: a node has connected. Its hello is the channel's next frame. */
   | { readonly kind: 'open'; readonly channel: number; readonly peer: RelayedPeer }
-  /** Either way: a message of the session. */
+  /** In both directions: a message of the session. */
   | { readonly kind: 'message'; readonly channel: number; readonly data: string | Buffer }
-  /** Either way: the session, or its connection, has ended. */
+  /** In both directions: the session or its connection has ended. */
   | { readonly kind: 'close'; readonly channel: number; readonly code: number; readonly reason: string }
-  /** To the leader: so much waits to be sent to the node. */
+  /** To the leader: the number of bytes that wait to be sent to the node. */
   | { readonly kind: 'buffered'; readonly channel: number; readonly bytes: number }
-  /** To the leader, first of all: nodes whose connections broke a short while ago. The channel is 0. */
+  /** The first frame to the leader, on channel 0: the nodes whose connections broke recently. */
   | { readonly kind: 'lost'; readonly channel: number; readonly nodes: readonly LostNode[] }
 
 const RelayedPeerSchema = Type.Object({
   nodeId: Type.String(),
-  /** The node's address as the manager that relays sees it. */
+  /** The node's address, as the relaying manager sees it. */
   addr: Type.String(),
 })
 export type RelayedPeer = Readonly<Static<typeof RelayedPeerSchema>>
 
 const LostNodeSchema = Type.Object({
   nodeId: Type.String(),
-  /** Time since its connection broke. */
+  /** The time since the node's connection broke. */
   agoMs: Type.Number({ minimum: 0 }),
 })
 export type LostNode = Readonly<Static<typeof LostNodeSchema>>
@@ -67,7 +66,7 @@ export function encodeRelayFrame(frame: RelayFrame): Buffer {
 
 /**
  * @returns undefined for a kind that this version does not know.
- * @throws {SwarmError} InvalidArgument when the frame is none.
+ * @throws {SwarmError} InvalidArgument if the frame is malformed.
  */
 export function decodeRelayFrame(data: Buffer): RelayFrame | undefined {
   if (data.length < headerBytes) throw malformed('no header')

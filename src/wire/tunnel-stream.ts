@@ -2,16 +2,15 @@ import { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { wholeBuffer } from './web-socket-connection.js'
 
-/** The one text message: this side has nothing more to send, but still listens. */
+/** The only text message. It half-closes the tunnel: the sender has no more data, but still reads. */
 const endText = 'end'
 const closeNormal = 1000
 
 const webSockets = new WeakMap<Duplex, WebSocket>()
 
 /**
- * An open WebSocket as a stream of bytes. Each direction ends by itself, as with a socket, because a container can
- * write after its input has ended. A slow reader slows the writer at the other end. A broken connection is an error of
- * the stream.
+ * Wraps an open WebSocket as a byte stream with backpressure. Each direction ends separately, as with a socket, because
+ * a container can write after its input has ended. A broken connection causes a stream error.
  */
 export function tunnelStream(socket: WebSocket): Duplex {
   const stream = new Duplex({
@@ -37,7 +36,7 @@ export function tunnelStream(socket: WebSocket): Duplex {
   })
   socket.on('error', (error) => stream.destroy(error))
   socket.once('close', () => {
-    // What is over ends by itself, once all of it is read.
+    // If both directions have ended, the stream closes by itself once its data is read.
     if (hasAll && stream.writableFinished) return
     stream.destroy(new Error('the connection between the nodes was interrupted'))
   })
@@ -46,8 +45,8 @@ export function tunnelStream(socket: WebSocket): Duplex {
 }
 
 /**
- * Returns the connection under a `tunnelStream`, which replaces that stream. Bulk data needs about a third less CPU
- * without WebSocket frames. Both ends must switch at a moment when nothing is on its way to them. Afterwards, a broken
+ * Returns the raw connection under a `tunnelStream`, to use instead of that stream. Bulk data needs about a third less
+ * CPU without WebSocket frames. Both ends must switch while no data is in flight to them. Afterwards, a broken
  * connection can look like the end of the data.
  */
 export function withoutFrames(tunnel: Duplex): Duplex {

@@ -2,9 +2,8 @@ import type { RawData, WebSocket } from 'ws'
 import { CloseCode, closeReason, type Connection } from './connection.js'
 
 /**
- * An open WebSocket as a connection. Errors of the socket end it: they are followed by `close`, whose
- * reason then names the error.
- * @param onSend sees each message that is sent.
+ * Wraps an open WebSocket as a `Connection`. A socket error closes it, with the error as the close reason.
+ * @param onSend called with each outgoing message.
  */
 export function webSocketConnection(socket: WebSocket, onSend?: Connection['send']): Connection {
   return new WebSocketConnection(socket, onSend)
@@ -41,7 +40,7 @@ class WebSocketConnection implements Connection {
 
   send(data: string | Uint8Array): void {
     this.#onSend?.(data)
-    // A failure to send is one of the connection: it closes, and `onClose` tells.
+    // Send errors can be ignored here: they close the connection, which `onClose` reports.
     if (this.#socket.readyState === this.#socket.OPEN) this.#socket.send(data, () => undefined)
   }
 
@@ -67,7 +66,7 @@ class WebSocketConnection implements Connection {
   }
 }
 
-/** A message of `ws` in one piece. */
+/** Converts a `ws` message to a single Buffer. */
 export function wholeBuffer(data: RawData): Buffer {
   if (Buffer.isBuffer(data)) return data
   return Array.isArray(data) ? Buffer.concat(data) : Buffer.from(data)

@@ -3,14 +3,14 @@ import { Type, type Static, type TOptional, type TProperties, type TSchema } fro
 /**
  * Building blocks of the schemas in this folder.
  *
- * They describe what users may send, as Docker's Go structs read it: every member may be absent, member
- * names match whatever their case, unknown members are dropped. Three annotations carry what JSON schema
- * has no word for: `title` is the name of the Go struct, which stands in error texts; `format` of a number
- * is its Go type, which also gives its range; `componentName` tells apart structs that Go keeps in
- * different packages under one name.
+ * The schemas describe user input as Docker's Go structs decode it: every field is optional, field names are
+ * case-insensitive, and unknown fields are dropped. Three annotations add what JSON Schema cannot express:
+ * - `title` is the name of the Go struct, which appears in error messages.
+ * - `format` of a number is its Go type, which also sets its range.
+ * - `componentName` distinguishes structs that have the same name in different Go packages.
  */
 
-/** The static type of a schema with every part readonly, as spec values are never changed in place. */
+/** The static type of a schema. It is deeply readonly, because specs are never changed in place. */
 export type Spec<S extends TSchema> = DeepReadonly<Static<S>>
 
 type DeepReadonly<T> = T extends readonly (infer Item)[]
@@ -23,13 +23,13 @@ type AllOptional<P extends TProperties> = { [K in keyof P]: TOptional<P[K]> }
 
 interface StructOptions {
   readonly description: string
-  /** Name among the OpenAPI components where it is not `title`. */
+  /** The name of the OpenAPI component, if it differs from `title`. */
   readonly componentName?: string
-  /** Go writes `{}` where it is absent. */
+  /** With `always`, an absent struct is written as `{}`, as Go does. */
   readonly presence?: 'always'
 }
 
-/** A Go struct: an object whose members may all be absent. */
+/** Defines the schema of a Go struct: an object whose fields are all optional. */
 export function struct<P extends TProperties>(title: string, members: P, options: StructOptions) {
   const optional = Object.fromEntries(
     Object.entries(members).map(([name, schema]) => [name, Type.Optional(schema)]),
@@ -37,15 +37,16 @@ export function struct<P extends TProperties>(title: string, members: P, options
   return Type.Object(optional, { title, ...options })
 }
 
-/** Name of a struct among the OpenAPI components. */
+/** Returns the name of a struct's OpenAPI component. */
 export function componentName(schema: TSchema): string | undefined {
   const { componentName: own, title } = schema as { componentName?: string; title?: string }
   return own ?? title
 }
 
 /**
- * When a member is written: `always` as Go's zero value where it is absent (no `omitempty`), `pointer`
- * where zero and absent are two things. Without either, zero means absent. See canonical.ts.
+ * Controls when a field is written to JSON (see canonical.ts). By default, a zero value is omitted.
+ * - `always`: an absent field is written as Go's zero value (no `omitempty`).
+ * - `pointer`: zero and absent are different, and both are preserved.
  */
 export type Presence = 'always' | 'pointer'
 
@@ -57,11 +58,11 @@ export const list = <S extends TSchema>(items: S, description?: string) =>
   Type.Array(items, noted(description))
 export const texts = (description?: string) => Type.Array(Type.String(), noted(description))
 
-/** One of a few words. Which of them hold is checked by `control`, whose error texts are Docker's. */
+/** A string from a fixed set. `manager/control` validates the value, so that it can return Docker's error texts. */
 export const word = (words: readonly string[], description?: string, presence?: Presence) =>
   Type.String({ examples: words, ...noted(description, presence) })
 
-/** Bytes, base64 in JSON as Go writes them. Kept in that form. */
+/** A byte string. It stays in base64, the form in which Go writes it to JSON. */
 export const base64 = (description?: string) => Type.String({ format: 'byte', ...noted(description) })
 
 export const stringMap = (description?: string, presence?: Presence) =>
@@ -78,11 +79,11 @@ export const int64 = integer('int64')
 export const int = integer('int')
 export const uint64 = integer('uint64')
 export const uint32 = integer('uint32')
-/** A Go `time.Duration`. The first sentence of the description gets the unit. */
+/** A Go `time.Duration`. Appends the unit to the first sentence of the description. */
 export const nanoseconds = (description: string, presence?: Presence) =>
   int64(description.replace('.', ', in nanoseconds.'), presence)
 
-/** Shows readers of the OpenAPI document what a value looks like. */
+/** Adds an example value for the OpenAPI document. */
 export const example = <S extends TSchema>(value: unknown, schema: S): S => ({ ...schema, example: value })
 
 function noted(description?: string, presence?: Presence): { description?: string; presence?: Presence } {

@@ -110,7 +110,7 @@ export const SwarmSpecSchema = struct(
   'Spec',
   {
     Name: text('Always `default`.'),
-    // A manager that cannot ask the cluster shows null.
+    // The labels are null on a manager that cannot read the cluster state.
     Labels: { ...stringMap('Labels of the swarm.', 'always'), nullable: true },
     Orchestration: OrchestrationConfigSchema,
     Raft: RaftConfigSchema,

@@ -2,7 +2,7 @@ import { findMember } from './membership.js'
 import { RefusedMessageError, type MemberId, type Message, type RaftMembership } from './types.js'
 import { isFromLeader } from './voting.js'
 
-/** What a member knows when a message comes. */
+/** The receiver's state, as needed to validate an incoming message. */
 export interface MemberView {
   readonly id: MemberId
   readonly term: number
@@ -12,18 +12,21 @@ export interface MemberView {
   readonly lastIndex: number
 }
 
-/** A witness answers. It neither leads nor asks for votes. */
+/** The messages that a witness may send. It only replies, because it never leads or campaigns. */
 const witnessTypes: ReadonlySet<Message['type']> = new Set([
   'preVoteReply',
   'voteReply',
   'appendReply',
   'heartbeatReply',
 ])
-/** A witness learns of terms from candidates. So many elections in a row do not fail: it would use the terms up. */
+/**
+ * How far a witness's term may be ahead of the receiver's. That many elections never fail in a row, and without a
+ * limit, a malicious witness could exhaust the term numbers.
+ */
 const maxWitnessTermLead = 1000
 
 /**
- * Refuses what no honest member sends. To refuse a message is as safe as to lose it.
+ * Rejects a message that no correct member would send. This is safe, because Raft tolerates lost messages.
  * @throws {RefusedMessageError}
  */
 export function checkMessage(message: Message, receiver: MemberView): void {
@@ -31,7 +34,7 @@ export function checkMessage(message: Message, receiver: MemberView): void {
   const { id, leads, leaderId, membership, lastIndex } = receiver
   if (to !== id) throw new RefusedMessageError(`a message for ${to} came to ${id}`)
   const sender = findMember(membership, from)
-  // A follower's list may be old. A leader knows all members.
+  // Only a leader rejects unknown senders, because a follower's member list may be out of date.
   if (leads && sender === undefined) throw new RefusedMessageError(`${from} is no member`)
   if (sender?.witness === true) {
     if (!witnessTypes.has(type)) throw new RefusedMessageError(`a witness may not send ${type}`)

@@ -1,11 +1,11 @@
 import { quorumOf } from './membership.js'
 import type { MemberId } from './types.js'
 
-/** Answers to one candidate in one election. */
+/** Tallies a candidate's votes in one election. */
 export class Ballot {
   readonly #answers = new Map<MemberId, boolean>()
 
-  /** Counts an answer, the first of each member. Answers of those who are no voters do not matter. */
+  /** Records a vote and returns the election's result so far. Ignores repeated votes and votes of non-voters. */
   count(from: MemberId, granted: boolean, voters: readonly MemberId[]): 'won' | 'lost' | 'open' {
     if (!this.#answers.has(from)) this.#answers.set(from, granted)
     const responses = voters.map((voter) => this.#answers.get(voter))

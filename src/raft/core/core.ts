@@ -33,8 +33,8 @@ import {
 const empty = new Uint8Array(0)
 
 /**
- * One raft member without clock, disk or network: it is given messages, ticks and proposals, and says in
- * `ready()` what to write, send and apply.
+ * The Raft protocol of one member, as a pure state machine without clock, disk or network. Its inputs are messages,
+ * ticks and proposals. `ready()` returns what to write, send and apply.
  * Behaviour: etcd-io/raft (PreVote and CheckQuorum always on, no joint consensus), Ongaro's thesis.
  */
 export class RaftCore {
@@ -51,10 +51,10 @@ export class RaftCore {
   #role: RaftRole = 'follower'
   #leaderId: MemberId | undefined
   #leader: Leader | undefined
-  /** Of the election under way, own vote included. */
+  /** The votes in the current election, including this member's own. */
   #ballot = new Ballot()
 
-  /** @throws {InvariantError} if the state does not fit together. */
+  /** @throws {InvariantError} if the restored state is inconsistent. */
   constructor(options: CoreOptions) {
     const { hardState, snapshot, entries, appliedIndex } = options.state
     this.id = options.id
@@ -72,7 +72,7 @@ export class RaftCore {
     this.#votedFor = hardState.term === this.#term ? hardState.votedFor : undefined
     this.#outbox = new Outbox(this.#log, hardState, options.maxApplyBytes ?? 32 * 1024)
     this.#applyMembership(snapshot.index)
-    // No other member can lead, so there is no reason to wait.
+    // The only voter campaigns immediately, because no other member can lead.
     if (this.#isOnlyVoter()) this.#campaign(false)
   }
 
@@ -97,24 +97,24 @@ export class RaftCore {
     return this.#members.current
   }
 
-  /** For a leader: the entry that opened its term. */
+  /** The index of the no-op entry that started this leader's term. Undefined unless this member leads. */
   get noopIndex(): number | undefined {
     return this.#leader?.noopIndex
   }
 
-  /** For a leader: to whom it is handing over. */
+  /** The target of the leadership transfer in progress, if any. */
   get transferee(): MemberId | undefined {
     return this.#leader?.transferee
   }
 
-  /** For a leader: what it knows of the others. */
+  /** The replication progress of each other member. Empty unless this member leads. */
   get followers(): ReturnType<Leader['followers']> {
     return this.#leader?.followers() ?? []
   }
 
   // ---- Inputs
 
-  /** The clock moved by one tick. */
+  /** Advances the logical clock by one tick, which may start an election or send heartbeats. */
   tick(): void {
     const timers = this.#timers
     timers.tick()
@@ -139,9 +139,9 @@ export class RaftCore {
   }
 
   /**
-   * Adds `data` to the log; it goes out with the next `ready()`. Returns its index, under which it will be
-   * applied if it is ever committed.
-   * @throws {NotLeaderError} and nothing happened.
+   * Appends `data` to the log. The next `ready()` writes and sends it.
+   * @returns the index at which the entry is applied, if it is ever committed.
+   * @throws {NotLeaderError} without changing the log.
    */
   propose(data: Uint8Array): number {
     this.#requireLeader()
@@ -149,8 +149,9 @@ export class RaftCore {
   }
 
   /**
-   * One change of members; counts from its commit on. Returns its index.
-   * @throws {NotLeaderError} @throws {MembershipError} if another one is under way or this makes no sense.
+   * Proposes a membership change, which takes effect when it is committed. Returns its log index.
+   * @throws {NotLeaderError}
+   * @throws {MembershipError} if the change is invalid, or another one is in progress.
    */
   proposeMembership(change: MembershipChange): number {
     const leader = this.#requireLeader()
@@ -161,9 +162,9 @@ export class RaftCore {
   }
 
   /**
-   * Asks for a point in the log that makes reads linearizable; the answer comes as a read state with the
-   * same context. It can get lost: ask again with another context.
-   * @returns false if there is no leader to ask.
+   * Requests the log index that a linearizable read must wait for. The result arrives as a `ReadState` with the same
+   * `context`. The request can get lost; retry it with a new context.
+   * @returns false if no leader is known.
    */
   readIndex(context: number): boolean {
     if (this.#leader !== undefined) {
@@ -176,9 +177,9 @@ export class RaftCore {
   }
 
   /**
-   * Hands leadership to `id`, once it has the whole log. Proposals are refused meanwhile; given up after an
-   * election timeout.
-   * @throws {NotLeaderError} if this member does not lead or `id` cannot.
+   * Transfers leadership to `id` once that member has the whole log. The leader rejects proposals meanwhile, and gives
+   * up after an election timeout.
+   * @throws {NotLeaderError} if this member does not lead, or if `id` cannot lead.
    */
   transferLeadership(id: MemberId): void {
     if (this.#leader === undefined) throw new NotLeaderError(this.#leaderId)
@@ -193,8 +194,8 @@ export class RaftCore {
   }
 
   /**
-   * The process of `id` has ended, as its host says. If it led, its followers need not wait for the election timeout.
-   * If the host is wrong, this costs an election.
+   * Reports that the process of `id` has ended, according to its host. If it was the leader, this member campaigns
+   * without waiting for the election timeout. A false report costs one election.
    */
   reportGone(id: MemberId): void {
     if (this.#leader !== undefined || this.#leaderId !== id) return
@@ -202,19 +203,19 @@ export class RaftCore {
     this.#timers.hurry()
   }
 
-  /** A snapshot for `id` was delivered, or could not be. */
+  /** Reports whether the transport delivered the snapshot to `id`. */
   reportSnapshot(id: MemberId, delivered: boolean): void {
     this.#leader?.reportSnapshot(id, delivered)
   }
 
-  /** Forgets entries up to `index`. Returns the log's new beginning, or undefined if nothing changed. */
+  /** Discards the entries up to `index`. Returns the new start of the log, or undefined if nothing changed. */
   compact(index: number): SnapshotMetadata | undefined {
     if (!this.#log.compact(index)) return undefined
     this.#members.compact(index)
     return { index, term: this.#log.term(index) ?? 0, membership: this.#members.at(index) }
   }
 
-  /** @throws {RefusedMessageError} if no honest member sends this. */
+  /** Validates a message. @throws {RefusedMessageError} if no correct member would send it. */
   check(message: Message): void {
     checkMessage(message, {
       id: this.id,
@@ -226,7 +227,7 @@ export class RaftCore {
     })
   }
 
-  /** Handles a message. @throws {RefusedMessageError} as `check`. */
+  /** Handles a message. @throws {RefusedMessageError} if no correct member would send it. */
   step(message: Message): void {
     this.check(message)
     if (message.term > this.#term && !this.#onHigherTerm(message)) return
@@ -240,18 +241,18 @@ export class RaftCore {
 
   // ---- Outputs
 
-  /** Pending work, or undefined. See `Ready` for the order in which to do it. */
+  /** Returns the pending work, or undefined if there is none. See `Ready` for the order in which to do it. */
   ready(): Ready | undefined {
     this.#leader?.flush()
     if (this.#leader !== undefined) this.#outbox.answerReads(this.#leader.takeReadStates())
     return this.#outbox.take({ term: this.#term, votedFor: this.#votedFor, commit: this.#log.committed })
   }
 
-  /** The writes of `ready`, and of all before it, are on disk. */
+  /** Reports that the writes of `ready`, and of all earlier ones, are on disk. */
   advance(ready: Ready): void {
     const last = ready.entries.at(-1)
     if (last !== undefined) this.#log.saved(last.index, ready.logEpoch)
-    // The own vote counts once it cannot be forgotten.
+    // A candidate counts its own vote only once that vote is on disk.
     const { term, votedFor } = ready.hardState
     if (this.#role === 'candidate' && term === this.#term && votedFor === this.id) {
       this.#countVote(this.id, true)
@@ -264,11 +265,11 @@ export class RaftCore {
   /** Returns false if the message must be ignored. */
   #onHigherTerm(message: Message): boolean {
     if (message.type === 'vote' || message.type === 'preVote') {
-      // A member that hears from a leader does not vote against it, unless the leader itself asked for this.
+      // A member that has recently heard from a leader ignores vote requests, except in a leadership transfer.
       const inLease = this.#leaderId !== undefined && this.#timers.isLeaseFresh
       if (inLease && !message.force) return false
     }
-    // A pre-vote asks and answers about a term that does not exist yet.
+    // Pre-vote messages carry a future term, so they must not raise our own.
     if (message.type === 'preVote') return true
     if (message.type === 'preVoteReply' && message.granted) return true
     this.#becomeFollower(message.term, isFromLeader(message) ? message.from : undefined)
@@ -299,7 +300,7 @@ export class RaftCore {
     return voters.length === 1 && voters[0] === this.id
   }
 
-  /** @param preVote first ask whether an election could be won, without disturbing a leader. */
+  /** Starts an election. @param preVote first checks, without disturbing a leader, whether it could be won. */
   #campaign(preVote: boolean, force = false): void {
     this.#leader = undefined
     this.#leaderId = undefined
@@ -368,7 +369,7 @@ export class RaftCore {
       },
       message,
     )
-    // The answer to a pre-vote is about the term that it asks for.
+    // A granted pre-vote carries the requested term, not our own.
     this.#send(message.from, { type, granted }, granted ? message.term : this.#term)
     if (!granted || isPreVote) return
     this.#votedFor = message.from
@@ -476,14 +477,14 @@ export class RaftCore {
     this.#leader?.onCommit()
   }
 
-  /** A change counts as soon as it is known to be committed. */
+  /** Applies the membership changes after index `after`. They take effect at commit, before the driver applies them. */
   #applyMembership(after: number): void {
     for (const entry of this.#log.range(after, this.#log.committed)) {
       if (entry.kind !== 'membership') continue
       this.#members.apply(entry.index, decodeChange(entry.data))
       this.#onMembership()
     }
-    // With fewer voters more may be on a majority.
+    // Removing a voter may shrink the quorum, which can commit more entries.
     if (this.#leader !== undefined) this.#commitTo(this.#leader.commitIndex())
   }
 
@@ -495,7 +496,7 @@ export class RaftCore {
       leader.onMembership()
       return
     }
-    // This member was removed: say what is committed, name a successor, and be quiet.
+    // This leader was removed: send the commit index, nominate a successor, and step down.
     leader.flush()
     leader.nominateSuccessor()
     this.#becomeFollower(this.#term, undefined)

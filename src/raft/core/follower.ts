@@ -1,13 +1,16 @@
 import type { RaftLog } from './log.js'
 import type { MessageBody, MessageOf } from './types.js'
 
-/** A follower's answer to an append, and its new commit index. */
+/** A follower's reply to an append, and its new commit index. */
 export interface AppendResponse {
   readonly reply: Extract<MessageBody, { type: 'appendReply' }>
   readonly commit: number
 }
 
-/** Takes a leader's entries into the log, if they fit. @throws {InvariantError} if they replace committed ones. */
+/**
+ * Appends a leader's entries if the log matches at `prevIndex`, and builds the reply.
+ * @throws {InvariantError} if they would replace committed entries.
+ */
 export function answerAppend(log: RaftLog, message: MessageOf<'append'>): AppendResponse {
   const { prevIndex, prevTerm, entries } = message
   const { committed } = log

@@ -22,12 +22,12 @@ import {
   type ReadState,
 } from './types.js'
 
-/** Ticks within which a living member answers a new leader. */
+/** A new leader expects a live follower to respond within this many ticks. */
 const firstResponseTicks = 3
 
 const empty = new Uint8Array(0)
 
-/** The member, as its leader role uses it. */
+/** The state and services of a member that its `Leader` needs. */
 export interface LeaderContext {
   readonly id: MemberId
   readonly term: number
@@ -42,17 +42,17 @@ interface PendingRead {
   readonly from: MemberId
   readonly context: number
   readonly index: number
-  /** Confirmed once a quorum answered a heartbeat with this number or a later one. */
+  /** The read is confirmed once a quorum has replied to a heartbeat with at least this sequence number. */
   readonly sequence: number
 }
 
-/** What a member is while it leads: it lives for one term. */
+/** The state and logic of a member while it leads. One instance lasts for one term. */
 export class Leader {
   readonly #ctx: LeaderContext
   readonly #progress = new Map<MemberId, Progress>()
-  /** The entry that opened the term. Until it is committed the leader does not know what is committed. */
+  /** The index of the term's first entry. The leader knows the true commit index only once this entry is committed. */
   readonly noopIndex: number
-  /** No further change of members before this index is committed. */
+  /** The leader accepts no further membership change until this index is committed. */
   pendingMembershipIndex: number
   #transferee: MemberId | undefined
   #witnessId: MemberId | undefined
@@ -73,15 +73,15 @@ export class Leader {
     return this.#transferee
   }
 
-  /** Followers in the order of their ids, so that equal runs send equal messages. */
+  /** Returns the followers sorted by ID, so that message order is deterministic. */
   followers(): readonly (readonly [MemberId, Progress])[] {
     return [...this.#progress]
   }
 
-  /** Members were added or removed. */
+  /** Updates the progress table after members were added or removed. */
   onMembership(): void {
     const { members, id, log, limits } = this.#ctx
-    // The former leader may be dead: what it has is waited for only a little, until it says something.
+    // New followers start close to their timeout, so that we do not wait long for a dead former leader.
     const silentTicks = Math.max(0, limits.timeoutTicks - firstResponseTicks)
     const known = new Map(this.#progress)
     this.#progress.clear()
@@ -97,7 +97,7 @@ export class Leader {
     this.#confirmReads()
   }
 
-  /** @throws {MembershipError} if the change may not be made now, or makes no sense. */
+  /** @throws {MembershipError} if the change is invalid, or not allowed yet. */
   checkMayChange(change: MembershipChange): void {
     const { members, log, id } = this.#ctx
     if (this.pendingMembershipIndex > log.committed) {
@@ -105,12 +105,12 @@ export class Leader {
     }
     checkChange(members.current, change)
     if (change.type === 'remove' && change.id === id && this.#witnessId !== undefined) {
-      // Committed with the witness, it would leave nobody who has the log and may vote for himself.
+      // If only the witness acknowledged the removal, no remaining member would have a log that can win an election.
       throw new MembershipError('a leader beside a witness cannot be removed before another one leads')
     }
     if (change.type !== 'promote') return
     const progress = this.#progress.get(change.id)
-    // While the log is short, one that never answered would seem to have caught up.
+    // Check `match` and activity too: in a short log, a learner that never responded would seem caught up.
     if (progress === undefined || progress.match === 0 || !progress.isActive) {
       throw new MembershipError(`${change.id} does not answer yet`)
     }
@@ -119,7 +119,7 @@ export class Leader {
     }
   }
 
-  /** The highest index that a majority of voters has on disk and that may be committed by counting. */
+  /** Returns the highest index that a majority of voters has on disk and that the leader may commit. */
   commitIndex(): number {
     const { members, id, log, rules, term } = this.#ctx
     const matches = voterIds(members.current).map((voter) =>
@@ -133,8 +133,8 @@ export class Leader {
   }
 
   /**
-   * With a witness a leader's own removal, which a former leader may have begun, waits for somebody who has all
-   * that the witness was told: else nobody would be left for whom it can vote.
+   * Holds the commit index before this leader's own removal (which a former leader may have proposed) until another
+   * voter has every entry sent to the witness. Otherwise the witness could not vote for any remaining member.
    */
   #beforeOwnRemoval(index: number): number {
     const { members, id, log } = this.#ctx
@@ -148,7 +148,7 @@ export class Leader {
     return hasSuccessor ? index : removal.index - 1
   }
 
-  /** True if a majority of voters was heard from since the last call. */
+  /** Whether a majority of voters has responded since the last call. */
   checkQuorum(): boolean {
     const { members, id } = this.#ctx
     const voters = voterIds(members.current)
@@ -161,7 +161,7 @@ export class Leader {
     for (const progress of this.#progress.values()) progress.tick(this.#ctx.log.lastIndex)
   }
 
-  /** Puts everything that is due into messages. */
+  /** Sends all pending appends, and a heartbeat if new reads need confirmation. */
   flush(): void {
     if (this.#readsNew) {
       this.#readsNew = false
@@ -174,7 +174,7 @@ export class Leader {
 
   heartbeat(): void {
     for (const [to, progress] of this.#progress) {
-      // A follower may have less than what is committed; it must not believe more than it has.
+      // Never send a commit index beyond the entries that the follower is known to have.
       const commit = Math.min(progress.match, this.#ctx.log.committed)
       this.#ctx.send(to, { type: 'heartbeat', commit, readSequence: this.#readSequence })
     }
@@ -206,8 +206,8 @@ export class Leader {
   }
 
   /**
-   * Up to where the witness is told of the log: no further than this leader's disk has it, and those that keep
-   * up. A witness that knows more than those who are left cannot vote for them, and has nothing to give them.
+   * Returns the last index to send to the witness: the last one that this leader and all voters that keep up have on
+   * disk. A witness that is ahead of the surviving members can neither vote for them nor supply the missing entries.
    */
   #witnessLimit(): number {
     const { log, members, rules } = this.#ctx
@@ -222,7 +222,7 @@ export class Leader {
 
   #sendSnapshot(to: MemberId, progress: Progress): void {
     const { log, members } = this.#ctx
-    // A follower that is silent would only hold the content in memory.
+    // Skip an inactive follower: its snapshot would only occupy memory.
     if (!progress.isActive) return
     const index = log.applied
     const term = log.term(index)
@@ -236,12 +236,12 @@ export class Leader {
     if (progress === undefined) return
     progress.heard()
     if (message.refused) {
-      // One term at a time instead of one entry at a time: skip own entries the follower cannot have.
+      // Back up a term at a time instead of an entry at a time, by skipping entries that the follower cannot have.
       const hint = this.#ctx.log.findAtMost(message.hintIndex, message.hintTerm)
       progress.refused(message.index, hint.index)
       return
     }
-    // A follower may have more than this leader knows of, but not more of what this leader wrote.
+    // Ignore an acknowledgement of entries that this leader never wrote.
     if (message.index > this.#ctx.log.lastIndex) return
     progress.acknowledged(message.index, this.#ctx.log.start)
     this.#completeTransfer(message.from, progress)
@@ -258,7 +258,7 @@ export class Leader {
     }
   }
 
-  /** The transport could not deliver: something may be lost. */
+  /** Reports that the transport could not reach `id`, so messages may be lost. */
   reportUnreachable(id: MemberId): void {
     this.#progress.get(id)?.unreachable()
   }
@@ -277,7 +277,7 @@ export class Leader {
     this.#readsNew = true
   }
 
-  /** The commit index moved. */
+  /** Starts the reads that waited for the first commit of this term. */
   onCommit(): void {
     const { log, term } = this.#ctx
     if (this.#earlyReads.length === 0 || log.term(log.committed) !== term) return
@@ -288,7 +288,7 @@ export class Leader {
 
   #confirmed: ReadState[] = []
 
-  /** Own reads whose leadership was confirmed. */
+  /** Removes and returns the local reads for which a quorum has confirmed our leadership. */
   takeReadStates(): ReadState[] {
     const states = this.#confirmed
     this.#confirmed = []
@@ -331,7 +331,7 @@ export class Leader {
     this.#ctx.send(id, { type: 'timeoutNow' })
   }
 
-  /** On the way out: lets the voter with the longest log take over without waiting for its timer. */
+  /** Tells the voter with the longest log to campaign immediately. Called when this leader steps down. */
   nominateSuccessor(): void {
     let best: { id: MemberId; match: number } | undefined
     for (const { id } of this.#ctx.members.current.members.filter(mayLead)) {
@@ -348,7 +348,7 @@ function isRemovalOf(id: MemberId, { kind, data }: Entry): boolean {
   return change.type === 'remove' && change.id === id
 }
 
-/** Members must be known to the witness; what the state machine gets is none of its business. */
+/** Strips the payload of a data entry for the witness, which needs only membership changes. */
 function withoutPayload(entry: Entry): Entry {
   return entry.kind === 'data' ? { ...entry, data: empty } : entry
 }

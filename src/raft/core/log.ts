@@ -1,11 +1,11 @@
 import { InvariantError, type Entry, type SnapshotMetadata } from './types.js'
 
-/** Roughly what an entry takes on the wire besides its payload. */
+/** The approximate size of an entry on the wire, without its payload. */
 const entryOverheadBytes = 16
 
 /**
- * The log in memory, from the snapshot on. All of it stays in memory until it is compacted, so that
- * the protocol never waits for a disk; the node compacts as soon as the objects are persisted.
+ * The Raft log in memory, starting after the snapshot. Entries stay in memory until compaction, so that the protocol
+ * never waits for a disk read. The node compacts as soon as the store has persisted its objects.
  */
 export class RaftLog {
   /** Entry `i` has index `#start + 1 + i`. */
@@ -19,7 +19,7 @@ export class RaftLog {
   #stable: number
   #epoch = 0
 
-  /** @throws {InvariantError} if the entries have gaps, or commit and applied lie outside of them. */
+  /** @throws {InvariantError} if the entries have gaps, or the commit or applied index lies outside the log. */
   constructor(
     start: Pick<SnapshotMetadata, 'index' | 'term'>,
     entries: readonly Entry[],
@@ -43,7 +43,7 @@ export class RaftLog {
     if (commit > this.lastIndex) {
       throw new InvariantError(`committed up to ${commit}, but the log ends at ${this.lastIndex}`)
     }
-    // What was applied was committed, and so was the snapshot.
+    // The stored commit index may lag. Applied entries and the snapshot are known to be committed.
     this.#committed = Math.max(commit, appliedIndex, start.index)
     this.#applied = appliedIndex
     this.#taken = this.lastIndex
@@ -77,26 +77,26 @@ export class RaftLog {
     return this.#stable
   }
 
-  /** Changes when entries are replaced, so that a write begun before does not count for the new ones. */
+  /** Increases whenever entries are replaced, so that an earlier disk write is not mistaken for the new entries. */
   get epoch(): number {
     return this.#epoch
   }
 
-  /** Term of the entry at `index`; undefined if the log does not reach there. */
+  /** Returns the term of the entry at `index`, or undefined if the index is outside the log. */
   term(index: number): number | undefined {
     if (index === this.#start) return this.#startTerm
     return this.#entries[index - this.#start - 1]?.term
   }
 
-  /** Adds own entries at the end. */
+  /** Appends an entry that this member created as leader. */
   append(entry: Entry): void {
     if (entry.index !== this.lastIndex + 1) throw new InvariantError('own entries go to the end of the log')
     this.#entries.push(entry)
   }
 
   /**
-   * A leader's entries after `prevIndex`. Entries that conflict are replaced along with all that follow.
-   * Returns the index of the last of them, or undefined if the logs do not agree at `prevIndex`.
+   * Appends a leader's entries after `prevIndex`. Replaces the first conflicting entry and all that follow it.
+   * @returns the index of the last given entry, or undefined if the logs do not match at `prevIndex`.
    */
   tryAppend(prevIndex: number, prevTerm: number, entries: readonly Entry[]): number | undefined {
     if (this.term(prevIndex) !== prevTerm) return undefined
@@ -112,13 +112,13 @@ export class RaftLog {
         this.#stable = Math.min(this.#stable, first.index - 1)
         this.#epoch++
       }
-      // Not push(...entries): a message may hold more entries than a call takes arguments.
+      // `push(...entries)` could exceed the maximum number of call arguments.
       for (const entry of entries.slice(fresh)) this.#entries.push(entry)
     }
     return prevIndex + entries.length
   }
 
-  /** The last index at or before `index` whose term is at most `term`: where two logs may agree. */
+  /** Finds the last entry at or before `index` whose term is at most `term`. Two logs cannot match beyond it. */
   findAtMost(index: number, term: number): { index: number; term: number } {
     let at = Math.min(index, this.lastIndex)
     for (; at > this.#start; at--) {
@@ -128,7 +128,7 @@ export class RaftLog {
     return { index: at, term: this.term(at) ?? 0 }
   }
 
-  /** Moves the commit index; never back. @throws {InvariantError} if the log is shorter. */
+  /** Raises the commit index; never lowers it. @throws {InvariantError} if `index` is beyond the log. */
   commitTo(index: number): void {
     if (index <= this.#committed) return
     if (index > this.lastIndex) {
@@ -137,7 +137,7 @@ export class RaftLog {
     this.#committed = index
   }
 
-  /** Entries from `from` to `to`, at least one if there is one, up to about `maxBytes`. */
+  /** Returns the entries in [`from`, `to`], limited to about `maxBytes`. The first one is always included. */
   from(from: number, to: number, maxBytes: number): Entry[] {
     const entries: Entry[] = []
     let bytes = 0
@@ -171,8 +171,8 @@ export class RaftLog {
   }
 
   /**
-   * Entries up to `index` are on disk. Ignored if entries were replaced after that write began: the disk
-   * may hold the older ones, and the write of the newer ones reports in its turn.
+   * Records that the entries up to `index` are on disk. Does nothing if entries were replaced after that write began,
+   * because it stored the old entries. The write of the new ones is reported later.
    */
   saved(index: number, epoch: number): void {
     if (epoch === this.#epoch) this.#stable = Math.max(this.#stable, index)
@@ -190,7 +190,7 @@ export class RaftLog {
     this.#epoch++
   }
 
-  /** Forgets entries up to `index`, which must be applied and on disk. Returns false if there are none. */
+  /** Discards the entries up to `index`, which must be applied and on disk. Returns false if there are none. */
   compact(index: number): boolean {
     if (index > this.#applied || index > this.#stable) {
       throw new InvariantError(`entry ${index} is not applied and saved, so it cannot be compacted`)

@@ -9,23 +9,23 @@ import {
 export type MembershipChange =
   | { readonly type: 'add'; readonly member: Member }
   | { readonly type: 'promote'; readonly id: MemberId }
-  /** Moves to a new address, for one. */
+  /** Changes a member's context, for example its address. */
   | { readonly type: 'update'; readonly id: MemberId; readonly context: string }
   | { readonly type: 'remove'; readonly id: MemberId }
 
 export const emptyMembership: RaftMembership = { members: [], removedIds: [] }
 
-/** Counts for quorums of votes and of commits. */
+/** Whether the member counts towards the quorum for elections and commits. */
 export function votes(member: Member): boolean {
   return member.kind === 'voter'
 }
 
-/** May become leader: it has the state. */
+/** Whether the member can become leader. It must be a voter with the full state, so not a witness. */
 export function mayLead(member: Member): boolean {
   return member.kind === 'voter' && member.witness !== true
 }
 
-/** There is one at most: a commit then always has a copy with payloads on all but one of the others. */
+/** Returns the witness, if any. There is at most one, so at most one member of a quorum lacks the payloads. */
 export function findWitness(membership: RaftMembership): Member | undefined {
   return membership.members.find((member) => member.witness === true)
 }
@@ -38,12 +38,12 @@ export function voterIds(membership: RaftMembership): MemberId[] {
   return membership.members.filter(votes).map((member) => member.id)
 }
 
-/** How many of `voterCount` are a majority. */
+/** Returns the size of a majority of `voterCount` voters. */
 export function quorumOf(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1
 }
 
-/** @throws {MembershipError} if the change makes no sense, so that it never reaches the log. */
+/** Validates a change before it enters the log. @throws {MembershipError} if it is invalid. */
 export function checkChange(membership: RaftMembership, change: MembershipChange): void {
   const id = change.type === 'add' ? change.member.id : change.id
   const member = findMember(membership, id)
@@ -66,7 +66,7 @@ export function checkChange(membership: RaftMembership, change: MembershipChange
   }
 }
 
-/** The members after `change`. A change that makes no sense changes nothing, the same on every member. */
+/** Returns the membership after `change`. Every member ignores an invalid change in the same way. */
 export function applyChange(membership: RaftMembership, change: MembershipChange): RaftMembership {
   try {
     checkChange(membership, change)
@@ -104,7 +104,7 @@ export function encodeChange(change: MembershipChange): Uint8Array {
   return Buffer.from(JSON.stringify(change))
 }
 
-/** @throws {Error} if the bytes are not a change: the entry is damaged. */
+/** @throws {Error} if the bytes are not a membership change, which means that the entry is corrupt. */
 export function decodeChange(data: Uint8Array): MembershipChange {
   const change = JSON.parse(Buffer.from(data).toString()) as MembershipChange
   if (!isChange(change)) throw new Error('membership entry of an unknown kind')
@@ -125,13 +125,13 @@ function isChange(change: Partial<Record<string, unknown>> | null): boolean {
   }
 }
 
-/** For what comes from elsewhere. */
+/** Validates a member that was decoded from the network or the disk. */
 export function isMember(value: unknown): value is Member {
   const { id, kind, context } = (value ?? {}) as Partial<Record<string, unknown>>
   return typeof id === 'string' && typeof context === 'string' && (kind === 'voter' || kind === 'learner')
 }
 
-/** Members as of every index that the log can still name. A change counts from its commit on. */
+/** Records the membership at every index that is still in the log. A change takes effect when it is committed. */
 export class MembershipHistory {
   #versions: { readonly index: number; readonly membership: RaftMembership }[]
 

@@ -13,17 +13,17 @@ export interface CoreState {
 export interface CoreOptions {
   readonly id: MemberId
   readonly state: CoreState
-  /** Uniform in [0, bound). */
+  /** Returns a uniform random integer in [0, bound). */
   readonly randomInt: (bound: number) => number
-  /** A follower campaigns after this many silent ticks, up to twice as many. Default 10. */
+  /** A follower campaigns after a random timeout between this many ticks and twice as many. Default 10. */
   readonly electionTicks?: number
-  /** Default 1. */
+  /** The ticks between two heartbeats. Default 1. */
   readonly heartbeatTicks?: number
   readonly maxMessageBytes?: number
   readonly maxInflightMessages?: number
   readonly maxInflightBytes?: number
-  /** To apply per `ready()`, one entry at least: the event loop gets its turn in between. Default 32 KiB. */
+  /** Limits the entries to apply per `ready()` (at least one), to keep the event loop responsive. Default 32 KiB. */
   readonly maxApplyBytes?: number
-  /** Replaced only by tests that break them on purpose. */
+  /** Only tests override Raft's safety rules, to break them on purpose. */
   readonly rules?: Rules
 }

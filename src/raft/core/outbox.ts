@@ -1,7 +1,7 @@
 import type { RaftLog } from './log.js'
 import type { HardState, MemberId, Message, ReadState, Ready, SnapshotMetadata } from './types.js'
 
-/** Messages to send, entries to save and entries to apply since the last call. */
+/** Collects the messages to send and the entries to save and apply, until the next `ready()` takes them. */
 export class Outbox {
   readonly #log: RaftLog
   readonly #maxApplyBytes: number
@@ -12,7 +12,7 @@ export class Outbox {
   #messagesAfterPersist: Message[] = []
   #readStates: ReadState[] = []
 
-  /** @param onDisk what needs not be written again. */
+  /** @param onDisk the state that is already persisted, and need not be written again. */
   constructor(log: RaftLog, onDisk: HardState, maxApplyBytes: number) {
     this.#log = log
     this.#takenTerm = onDisk.term
@@ -20,7 +20,7 @@ export class Outbox {
     this.#maxApplyBytes = maxApplyBytes
   }
 
-  /** A snapshot waits to be installed. */
+  /** Whether a snapshot is waiting to be installed. */
   get hasSnapshot(): boolean {
     return this.#snapshot !== undefined
   }
@@ -38,7 +38,7 @@ export class Outbox {
     this.#readStates.push(...states)
   }
 
-  /** All of it, or undefined if there is nothing. */
+  /** Removes and returns all pending work, or undefined if there is none. */
   take(hardState: HardState): Ready | undefined {
     const { term, votedFor } = hardState
     const entries = this.#log.takeUnsaved()
@@ -73,7 +73,7 @@ export class Outbox {
   }
 }
 
-/** Messages whose content rests on nothing that this message's turn still has to write. */
+/** Whether a message can be sent before the pending disk write, because it does not depend on that write. */
 function maySendBeforePersist(message: Message): boolean {
   switch (message.type) {
     case 'append':
@@ -86,7 +86,7 @@ function maySendBeforePersist(message: Message): boolean {
     case 'preVote':
     case 'preVoteReply':
       return true
-    // A vote asked for with a log that is then lost could be answered by voters who trusted that log.
+    // A vote request waits for the disk too: voters rely on the log that it describes, which a crash could lose.
     case 'vote':
     case 'voteReply':
     case 'appendReply':

@@ -1,46 +1,50 @@
-/** How far a follower may be behind and still count as one that has the log. */
+/** How many entries a follower may lag and still count as caught up. */
 export const lagEntries = 1000
 
-/** A leader's limits for one follower. */
+/** The flow control limits that a leader applies to each follower. */
 export interface FlowLimits {
   readonly maxInflightMessages: number
   readonly maxInflightBytes: number
-  /** After so many silent ticks a follower counts as gone. */
+  /** A follower that is silent for more than this many ticks counts as inactive. */
   readonly timeoutTicks: number
 }
 
 /**
- * A leader's knowledge of one follower.
- * - `probe`: it does not know where the logs agree; one append at a time.
- * - `replicate`: appends flow without waiting for replies, up to the limits.
- * - `snapshot`: the follower needs what the log no longer has; nothing is sent until it has it.
+ * The leader's view of one follower's log. Its state decides how the leader sends entries:
+ * - `probe`: the leader does not know where the logs match. It sends one append and waits for the reply.
+ * - `replicate`: the leader sends appends without waiting for replies, up to the `FlowLimits`.
+ * - `snapshot`: the follower needs compacted entries. The leader sends no appends until the snapshot has arrived.
+ * Behaviour: etcd-io/raft tracker/progress.go.
  */
 export class Progress {
   #state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   #match = 0
   #next: number
+  /** The index of the snapshot in transfer. Meaningful only in `snapshot`. */
   #snapshotIndex = 0
   #toldIndex = 0
+  /** In `probe`: an append is outstanding. Any heartbeat reply clears it, in case the append was lost. */
   #paused = false
+  /** The unacknowledged appends, oldest first. Empty except in `replicate`. `#inflightBytes` is their total size. */
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
   #inflightBytes = 0
   readonly #limits: FlowLimits
 
-  /** Heard from since the last check of the quorum. */
+  /** True if the follower has replied since the last quorum check, which resets it. */
   wasHeard = true
   #silentTicks: number
-  /** The transport lost messages for it, and nothing was heard since. */
+  /** True from a transport failure until the follower's next reply. */
   #isLost = false
-  /** Since it last acknowledged something, while it lacks something. */
+  /** The ticks since `match` last advanced. Stays 0 while the follower has the whole log. */
   #stalledTicks = 0
-  /** Highest read sequence that it has confirmed. */
+  /** The highest read sequence number that the follower has confirmed. Never decreases. */
   readSequence = 0
-  /** Commit index that was sent last. */
+  /** The commit index in the last append. If it is out of date, the leader sends an append even without entries. */
   sentCommit = 0
-  /** Asks for an append even without entries, to learn whether something was lost. */
+  /** If true, the leader sends an append even without new entries, to detect whether earlier ones were lost. */
   poke = false
 
-  /** @param silentTicks how long nothing was heard of it. */
+  /** @param silentTicks how long the follower counts as having been silent already. */
   constructor(next: number, limits: FlowLimits, silentTicks = 0) {
     this.#next = next
     this.#limits = limits
@@ -51,21 +55,24 @@ export class Progress {
     return this.#state
   }
 
-  /** Last index known to be the same and on the follower's disk. */
+  /** The follower has the leader's log on disk up to this index. Never decreases. Invariant: 0 <= match < next. */
   get match(): number {
     return this.#match
   }
 
-  /** Next index to send. */
+  /** The next index to send. In `replicate`, the entries between `match` and `next` (exclusive) are in flight. */
   get next(): number {
     return this.#next
   }
 
-  /** Highest index that this leader ever sent. */
+  /** The highest index that this leader has sent in an append or a snapshot. Unlike `next`, it never decreases. */
   get toldIndex(): number {
     return this.#toldIndex
   }
 
+  /**
+   * Whether the leader must hold back appends: a probe or a snapshot is outstanding, or the in-flight window is full.
+   */
   get paused(): boolean {
     switch (this.#state) {
       case 'probe':
@@ -82,19 +89,19 @@ export class Progress {
     }
   }
 
-  /** It said something. */
+  /** Records that the follower has replied. */
   heard(): void {
     this.wasHeard = true
     this.#silentTicks = 0
     this.#isLost = false
   }
 
-  /** Heard from lately. */
+  /** Whether the follower has replied within the last `timeoutTicks`. */
   get isActive(): boolean {
     return this.#silentTicks <= this.#limits.timeoutTicks
   }
 
-  /** Messages to it may be lost. */
+  /** Records a transport failure. Appends in flight may be lost, so `replicate` falls back to `probe`. */
   unreachable(): void {
     this.#isLost = true
     if (this.#state === 'replicate') this.probe()
@@ -106,8 +113,8 @@ export class Progress {
   }
 
   /**
-   * Takes the log as fast as it grows, as far as is known, so that what it lacks now it will have in a moment.
-   * What it writes may take twice as long as it may be silent.
+   * Whether the follower is likely to catch up with `lastIndex` soon: it is reachable, active, making progress and not
+   * far behind. A slow disk may stall it for up to twice `timeoutTicks`.
    */
   keepsUp(lastIndex: number): boolean {
     if (this.#isLost || this.#state === 'snapshot' || !this.isActive) return false
@@ -115,6 +122,7 @@ export class Progress {
     return this.#match === 0 || this.#match + lagEntries >= lastIndex
   }
 
+  /** Records an append that starts at `next`. `probe` then pauses; `replicate` advances `next` without waiting. */
   sentAppend(entryCount: number, bytes: number): void {
     this.poke = false
     this.#toldIndex = Math.max(this.#toldIndex, this.#next - 1 + entryCount)
@@ -132,14 +140,19 @@ export class Progress {
     this.#clearInflight()
   }
 
-  /** @param logStart index before the leader's first entry. */
+  /**
+   * Handles a successful append reply: the follower has the log up to `index`. Frees the acknowledged appends, or
+   * switches to `replicate` if the probe or snapshot is complete.
+   * @param logStart the index before the leader's first entry.
+   * @returns true if `match` advanced, false if the reply is stale or a duplicate.
+   */
   acknowledged(index: number, logStart: number): boolean {
     const advanced = index > this.#match
     if (advanced) this.#stalledTicks = 0
     this.#match = Math.max(this.#match, index)
     this.#next = Math.max(this.#next, index + 1)
     if (this.#state === 'probe') {
-      // An acknowledgement from before the probe began tells nothing new.
+      // An acknowledgement below `match` is stale, and does not end the probe.
       if (index >= this.#match) this.#replicate()
     } else if (this.#state === 'snapshot') {
       if (this.#match >= this.#snapshotIndex || (advanced && this.#match >= logStart)) this.#replicate()
@@ -150,8 +163,10 @@ export class Progress {
   }
 
   /**
-   * The follower refused an append after `refused`; the logs may agree up to `hint`.
-   * Returns false for a refusal that is out of date.
+   * Handles a rejected append by moving `next` back.
+   * @param refused the `prevIndex` of the rejected append.
+   * @param hint the highest index at which the logs may still match.
+   * @returns true if the leader must probe again, false if the rejection is stale and changed nothing.
    */
   refused(refused: number, hint: number): boolean {
     if (this.#state === 'snapshot') return false
@@ -166,7 +181,7 @@ export class Progress {
     return true
   }
 
-  /** Goes back to asking where the logs agree. */
+  /** Switches to `probe`, starting after `match` or after the snapshot that was just sent. */
   probe(): void {
     const next = this.#state === 'snapshot' ? Math.max(this.#match, this.#snapshotIndex) + 1 : this.#match + 1
     this.#state = 'probe'
@@ -175,7 +190,7 @@ export class Progress {
     this.#clearInflight()
   }
 
-  /** The snapshot was delivered, or not: go on when the follower speaks next. */
+  /** Handles the end of a snapshot transfer. Switches to `probe`, and pauses until the follower's next reply. */
   snapshotSent(delivered: boolean): void {
     if (this.#state !== 'snapshot') return
     if (!delivered) this.#snapshotIndex = 0
@@ -183,6 +198,9 @@ export class Progress {
     this.#paused = true
   }
 
+  /**
+   * Handles a heartbeat reply. Allows one more append even if paused, so that a lost append cannot stall the follower.
+   */
   heartbeatAnswered(lastIndex: number): void {
     this.#paused = false
     if (this.#state === 'replicate' && this.paused) {

@@ -1,26 +1,28 @@
 import type { MemberId } from './types.js'
 
-/** The end of a log: what is compared in an election. */
+/** The position of a log's last entry. Elections compare it. */
 export interface LogEnd {
   readonly lastIndex: number
   readonly lastTerm: number
 }
 
 /**
- * The rules on which everything rests, apart so that the simulation can break them on purpose and
- * prove that it would notice. Nothing else replaces them.
+ * Raft's safety rules. They are injectable only so that the simulation can break them on purpose, and prove that it
+ * detects the resulting faults.
  */
 export interface Rules {
-  /** One vote per term. Asked only for the current term, when the candidate's log is good enough. */
+  /** Allows one vote per term. Applies only to real votes in the current term, not to pre-votes. */
   mayVote(votedFor: MemberId | undefined, leaderId: MemberId | undefined, candidateId: MemberId): boolean
   /** A member does not vote for a candidate whose log is behind its own. */
   isUpToDate(candidate: LogEnd, own: LogEnd): boolean
   /**
-   * A leader commits by counting only entries of its own term. An older one that is on a majority can
-   * still be replaced by a later leader; it is committed by what follows it.
+   * A leader commits by counting replicas only for entries of its own term. An older entry can still be replaced even
+   * if a majority has it, so it is committed together with a later entry.
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
-  /** No rule of safety: without it a witness often knows more than the survivor, and nobody can lead. */
+  /**
+   * Sends entries to the witness last. This is for liveness: a witness that is ahead of the survivor blocks elections.
+   */
   readonly witnessWaits: boolean
 }
 

@@ -1,7 +1,7 @@
-/** Two candidates at once would keep each other from winning. */
+/** Spreads early elections over this many ticks, because simultaneous candidates would split the vote. */
 const hurryTicks = 5
 
-/** A member's sense of time, in ticks: when to campaign, when to send heartbeats, and how old a lease is. */
+/** A member's election timer, heartbeat timer and leader lease, counted in ticks. */
 export class Timers {
   readonly #electionTicks: number
   readonly #heartbeatTicks: number
@@ -10,7 +10,7 @@ export class Timers {
   #heartbeatElapsed = 0
   #electionTimeout = 0
 
-  /** @param randomInt uniform in [0, bound). */
+  /** @param randomInt returns a uniform random integer in [0, bound). */
   constructor(electionTicks: number, heartbeatTicks: number, randomInt: (bound: number) => number) {
     this.#electionTicks = electionTicks
     this.#heartbeatTicks = heartbeatTicks
@@ -23,25 +23,25 @@ export class Timers {
     this.#heartbeatElapsed++
   }
 
-  /** A new role or term: everything begins again, with another random patience. */
+  /** Restarts all timers with a new random election timeout. Called when the role or the term changes. */
   reset(): void {
     this.#electionElapsed = 0
     this.#heartbeatElapsed = 0
     this.#electionTimeout = this.#electionTicks + this.#randomInt(this.#electionTicks)
   }
 
-  /** A leader was heard, or a candidate trusted; for a leader: the quorum was checked. */
+  /** Restarts the election timer: after a leader's message, after granting a vote, or at a leader's quorum check. */
   renewLease(): void {
     this.#electionElapsed = 0
   }
 
-  /** The leader is known to be gone: time is up soon, though not for all followers in the same tick. */
+  /** Makes the election timer expire within a few random ticks. Called when the leader is known to be down. */
   hurry(): void {
     const dueTick = this.#electionTimeout - this.#randomInt(hurryTicks)
     this.#electionElapsed = Math.max(this.#electionElapsed, dueTick)
   }
 
-  /** Less than an election timeout has passed since then. */
+  /** Whether less than the minimum election timeout has passed since the lease was renewed. */
   get isLeaseFresh(): boolean {
     return this.#electionElapsed < this.#electionTicks
   }
@@ -50,7 +50,7 @@ export class Timers {
     return this.#electionElapsed >= this.#electionTimeout
   }
 
-  /** Whether a leader has to send heartbeats now. */
+  /** Whether a heartbeat is due. If so, restarts the heartbeat timer. */
   takeHeartbeat(): boolean {
     if (this.#heartbeatElapsed < this.#heartbeatTicks) return false
     this.#heartbeatElapsed = 0

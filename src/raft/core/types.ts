@@ -1,27 +1,27 @@
-/** Names a raft member. Chosen afresh for every join and never used again after a removal. */
+/** Identifies a Raft member. Every join creates a new ID, and a removed ID is never reused. */
 export type MemberId = string
 
-/** `data` is the state machine's, `membership` a change of members, `noop` opens a leader's term. */
+/** `data` is for the state machine, `membership` holds a membership change, and `noop` starts a leader's term. */
 export type EntryKind = 'data' | 'membership' | 'noop'
 
 export interface Entry {
-  /** From 1, without gaps. */
+  /** The position in the log. Starts at 1, and has no gaps. */
   readonly index: number
   readonly term: number
   readonly kind: EntryKind
-  /** Opaque to raft. Must not change once proposed. */
+  /** Opaque to Raft. Must not change once proposed. */
   readonly data: Uint8Array
 }
 
-/** What must be on disk before a member answers. */
+/** The state that must be on disk before a member replies. */
 export interface HardState {
   readonly term: number
   readonly votedFor: MemberId | undefined
-  /** May lag behind the truth: it is written only along with something else. */
+  /** May lag behind the real commit index, because it is written only together with other changes. */
   readonly commit: number
 }
 
-/** The log's beginning: everything up to `index` is in the state machine and not in the log. */
+/** Describes where the log starts. The entries up to `index` are in the state machine, and no longer in the log. */
 export interface SnapshotMetadata {
   readonly index: number
   readonly term: number
@@ -34,7 +34,7 @@ export type RaftRole = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 interface Envelope {
   readonly from: MemberId
   readonly to: MemberId
-  /** The sender's term; in a pre-vote the term it would campaign in. */
+  /** The sender's term. A pre-vote carries the term in which the sender would campaign. */
   readonly term: number
 }
 
@@ -43,7 +43,7 @@ export type MessageBody =
       readonly type: 'preVote' | 'vote'
       readonly lastIndex: number
       readonly lastTerm: number
-      /** Set in a leadership transfer: members answer although they hear from a leader. */
+      /** Set in a leadership transfer. Members then vote even if they have recently heard from a leader. */
       readonly force: boolean
     }
   | { readonly type: 'preVoteReply' | 'voteReply'; readonly granted: boolean }
@@ -54,19 +54,21 @@ export type MessageBody =
       readonly entries: readonly Entry[]
       readonly commit: number
     }
-  /** `index`: last entry that is the leader's; on refusal the `prevIndex` refused. */
+  /**
+   * On success, `index` is the last entry that matches the leader's log. On rejection, it is the append's `prevIndex`.
+   */
   | { readonly type: 'appendReply'; readonly refused: false; readonly index: number }
   | {
       readonly type: 'appendReply'
       readonly refused: true
       readonly index: number
-      /** Where the logs may still agree: the last entry at or before `index` whose term fits. */
+      /** The last entry at or before `index` whose term is at most the append's `prevTerm`. The logs may match there. */
       readonly hintIndex: number
       readonly hintTerm: number
     }
   | { readonly type: 'heartbeat'; readonly commit: number; readonly readSequence: number }
   | { readonly type: 'heartbeatReply'; readonly readSequence: number }
-  /** Travels with the state machine's content, which the transport streams. */
+  /** The transport streams the state machine's content after this message. */
   | { readonly type: 'snapshot'; readonly snapshot: SnapshotMetadata }
   | { readonly type: 'timeoutNow' }
   | { readonly type: 'readIndex'; readonly context: number }
@@ -82,29 +84,29 @@ export interface ReadState {
 }
 
 /**
- * Work for the driver, taken by `ready()`:
- * 1. send `messages` (before applying: a `snapshot` among them means the state machine as it is now);
+ * Work for the driver, returned by `ready()`. The driver must:
+ * 1. send `messages` before it applies entries, because a `snapshot` message refers to the current state machine;
  * 2. if `mustPersist`, write `snapshot`, `entries` and `hardState` in one transaction;
- * 3. apply `committedEntries`, before the next `ready()`;
- * 4. when 2 and all earlier writes are on disk: send `messagesAfterPersist` and call `advance(ready)`.
- * Further readies may be taken while a write is under way; writes must reach the disk in order.
+ * 3. apply `committedEntries` before the next `ready()`;
+ * 4. once this write and all earlier ones are on disk, send `messagesAfterPersist` and call `advance(ready)`.
+ * It may call `ready()` again during a write, but the writes must reach the disk in order.
  */
 export interface Ready {
   readonly mustPersist: boolean
   readonly hardState: HardState
   /** Replaces the whole log. The state machine installs the content that came with it. */
   readonly snapshot: SnapshotMetadata | undefined
-  /** Replaces everything from the first of them on. */
+  /** The entries to write. They replace all stored entries from the first one's index on. */
   readonly entries: readonly Entry[]
   readonly messages: readonly Message[]
   readonly messagesAfterPersist: readonly Message[]
   readonly committedEntries: readonly Entry[]
   readonly readStates: readonly ReadState[]
-  /** Which shape the log had; see `RaftLog.saved`. */
+  /** The log's epoch when this `Ready` was created. See `RaftLog.saved`. */
   readonly logEpoch: number
 }
 
-/** The write was not accepted: this member does not lead (or hands leadership over). Nothing happened. */
+/** The request was rejected without effect, because this member does not lead or is transferring leadership. */
 export class NotLeaderError extends Error {
   override readonly name = 'NotLeaderError'
   readonly leaderId: MemberId | undefined
@@ -115,12 +117,12 @@ export class NotLeaderError extends Error {
   }
 }
 
-/** A change of members that may not be made now. Nothing happened. */
+/** A membership change was rejected without effect, because it is invalid or not allowed yet. */
 export class MembershipError extends Error {
   override readonly name = 'MembershipError'
 }
 
-/** No honest member sends this message. Nothing happened. */
+/** A message was rejected without effect, because no correct member would send it. */
 export class RefusedMessageError extends Error {
   override readonly name = 'RefusedMessageError'
 }
@@ -134,18 +136,18 @@ export interface Member {
   readonly id: MemberId
   readonly kind: MemberKind
   /**
-   * Gets the log without the state machine's payloads and can never lead. It votes for who knows what it has
-   * acknowledged, and so does not let a leader come to power that lacks something.
+   * A witness receives the log without payloads, and never leads. It votes only for candidates that have every entry
+   * it has acknowledged, so a member that lacks committed entries cannot win.
    */
   readonly witness?: true
-  /** Opaque to raft: where and what the member is. */
+  /** Identifies the member's node and address. Opaque to Raft. */
   readonly context: string
 }
 
 export interface RaftMembership {
-  /** Sorted by id. */
+  /** Sorted by ID. */
   readonly members: readonly Member[]
-  /** Ids that were members once. They may not come back. Sorted. */
+  /** The sorted IDs of former members. They can never rejoin. */
   readonly removedIds: readonly MemberId[]
 }
 

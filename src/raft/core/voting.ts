@@ -11,7 +11,7 @@ export interface Voter {
   readonly rules: Rules
 }
 
-/** Whether the candidate gets the vote of this term, or would get that of the next. */
+/** Whether to grant a vote for the current term, or a pre-vote for the next one. */
 export function grantsVote(voter: Voter, message: MessageOf<'vote' | 'preVote'>): boolean {
   const free =
     message.type === 'preVote'
@@ -20,14 +20,14 @@ export function grantsVote(voter: Voter, message: MessageOf<'vote' | 'preVote'>)
   return free && voter.rules.isUpToDate(message, voter.log)
 }
 
-/** The answer to a message of a past term, if there is one. */
+/** Returns the reply to a message from an earlier term, or undefined if it needs none. */
 export function answerToPast({ type }: Message): MessageBody | undefined {
   switch (type) {
     case 'append':
     case 'heartbeat':
     case 'snapshot':
-      // A leader that was left behind, or a member whose term ran ahead while it was cut off: the answer
-      // carries the newer term, on which that leader steps down and an election makes them meet.
+      // The sender is a stale leader, or our term advanced while we were partitioned. The reply carries our newer term,
+      // so that leader steps down, and the next election brings both to the same term.
       return { type: 'appendReply', refused: false, index: 0 }
     case 'preVote':
       return { type: 'preVoteReply', granted: false }
@@ -36,7 +36,7 @@ export function answerToPast({ type }: Message): MessageBody | undefined {
   }
 }
 
-/** Only a leader says this, so whoever does leads its term. */
+/** Whether only a leader sends this type of message. If so, its sender leads the message's term. */
 export function isFromLeader({ type }: Message): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot'
 }

@@ -7,33 +7,33 @@ export interface LogState {
   readonly snapshot: SnapshotMetadata
   /** A snapshot whose content was being installed when the member stopped. */
   readonly staged: SnapshotMetadata | undefined
-  /** Without gaps, from `snapshot.index + 1` on. */
+  /** Consecutive entries, starting at `snapshot.index + 1`. */
   readonly entries: readonly Entry[]
 }
 
 export interface RaftBatch {
   readonly hardState: HardState
-  /** Replaces the whole log and whatever was staged. */
+  /** Replaces the whole log and any staged snapshot. */
   readonly snapshot?: SnapshotMetadata | undefined
-  /** Replaces everything from the first of them on. */
+  /** The entries to write. They replace all stored entries from the first one's index on. */
   readonly entries: readonly Entry[]
 }
 
 /**
- * A member's disk. Writes are stored in the order of the calls and need not be waited for one by one;
- * a promise resolves once its write, and so every earlier one, would survive a loss of power.
+ * A member's durable storage. Writes are stored in call order, so callers need not wait for each one. A promise
+ * resolves once its write, and every earlier one, would survive a power loss.
  */
 export interface LogStorage {
-  /** @throws if anything is missing or damaged: a member that forgot something must not take part. */
+  /** @throws if anything is missing or corrupt, because a member that has lost state must not participate. */
   load(): Promise<LogState>
   /** Stores all of the batch or nothing. */
   save(batch: RaftBatch): Promise<void>
   /**
-   * Remembers `snapshot` before the state machine installs its content, so that a restart in between can
-   * tell which log the newer state belongs to. Undefined forgets it again.
+   * Records `snapshot` before the state machine installs its content, so that a restart in between can match the new
+   * state with the right log. Passing undefined clears the record.
    */
   stageSnapshot(snapshot: SnapshotMetadata | undefined): Promise<void>
-  /** The log now begins after `snapshot.index`; what is before may be deleted, in pieces. */
+  /** Makes the log start after `snapshot.index`. Earlier entries may be deleted gradually. */
   compact(snapshot: SnapshotMetadata): Promise<void>
 }
 

@@ -1,7 +1,7 @@
 import type { Entry, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 
-/** A log that a restart of the process forgets. For tests and simulations. */
+/** A log that is kept only in memory. For tests and simulations. */
 export class MemoryLog implements LogStorage {
   #state: LogState
 
@@ -9,7 +9,7 @@ export class MemoryLog implements LogStorage {
     this.#state = state
   }
 
-  /** As it would be found by `load()`; never changed in place. */
+  /** The state that `load()` would return. It is never changed in place. */
   get state(): LogState {
     return this.#state
   }

@@ -4,12 +4,12 @@ import type { LogState, LogStorage } from './log-storage.js'
 import { openLog } from './open-log.js'
 
 /**
- * Makes the log that of a cluster whose only voter is `id`, before a member runs on it: for managers that will
- * never have a majority again. All entries stay and count as committed, also those of which nobody knows
- * whether they were: what is in no other log any more was perhaps acknowledged. Doing it twice changes nothing.
- * Behaviour: moby/swarmkit manager/state/raft, readWAL with forceNewCluster, which drops such entries.
- * @param appliedIndex of the state machine.
- * @throws {Error} when the log says that this member itself was removed for good.
+ * Rewrites the log so that `id` is the only voter, to recover from a permanent loss of quorum. Call it before the
+ * member starts; it is idempotent. All entries are kept and count as committed, because any of them may have been
+ * acknowledged.
+ * Behaviour: moby/swarmkit manager/state/raft, readWAL with forceNewCluster, which drops uncommitted entries.
+ * @param appliedIndex the last index that the state machine holds.
+ * @throws {Error} if the log records that this member was removed.
  */
 export async function formNewCluster(
   storage: LogStorage,
@@ -34,14 +34,14 @@ export async function formNewCluster(
   })
 }
 
-/** The members when all that is in the log has been applied. */
+/** Returns the membership after all entries of the log, committed or not. */
 function lastMembership({ snapshot, entries }: LogState): RaftMembership {
   return entries
     .filter(({ kind }) => kind === 'membership')
     .reduce((membership, { data }) => applyChange(membership, decodeChange(data)), snapshot.membership)
 }
 
-/** The member itself comes first: the last voter cannot be removed. */
+/** Lists the changes that make `id` the only voter. Its own changes come first, as the last voter cannot be removed. */
 function changesToLone(
   { members }: RaftMembership,
   id: MemberId,

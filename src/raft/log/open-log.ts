@@ -2,8 +2,8 @@ import { encodeChange, type Entry, type MemberId } from '../core/index.js'
 import { emptyLogState, type LogState, type LogStorage } from './log-storage.js'
 
 /**
- * Loads the log and makes it fit a state machine that holds everything up to `appliedIndex`.
- * @param bootstrap given for the very first member of a cluster; ignored if the log is not empty.
+ * Loads the log and reconciles it with a state machine that holds everything up to `appliedIndex`.
+ * @param bootstrap set for the first member of a new cluster. Ignored if the log is not empty.
  */
 export async function openLog(
   storage: LogStorage,
@@ -16,7 +16,7 @@ export async function openLog(
   return bootstrapLog(storage, id, bootstrap.context)
 }
 
-/** Finishes or forgets a snapshot that was being installed when the process ended. */
+/** Completes or discards a snapshot that was being installed when the process ended. */
 async function settleStaged(state: LogState, storage: LogStorage, appliedIndex: number): Promise<LogState> {
   const { staged, hardState } = state
   if (staged === undefined) return state

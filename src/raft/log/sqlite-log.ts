@@ -16,7 +16,7 @@ import {
 import type { Entry, EntryKind, HardState, RaftMembership, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 
-/** Statements for `openDatabase`. */
+/** The tables of the Raft log, for `openDatabase`. */
 export const raftLogSchema: readonly string[] = [
   `CREATE TABLE IF NOT EXISTS raft_entries (
     entry_index INTEGER PRIMARY KEY, term INTEGER NOT NULL, kind INTEGER NOT NULL, data BLOB NOT NULL)`,
@@ -35,32 +35,34 @@ const putSnapshot =
 
 const unstage: SqlOp = { sql: "DELETE FROM raft_snapshots WHERE slot = 'staged'", params: [] }
 
-/** Rows deleted per transaction: 1000 take about 2 ms, 10,000 would hold up commits for 40. */
+/** The rows deleted per transaction. 1,000 take about 2 ms; 10,000 would delay commits by 40 ms. */
 const compactStep = 1000
 const loadPage = 1000
 
-/** A batch that came to the disk although the one before did not would leave a gap. */
+/** All log writes form one chain. If one fails, later ones must fail too, or the log would have a gap. */
 const chain = { chain: 'raft log' }
 
-/** Stored numbers: never reuse or reorder. */
+/** These numbers are stored on disk. Never reuse or reorder them. */
 const kindNumbers: Readonly<Record<EntryKind, number>> = { data: 0, membership: 1, noop: 2 }
 const kinds: readonly EntryKind[] = ['data', 'membership', 'noop']
 
 /**
- * The log in SQLite. Index and term are clear; payloads and members are sealed, each bound to its place, so
- * that neither a read nor an exchange of rows gives anything away.
+ * Stores the Raft log in SQLite. Index and term are in plaintext. Payloads and memberships are encrypted and bound to
+ * their row, so an attacker can neither read them nor swap rows unnoticed.
  */
 export class SqliteLog implements LogStorage {
   readonly #db: Database
   readonly #sealer: Sealer
-  /** Last index written or about to be; entries above are replaced, not added. */
+  /** The last index that is written or queued. Saving an entry at or below it truncates the log first. */
   #lastIndex = 0
   /** First index that may still be in the table. */
   #firstIndex = 1
   #snapshotIndex = 0
   #stagedIndex = 0
   #hardState = emptyLogState.hardState
-  /** The few entries that hold no data. The seal of an entry does not cover its kind. */
+  /**
+   * The index and kind of each non-data entry. The manifest records them, because an entry's kind is not authenticated.
+   */
   #otherKinds: readonly IndexedKind[] = []
 
   constructor(db: Database, sealer: Sealer) {
@@ -68,7 +70,7 @@ export class SqliteLog implements LogStorage {
     this.#sealer = sealer
   }
 
-  /** Describes the log as it was loaded, or written since. */
+  /** A summary of the log that includes all writes since `load`. */
   get manifest(): Manifest {
     const { term, votedFor = null, commit } = this.#hardState
     const indexes = {
@@ -154,8 +156,8 @@ export class SqliteLog implements LogStorage {
     this.#snapshotIndex = snapshot.index
     this.#otherKinds = this.#otherKinds.filter(([index]) => index > snapshot.index)
     await this.#write([this.#putSnapshot('current', snapshot)])
-    // One step after the other, so that commits get in between. Should the process end here, `load` skips
-    // what is left and the next compaction deletes it.
+    // Delete in batches, so that commits can run in between. After a crash, `load` skips the leftover rows, and the
+    // next compaction deletes them.
     while (this.#firstIndex <= snapshot.index) {
       const upTo = Math.min(this.#firstIndex + compactStep - 1, snapshot.index)
       this.#firstIndex = upTo + 1
@@ -166,7 +168,7 @@ export class SqliteLog implements LogStorage {
     }
   }
 
-  /** Seals what an earlier data key has sealed with the present one. May be broken off and repeated. */
+  /** Re-encrypts old rows with the current data key. It is safe to abort and run again. */
   async reseal(signal: AbortSignal): Promise<void> {
     for (const sealed of sealedColumns) await reseal(this.#db, this.#sealer, sealed, signal)
   }

@@ -6,9 +6,9 @@ import type { Entry, MemberId, SnapshotMetadata } from '../core/index.js'
 import { emptyLogState, type RaftBatch, type LogState, type LogStorage } from './log-storage.js'
 import { applyBatch, compactState } from './memory-log.js'
 
-/** A small file that is read and replaced as a whole: after a crash it holds the old text or the new. */
+/** A small file that is read as a whole and replaced atomically. */
 export interface WholeFile {
-  /** Undefined when it does not exist. */
+  /** Returns undefined if the file does not exist. */
   read(): Promise<string | undefined>
   /** Resolves when the new text would survive a loss of power. */
   replace(text: string): Promise<void>
@@ -39,7 +39,7 @@ const FileSchema = Type.Object({
   commit: Type.Integer(),
   snapshot: SnapshotSchema,
   staged: Type.Optional(SnapshotSchema),
-  /** Only changes of members have data. */
+  /** Only membership entries have `data`. */
   entries: Type.Array(
     Type.Object({
       index: Type.Integer(),
@@ -56,10 +56,10 @@ interface Waiter {
 }
 
 /**
- * The log of a witness: term, vote, the members, and where its end is. It is so small that each write replaces
- * all of it; what comes during a write shares the next one.
+ * The log of a witness: its term, its vote, the membership, and entries without payloads. It is so small that each
+ * write replaces the whole file. Changes that arrive during a write share the next one.
  *
- * The file also names the member, so that a witness which lost its memory cannot come back as the same one.
+ * The file also holds the member ID, so a witness that loses the file cannot return as the same member.
  */
 export class WitnessLog implements LogStorage {
   readonly memberId: MemberId
@@ -76,8 +76,8 @@ export class WitnessLog implements LogStorage {
   }
 
   /**
-   * Reads the file, or begins a new one for the member `newId`.
-   * @throws {Error} when it is damaged: who may have forgotten a vote must not take part.
+   * Reads the file, or creates it with an ID from `newId`.
+   * @throws {Error} if it is corrupt, because a member that may have forgotten a vote must not participate.
    */
   static async open(file: WholeFile, newId: () => MemberId): Promise<WitnessLog> {
     const text = await file.read()
@@ -104,7 +104,7 @@ export class WitnessLog implements LogStorage {
   }
 
   #write(change: (state: LogState) => LogState): Promise<void> {
-    // Nothing is written after what could not be written.
+    // After one write has failed, all later writes fail too.
     if (this.#failed !== undefined) return Promise.reject(this.#failed)
     this.#state = change(this.#state)
     return new Promise((resolve, reject) => {
@@ -149,7 +149,7 @@ function encode(memberId: MemberId, { hardState, snapshot, staged, entries }: Lo
   return `${checksum(json)}\n${json}\n`
 }
 
-/** @throws {Error} when it is not what was written. */
+/** @throws {Error} if the checksum or the format is wrong. */
 function decode(text: string): [MemberId, LogState] {
   const [sum = '', json = ''] = text.split('\n')
   if (checksum(json) !== sum) throw new Error('the file is damaged')

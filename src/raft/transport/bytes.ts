@@ -3,7 +3,7 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** A number of up to 53 bits takes at most so many bytes. */
+/** The maximum length of a varint of up to 53 bits. */
 export const maxNumberBytes = 8
 
 /** Writes into a buffer that is known to be long enough. */
@@ -19,7 +19,7 @@ export class ByteWriter {
     this.#bytes[this.#at++] = value
   }
 
-  /** A whole number from 0 to 2^53 - 1, seven bits at a time, low ones first. */
+  /** Writes an integer from 0 to 2^53 - 1 as a varint: seven bits per byte, lowest bits first. */
   number(value: number): void {
     let rest = value
     while (rest >= 0x80) {
@@ -53,7 +53,7 @@ export class ByteReader {
     return this.#at === this.#bytes.length
   }
 
-  /** @throws {MalformedError} here and below when the data ends too early. */
+  /** @throws {MalformedError} if the data is truncated, like the other read methods. */
   byte(): number {
     const value = this.#bytes[this.#at++]
     if (value === undefined) throw new MalformedError('it is cut off')
@@ -76,7 +76,7 @@ export class ByteReader {
     return this.byte() !== 0
   }
 
-  /** A view, no copy. */
+  /** Reads length-prefixed bytes. Returns a view of the input, not a copy. */
   bytes(): Buffer {
     const length = this.number()
     const end = this.#at + length
@@ -86,7 +86,7 @@ export class ByteReader {
     return data
   }
 
-  /** All that is left. */
+  /** Reads all remaining bytes. */
   rest(): Buffer {
     const data = this.#bytes.subarray(this.#at)
     this.#at = this.#bytes.length

@@ -1,37 +1,37 @@
-/** One end of a binary message connection to another manager. Messages keep their borders and their order. */
+/** One end of a binary connection to another manager. It preserves message boundaries and order. */
 export interface PeerConnection {
   /**
-   * Queues a message; `onSent` is called when the network has taken it, or never will. On a connection that
-   * has closed nothing is sent.
+   * Queues a message, and calls `onSent` when it has been written to the network or dropped. A closed connection drops
+   * all messages.
    */
   send(data: Uint8Array, onSent: () => void): void
-  /** Ends the connection once what was queued is sent; the other side is told `code` and `reason`. */
+  /** Sends the queued messages, and then closes the connection with `code` and `reason`. */
   close(code: number, reason: string): void
-  /** The one receiver of messages. What came before the call is kept for it. */
+  /** Sets the only message listener. It also receives the messages that arrived before this call. */
   onMessage(listener: (data: Uint8Array) => void): void
-  /** Called once, also when the connection has closed already. */
+  /** Calls `listener` once when the connection closes, or if it is already closed. */
   onClose(listener: (code: number, reason: string) => void): void
 }
 
-/** Why a connection between members was closed. The numbers are in the range for private use of WebSocket. */
+/** The WebSocket close codes of connections between members. Codes from 4000 on are Skep's own. */
 export const PeerClose = {
-  /** Orderly end of the process. */
+  /** The process is shutting down gracefully. */
   GoingAway: 1001,
-  /** The connection broke. Never sent. */
+  /** The connection broke. This code is only reported locally, never sent. */
   Broken: 1006,
-  /** A message is not part of this protocol. */
+  /** A message violates the protocol. */
   BadMessage: 4400,
-  /** The other end is not the member that it says, or is looking for another one. */
+  /** The peer is not the member it claims to be, or wants to reach a different member. */
   Refused: 4403,
-  /** Nothing was heard for too long. */
+  /** The peer was silent for too long. */
   Silent: 4408,
-  /** A newer connection of the same member took over. */
+  /** A newer connection from the same member replaced this one. */
   Replaced: 4409,
-  /** The other end was removed from the members, for good. */
+  /** The peer was permanently removed from the cluster. */
   Removed: 4410,
   /** The member is starting or stopping. */
   NotReady: 4503,
 } as const
 
-/** Told to former members, in the words of swarmkit. */
+/** The close reason that a removed member receives. It is the same text as swarmkit's. */
 export const memberRemovedText = 'raft: member was removed from the cluster'

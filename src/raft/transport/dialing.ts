@@ -3,16 +3,16 @@ import { asError } from '../../env/as-error.js'
 import type { Member } from '../core/index.js'
 import { PeerClose, type PeerConnection } from './connection.js'
 
-/**
- * Connects to a member, where its context says. Rejects unless the other end has proven to be the node that
- * the context names.
- */
+/** Connects to the address in a member's context. Rejects unless the peer proves that it is the node in that context. */
 export type Dial = (member: Member) => Promise<PeerConnection>
 
-/** A few round trips, also over a slow line. */
+/** Allows for a few round trips, even over a slow link. */
 const dialTimeoutMs = 2000
 
-/** @throws (as a rejection) what `dial` throws, or after two seconds; a connection that comes later is closed. */
+/**
+ * Dials a member with a timeout, and closes a connection that arrives too late.
+ * @throws (as a rejection) the error of `dial`, or an error after `dialTimeoutMs`.
+ */
 export function connectTo(env: Env, dial: Dial, member: Member): Promise<PeerConnection> {
   return new Promise((resolve, reject) => {
     let isLate = false

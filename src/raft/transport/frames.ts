@@ -4,33 +4,33 @@ import { maxEncodedBytes, readMessage, writeMessage } from './message-codec.js'
 
 export const transportVersion = 1
 
-/** The first frame of a connection, from who made it. */
+/** The first frame of a connection, sent by the side that opened it. */
 export interface Hello {
   readonly version: number
   readonly from: MemberId
   readonly to: MemberId
-  /** The sender's own context: the receiver may not know this member yet, or not under its new address. */
+  /** The sender's node and address. The receiver may not know this member yet, or may have its old address. */
   readonly context: string
   readonly carries: 'messages' | 'snapshot'
 }
 
-/** How the receiver took a snapshot. */
+/** The receiver's response to a snapshot. */
 export interface SnapshotResult {
-  /** Undefined when all is well. */
+  /** Undefined on success. */
   readonly error?: string
 }
 
-/** By their numbers on the wire, in the first byte. */
+/** The frame types, as they appear in the first byte of a frame. */
 const Kind = {
   Hello: 1,
   Messages: 2,
-  /** To be answered at once, so that a connection whose other end is gone is found out. */
+  /** The peer must reply immediately with `Pong`. This detects dead connections. */
   Ping: 3,
   Pong: 4,
   SnapshotHead: 5,
   SnapshotPiece: 6,
   SnapshotEnd: 7,
-  /** How many bytes of pieces were consumed so far. */
+  /** Reports how many snapshot bytes the receiver has consumed so far. */
   SnapshotProgress: 8,
   SnapshotResult: 9,
 } as const
@@ -87,7 +87,8 @@ function jsonFrame(kind: number, value: Hello | SnapshotResult): Uint8Array {
 }
 
 /**
- * @param ends of the connection, for the messages.
+ * Decodes a frame.
+ * @param ends the sender and receiver of the connection, which are copied into each message.
  * @throws {MalformedError}
  */
 export function readFrame(data: Uint8Array, ends: { from: MemberId; to: MemberId }): Frame {

@@ -13,17 +13,17 @@ import {
 } from './frames.js'
 import type { PeerNode } from './speaker.js'
 
-/** A connection that says nothing is closed: its other end sends pings far more often. */
+/** A connection that is silent for this long is closed. A live peer sends pings far more often. */
 const silenceMs = 10_000
 const refusedText = 'refused a message between members of raft, and closed the connection'
-/** Progress of a snapshot is told in such steps. */
+/** The receiver reports its progress with a snapshot at least once per this many bytes. */
 const progressBytes = 128 * 1024
 
 export interface InboundHost {
   readonly id: MemberId
-  /** Why the node may not speak as the member that it names; undefined if it may. */
+  /** Returns why the node may not act as the member that its hello names, or undefined if it may. */
   check(hello: Hello, node: PeerNode): { readonly code: number; readonly reason: string } | undefined
-  /** It said who it is, and was believed. */
+  /** Called when the peer's hello has been accepted. */
   onHello(inbound: Inbound, hello: Hello): void
   /** @throws {RefusedMessageError} */
   onMessages(messages: readonly Message[]): void
@@ -31,7 +31,7 @@ export interface InboundHost {
   onClosed(inbound: Inbound): void
 }
 
-/** A connection that another manager made. */
+/** An incoming Raft connection from another member. */
 export class Inbound {
   readonly node: PeerNode
   readonly #env: Env
@@ -73,7 +73,7 @@ export class Inbound {
   #awaitMore(): void {
     this.#cancelTimer()
     this.#cancelTimer = this.#env.after(silenceMs, () => {
-      // While this side works on a snapshot, the other one waits too.
+      // The sender is legitimately silent while it waits for us to process its snapshot.
       if (this.#pieces?.isOwing === true && !this.#answered) this.#awaitMore()
       else this.close(PeerClose.Silent, 'nothing was heard')
     })
@@ -142,7 +142,7 @@ export class Inbound {
   }
 }
 
-/** Received but unconsumed data. The sender's window limits it. */
+/** Buffers the snapshot chunks that are received but not yet consumed. The sender's window limits its size. */
 class Pieces implements AsyncIterable<Uint8Array> {
   readonly #onConsumed: (bytes: number) => void
   #waiting: Uint8Array[] = []
@@ -156,7 +156,7 @@ class Pieces implements AsyncIterable<Uint8Array> {
     this.#onConsumed = onConsumed
   }
 
-  /** Whether it is this side's turn. */
+  /** Whether the sender is waiting for us, because chunks are unconsumed or the snapshot is complete. */
   get isOwing(): boolean {
     return this.#waiting.length > 0 || this.#isComplete
   }

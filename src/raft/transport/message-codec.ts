@@ -10,7 +10,7 @@ import {
 } from '../core/index.js'
 import { type ByteReader, type ByteWriter, MalformedError, maxNumberBytes } from './bytes.js'
 
-/** By their numbers on the wire: new ones only at the end. */
+/** A type's index is its number on the wire, so add new types only at the end. */
 const messageTypes = [
   'preVote',
   'preVoteReply',
@@ -28,11 +28,11 @@ const messageTypes = [
 
 const entryKinds = ['data', 'membership', 'noop'] as const satisfies readonly EntryKind[]
 
-/** Type, term and at most five more numbers. */
+/** The maximum size of a message header: the type, the term and up to five more numbers. */
 const maxHeadBytes = 1 + 6 * maxNumberBytes
 const maxEntryHeadBytes = 1 + 2 * maxNumberBytes
 
-/** At least what `message` takes when encoded. */
+/** Returns an upper bound for the encoded size of `message`. */
 export function maxEncodedBytes(message: Message): number {
   if (message.type === 'append') {
     return message.entries.reduce((sum, { data }) => sum + maxEntryHeadBytes + data.byteLength, maxHeadBytes)
@@ -42,7 +42,7 @@ export function maxEncodedBytes(message: Message): number {
     : maxHeadBytes
 }
 
-/** Writes all but sender and receiver: these are the connection's. */
+/** Encodes a message without its sender and receiver, which the connection implies. */
 export function writeMessage(out: ByteWriter, message: Message): void {
   out.byte(messageTypes.indexOf(message.type))
   out.number(message.term)
@@ -95,16 +95,14 @@ export function writeMessage(out: ByteWriter, message: Message): void {
   }
 }
 
-/** Entries of one append follow each other, so their indexes are not written. */
+/** Encodes an entry without its index, because the entries of an append are consecutive. */
 function writeEntry(out: ByteWriter, { term, kind, data }: Entry): void {
   out.byte(entryKinds.indexOf(kind))
   out.number(term)
   out.bytes(data)
 }
 
-/**
- * @throws {MalformedError} for what is no message.
- */
+/** Decodes one message. @throws {MalformedError} if the bytes are not a valid message. */
 export function readMessage(from: ByteReader, envelope: { from: MemberId; to: MemberId }): Message {
   const type = messageTypes[from.byte()]
   if (type === undefined) throw new MalformedError('a message of an unknown type')
@@ -158,14 +156,14 @@ function readEntries(from: ByteReader, prevIndex: number): Entry[] {
   return entries
 }
 
-/** The log keeps an entry for long. A view would keep the whole buffer that the socket read into. */
+/** Copies the payload, because the log keeps entries for a long time. A view would retain the whole socket buffer. */
 function copyOf(bytes: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.length)
   bytes.copy(copy)
   return copy
 }
 
-/** Once it is in the log it is too late: no member can go on with it. */
+/** Rejects a malformed membership change on arrival. Once in the log, it would stop every member. */
 function checkMembershipEntry({ data }: Entry): void {
   try {
     decodeChange(data)

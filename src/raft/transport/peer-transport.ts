@@ -10,39 +10,39 @@ import { Peer } from './peer.js'
 import { streamSnapshot } from './snapshot-sender.js'
 import { refusalOf, type Listener, type PeerNode } from './speaker.js'
 
-/** Receiver of messages: the driver. */
+/** Receives the messages of a transport. `RaftDriver` implements it. */
 export interface Receiver {
   /** @throws {RefusedMessageError} */
   receive(messages: readonly Message[]): void
   receiveSnapshot(message: MessageOf<'snapshot'>, content: AsyncIterable<Uint8Array>): Promise<void>
   reportUnreachable(id: MemberId): void
-  /** The member's host answers, and nothing listens where the member was. */
+  /** Reports that the member's host refuses connections, so its process is gone. */
   reportGone(id: MemberId): void
 }
 
 export interface PeerTransportOptions extends Listener {
-  /** This member's own context: told to those who do not know it yet, or not under its present address. */
+  /** Returns this member's node and address, for peers that do not know it yet or have its old address. */
   readonly context: () => string
   readonly dial: Dial
-  /** Another member says that this one is removed. May be called again. */
+  /** Called when a peer reports that this member was removed. May be called more than once. */
   readonly onRemoved?: () => void
 }
 
 /**
- * Carries messages over connections between managers: for each direction of each pair one of its own, and one
- * for each snapshot. The cluster port lets managers and the witness connect; `refusalOf` says who may speak as which member.
+ * Carries Raft messages between members. Each pair has one connection per direction, and each snapshot gets its own.
+ * The cluster port admits managers and the witness; `refusalOf` decides which member a node may act as.
  */
 export class PeerTransport implements Transport {
   readonly #env: Env
   readonly #options: PeerTransportOptions
   readonly #peers = new Map<MemberId, Peer>()
   readonly #inbounds = new Set<Inbound>()
-  /** Contexts that members sent themselves, on open connections or because the list lacks them. */
+  /** The contexts that members sent in their hello, if they differ from the membership or are missing from it. */
   readonly #learned = new Map<MemberId, string>()
   readonly #inboundHost: InboundHost
   #membership: RaftMembership = { members: [], removedIds: [] }
   #receiver: Receiver | undefined
-  /** Connections that carry snapshots, and to whom. */
+  /** The outgoing snapshot connections, each with its recipient. */
   readonly #snapshots = new Map<PeerConnection, MemberId>()
   #stopped = false
 
@@ -59,12 +59,12 @@ export class PeerTransport implements Transport {
     }
   }
 
-  /** From now on there is somebody who takes messages. */
+  /** Sets the receiver of messages. Incoming connections are refused until then. */
   attach(receiver: Receiver): void {
     this.#receiver = receiver
   }
 
-  /** Serves a connection that another member made. `node` is proven. */
+  /** Serves an incoming connection. The caller has already authenticated `node`. */
   accept(connection: PeerConnection, node: PeerNode): void {
     if (this.#stopped || this.#receiver === undefined) {
       connection.close(PeerClose.NotReady, 'this member is not ready')
@@ -73,9 +73,7 @@ export class PeerTransport implements Transport {
     this.#inbounds.add(new Inbound(this.#env, this.#inboundHost, connection, node))
   }
 
-  /**
-   * A member's context: its own last message, else the entry in the list. Undefined for an unknown member.
-   */
+  /** Returns a member's context from its last hello, or else from the membership. Undefined for an unknown member. */
   contextOf(id: MemberId): string | undefined {
     return this.#learned.get(id) ?? findMember(this.#membership, id)?.context
   }
@@ -105,7 +103,7 @@ export class PeerTransport implements Transport {
     const before = this.#membership
     this.#membership = membership
     for (const { id, context } of membership.members) {
-      // The list was told of a new address after the member was.
+      // The membership has a new address for this member, which replaces the one from its hello.
       if (findMember(before, id)?.context !== context) this.#learned.delete(id)
     }
     for (const id of membership.removedIds) this.#learned.delete(id)
@@ -132,7 +130,7 @@ export class PeerTransport implements Transport {
       connection.close(PeerClose.GoingAway, 'this member stops')
   }
 
-  /** A former member gets no more of the state. */
+  /** Aborts the snapshot transfers to removed members, which must receive no more state. */
   #endSnapshots(): void {
     for (const [connection, to] of this.#snapshots)
       if (this.#memberOf(to) === undefined) connection.close(PeerClose.Removed, memberRemovedText)
@@ -172,7 +170,7 @@ export class PeerTransport implements Transport {
     return { version: transportVersion, from: id, to, context: context(), carries }
   }
 
-  /** The members have changed: some may speak no more. */
+  /** Closes an incoming connection if the new membership no longer permits its sender. */
   #recheck(inbound: Inbound): void {
     if (inbound.hello === undefined) return
     const refusal = refusalOf(inbound.hello, inbound.node, this.#options, this.#membership)

@@ -7,34 +7,36 @@ import { PeerClose, type PeerConnection } from './connection.js'
 import { connectTo, type Dial } from './dialing.js'
 import { helloFrame, messagesFrame, pingFrame, readFrame, transportVersion } from './frames.js'
 
-/** So much may be on its way into the network; the rest waits here, where heartbeats can pass it. */
+/**
+ * The limit for bytes buffered in the connection. Further appends wait in our queue, so heartbeats can overtake them.
+ */
 const windowBytes = 512 * 1024
-/** More than that waiting means that the peer is slow: what it will need by then is better found out again. */
+/** A longer queue means that the peer is slow. We then drop the queued appends, and Raft probes the peer again. */
 const maxQueuedBytes = 4 * 1024 * 1024
-/** Of the small messages, the newest say all. */
+/** Beyond this many queued messages, the oldest are dropped, because newer ones supersede them. */
 const maxQueuedMessages = 256
 const pingPeriodMs = 1000
-/** Shorter than what TCP takes to find out that a host is gone. */
+/** A peer that is silent for this long counts as down. TCP would take much longer to notice. */
 const silenceMs = 3000
 const firstBackoffMs = 50
 const maxBackoffMs = 1000
 
 export interface PeerHost {
   readonly id: string
-  /** This member's own context. */
+  /** Returns this member's own node and address. */
   readonly context: () => string
   readonly dial: Dial
-  /** Messages to the member may be lost. */
+  /** Called when messages to the member may have been lost. */
   readonly onUnreachable: (id: string) => void
-  /** The member no longer listens at its address. */
+  /** Called when the member's host refuses the connection. */
   readonly onGone: (id: string) => void
-  /** The other end says that this member was removed. */
+  /** Called when the peer reports that this member was removed. */
   readonly onRemoved: () => void
 }
 
 /**
- * The way to one other member: one connection, made when there is something to say, kept, and made again when
- * it breaks. Only this side sends messages on it; the other one has its own.
+ * The outgoing connection to one other member. It opens on the first message, stays open, and reconnects if it breaks.
+ * Only this side sends messages on it; the peer has its own connection.
  */
 export class Peer {
   readonly #env: Env
@@ -47,7 +49,7 @@ export class Peer {
   #backoffMs = 0
   #queue: Message[] = []
   #queuedBytes = 0
-  /** Given to the connection and not taken by the network yet. */
+  /** Bytes passed to the connection but not yet written to the network. */
   #unsentBytes = 0
   #flushScheduled = false
   #lastHeardMs = 0
@@ -65,7 +67,7 @@ export class Peer {
     return this.#member
   }
 
-  /** Where the member is, or what is known of it, has changed. */
+  /** Updates the member's data. If its address has changed while disconnected, skips the backoff. */
   update(member: Member): void {
     const moved = member.context !== this.#member.context
     this.#member = member
@@ -73,14 +75,14 @@ export class Peer {
     this.retryNow()
   }
 
-  /** There is reason to think that the member can be reached again. */
+  /** Cancels the reconnect backoff, because the member is probably reachable again. */
   retryNow(): void {
     this.#cancelBackoff?.()
     this.#cancelBackoff = undefined
     this.#backoffMs = 0
   }
 
-  /** Never blocks: what cannot be sent is dropped, which raft is told of. */
+  /** Queues messages without blocking. Drops those that it cannot send, and reports the member as unreachable. */
   send(messages: readonly Message[]): void {
     if (this.#stopped || this.#cancelBackoff !== undefined) return
     for (const message of messages) {
@@ -113,7 +115,7 @@ export class Peer {
     this.#queuedBytes = 0
   }
 
-  /** At the end of the turn: all that was said in it makes one frame. */
+  /** Flushes in a microtask, so that messages queued together share one frame. */
   #scheduleFlush(): void {
     if (this.#flushScheduled) return
     this.#flushScheduled = true
@@ -134,7 +136,7 @@ export class Peer {
     const rest: Message[] = []
     let bytes = this.#unsentBytes
     for (const message of this.#queue) {
-      // Entries keep their order; anything else may pass them.
+      // Appends keep their order, but other messages may overtake them.
       if (message.type === 'append' && (rest.length > 0 || bytes >= windowBytes)) {
         rest.push(message)
         continue
@@ -208,7 +210,7 @@ export class Peer {
       if (this.#connection !== connection) return
       if (this.#env.monotonicMs() - this.#lastHeardMs >= silenceMs) {
         connection.close(PeerClose.Silent, 'no answer')
-        // A dead peer does not answer a close either.
+        // Do not wait for the close handshake, which a dead peer never completes.
         this.#closed(connection, PeerClose.Silent, 'no answer')
         return
       }
@@ -224,7 +226,7 @@ export class Peer {
     if (code === PeerClose.Removed) this.#host.onRemoved()
     if (this.#stopped) return
     this.#lost()
-    // Did the process end, or only the connection? Raft can tell much sooner when it knows.
+    // Redial immediately to learn whether the process has ended. If so, Raft can elect a new leader much sooner.
     if (code === PeerClose.Broken) this.#reconnect()
   }
 
@@ -236,7 +238,7 @@ export class Peer {
     })
   }
 
-  /** Waits before the next attempt. Raft hears of it, so that it finds out what is missing. */
+  /** Drops the queue and starts the reconnect backoff. Notifies Raft, so that it resends the lost entries. */
   #lost(): void {
     this.#clearQueue()
     if (this.#stopped) return
@@ -247,7 +249,7 @@ export class Peer {
   }
 }
 
-/** The host answers for a process that is not there. */
+/** Whether the host refused the connection, which means that it is up but the process is not. */
 function isRefused(error: unknown): boolean {
   return error instanceof Error && 'code' in error && error.code === 'ECONNREFUSED'
 }

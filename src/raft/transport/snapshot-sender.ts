@@ -11,19 +11,19 @@ import {
   type Hello,
 } from './frames.js'
 
-/** Sent and not consumed by the other side yet. */
+/** The maximum number of bytes that are sent but not yet consumed by the receiver. */
 const windowBytes = 1024 * 1024
 const maxPieceBytes = 256 * 1024
-/** Nothing consumed, or no result, for so long: the other side is stuck. */
+/** The transfer fails if the receiver reports no progress or result for this long. */
 const stuckAfterMs = 30_000
 
-/** The receiver has it all, or needs no more of it. */
+/** Ends the transfer successfully: the receiver has the whole snapshot, or does not need the rest. */
 class Finished extends Error {}
 
 /**
- * Sends one snapshot on a connection of its own, no faster than the other side takes it, and closes the
- * connection. Resolves when the other side says that it has taken it.
- * @throws (as a rejection) when the connection breaks, or the other side refuses or is stuck.
+ * Sends one snapshot on its own connection, at the receiver's pace, and then closes the connection. Resolves when the
+ * receiver confirms it.
+ * @throws (as a rejection) if the connection breaks, or the receiver refuses or stalls.
  */
 export async function streamSnapshot(
   env: Env,

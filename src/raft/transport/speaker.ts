@@ -2,22 +2,22 @@ import { findMember, type MemberId, type RaftMembership } from '../core/index.js
 import { memberRemovedText, PeerClose } from './connection.js'
 import type { Hello } from './frames.js'
 
-/** The node at the other end of a connection, as its certificate and this node's knowledge of it say. */
+/** The authenticated node at the other end of a connection. */
 export interface PeerNode {
   readonly nodeId: string
   readonly isWitness: boolean
 }
 
-/** Receives the messages of a connection. */
+/** The local member that accepts a connection. */
 export interface Listener {
   readonly id: MemberId
-  /** The node that a context names; undefined if it is malformed. */
+  /** Returns the node ID in a member's context, or undefined if the context is malformed. */
   readonly nodeIdOf: (context: string) => string | undefined
 }
 
 /**
- * Why a node may not speak as the member that it names; undefined if it may. The list of members says which member a
- * node is. A manager may also be a member that the list does not know yet, because the list may be old.
+ * Returns why a node may not act as the member that it names, or undefined if it may. The membership maps each member
+ * to its node. A manager may also name an unknown member, because our membership may be out of date.
  */
 export function refusalOf(
   { from, to, context }: Pick<Hello, 'from' | 'to' | 'context'>,
@@ -32,7 +32,7 @@ export function refusalOf(
   if (!isItself || (known !== undefined && nodeIdOf(known.context) !== nodeId)) {
     return { code: PeerClose.Refused, reason: `the certificate is not of ${from}` }
   }
-  // It only answers, and who asked it knows it.
+  // A witness only replies, so any member that it has reason to contact already knows it.
   if (isWitness && known?.witness !== true) {
     return { code: PeerClose.Refused, reason: `${from} is no witness that this member knows` }
   }

@@ -43,7 +43,7 @@ const responseShape = new Shape(
 // ---- The node's side
 
 export interface CallContext {
-  /** The manager's stream. */
+  /** The data that the manager streams to the node. */
   readonly input: Readable
   /** Aborts when the tunnel closes. */
   readonly signal: AbortSignal
@@ -98,7 +98,7 @@ export async function serveCall(handler: Handler, framed: Duplex): Promise<void>
 
 /** A node that a manager calls. */
 export interface Callee {
-  /** Starts each error message. */
+  /** The node's name, which starts each error message. */
   readonly name: string
   readonly openTunnel: () => Promise<Duplex>
 }
@@ -110,7 +110,7 @@ export interface NodeCall<Args extends TSchema, Result extends TSchema> {
 }
 
 /**
- * A call without streams.
+ * Calls a node, without streams.
  * @throws {SwarmError} Unavailable if a retry may help; FailedPrecondition if the node refuses.
  */
 export function invoke<Args extends TSchema, Result extends TSchema>(
@@ -140,9 +140,9 @@ export function relay<A extends TSchema, B extends TSchema, C extends TSchema, R
 }
 
 /**
- * As `relay`, for a stream of this process.
- * @param open its signal aborts when the call has ended.
- * @throws {SwarmError} as `invoke`; the stream's error.
+ * Pipes a local stream into a call, and returns the target's result.
+ * @param open opens the stream. Its signal aborts when the call has ended.
+ * @throws the errors of `invoke`, or the stream's error.
  */
 export function upload<Args extends TSchema, Result extends TSchema>(
   open: (signal: AbortSignal) => Promise<Readable>,
@@ -209,7 +209,7 @@ function upgrade(tunnel: Duplex, name: string, signal: AbortSignal): Promise<voi
   })
 }
 
-/** Nodes are not trusted: the result is bounded and checked, and its text cannot steer a terminal. */
+/** Reads an untrusted node's result: limits its size, validates it, and strips terminal control characters. */
 async function readResult<Args extends TSchema, Result extends TSchema>(
   { peer, call }: NodeCall<Args, Result>,
   tunnel: Duplex,

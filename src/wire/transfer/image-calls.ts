@@ -14,7 +14,7 @@ export const imageCalls = {
   sweep: defineCall('sweep-images', Type.Object({ used: Type.Array(Digest) }), Type.Array(Digest)),
 }
 
-/** The images of a manager's own engine, which it reaches without a call. */
+/** The images in a manager's own engine, which it reads directly instead of through a tunnel. */
 export interface ImageSource {
   find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined>
   save(digest: string, signal: AbortSignal): Promise<Readable>

@@ -5,8 +5,8 @@ import { collectBuffers } from '../../env/buffer-garbage.js'
 const batchBytes = 512 * 1024
 
 /**
- * Like `pipe`, but with one write for each turn of the event loop. TLS delivers pieces of 16 KB, and a system call for
- * each costs more than the encryption. After `to` has closed, it discards the rest.
+ * Like `pipe`, but batches the writes of each event loop turn. TLS delivers chunks of 16 KB, and a system call for each
+ * costs more than the encryption. After `to` has closed, the remaining data is discarded.
  */
 export function pump(from: Readable, to: Writable): void {
   from.on('data', (chunk: Buffer) => {
