@@ -26,7 +26,7 @@ const layers: readonly (readonly string[])[] = [
   ['main.ts'],
 ]
 
-/** Lower layers that a folder must not import either. Managers and workers meet only in `wire` and `node`. */
+/** Lower layers that a folder must still not import. Managers and workers meet only in `wire` and `node`. */
 const forbidden: Readonly<Record<string, readonly string[]>> = {
   manager: ['worker', 'cli'],
   worker: ['manager', 'store', 'raft', 'cli'],
@@ -120,7 +120,7 @@ test('a function, class or constant is exported only if another file uses it', (
   const unused = [...texts].flatMap(([file, text]) =>
     [...text.matchAll(/^export (?:async )?(?:function\*?|class|const) (\w+)/gm)]
       .map(([, name = '']) => name)
-      // Schemas are the vocabulary of their folder.
+      // Schemas may be exported without users, because they document their folder's types.
       .filter((name) => users.get(name) === 1 && !name.endsWith('Schema'))
       .map((name) => `${relative(root, file)}: ${name}`),
   )
@@ -138,8 +138,8 @@ test('the name of an exported type or class has one meaning', () => {
   )
 })
 
-test('promise chains are made only by SerialQueue', () => {
-  // In a chain of promises made by hand, one that fails keeps all later ones from running.
+test('only SerialQueue builds promise chains', () => {
+  // In a hand-written promise chain, one failure keeps all later tasks from running.
   const chains = files.flatMap((file) => {
     const text = readFileSync(file, 'utf8')
     return [...text.matchAll(/(#\w+): Promise<\w+> = Promise\.resolve\(\)/g)]

@@ -5,7 +5,7 @@ import { aTask, newObject } from '../lib/builders.js'
 import { memoryStore } from '../lib/memory-log.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 
-test('the change feed remembers the last 10,000 removals, and hardly more', async () => {
+test('the change feed remembers the last 10,000 removals, and few more', async () => {
   const { store } = memoryStore(new SimulatedEnv())
   const feed = new ChangeFeed(store)
   const ids = Array.from({ length: 500 }, (_, at) => `task${at}`)

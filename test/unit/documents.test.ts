@@ -29,7 +29,7 @@ function anchorsOf(page: string): readonly string[] {
   )
 }
 
-test('every link in the documentation leads somewhere', () => {
+test('every link in the documentation has a valid target', () => {
   const broken = pages.flatMap((page) =>
     [...readFileSync(page, 'utf8').matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)]
       .filter(([, path = '', anchor]) => {

@@ -16,7 +16,7 @@ test('a mismatch after many skipped lines is found at once', () => {
   assert.ok(!showsOutput('...\nend\n', 'a line that the page leaves out\n'.repeat(20)))
 })
 
-test('a short ID may have no digit, and dots at the end may stand for no line', () => {
+test('a short ID may have no digit, and a final ellipsis may match zero lines', () => {
   assert.ok(showsOutput('t8sk0v3c9k0q   web\n...\n', 'abcdefghijkl   web\n'))
   assert.ok(!showsOutput('web\n...\n', 'website\n'))
 })

@@ -11,7 +11,7 @@ test('tests cannot signal their own group, all processes or init', (t) => {
   assert.equal(kill.mock.callCount(), 0)
 })
 
-test('a process that has ended has no number, and no child', async () => {
+test('a process that has ended has no PID and no child', async () => {
   const ended = new DaemonProcess('true', 'true', [])
   await ended.exit()
   assert.throws(() => ended.pid, DaemonExited)
@@ -19,7 +19,7 @@ test('a process that has ended has no number, and no child', async () => {
 })
 
 test(
-  'a process that has the number of a former DNS monitor gets no signal',
+  'a process that reuses the PID of a former DNS monitor gets no signal',
   { skip: !existsSync('/proc') },
   (t) => {
     const kill = t.mock.method(process, 'kill', () => true)

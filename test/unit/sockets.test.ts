@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
-/** For each file, one entry for each call that makes a server or a UDP socket: its rows in docs/sockets.md. */
+/** For each call that creates a server or a UDP socket, grouped by file: its rows in docs/sockets.md. */
 const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
   'src/routes/app.ts': [['API over a unix socket', 'API over TCP']],
   'src/cli/ui/command.ts': [['`skep ui`']],
@@ -21,15 +21,15 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ['cluster port'],
   ],
   'src/routes/web-sockets.ts': [['API over a unix socket']],
-  // Never listens: it gets its connections from the node's own tunnel to a manager.
+  // This server never listens. It gets its connections from the node's own tunnel to a manager.
   'src/worker/agent/engine-proxy.ts': [[]],
-  // Never listens: it only writes the OpenAPI document.
+  // This server never listens. It only writes the OpenAPI document.
   'src/routes/openapi.ts': [[]],
-  // A client, which reads no datagram.
+  // This UDP socket is a client that reads no datagrams.
   'src/worker/dataplane/peers/host-probe.ts': [[]],
   // Only declares the method that `ClusterServer` calls.
   'src/env/io.ts': [[]],
-  // These close the port at once. They only check that it is free.
+  // These servers only check that a port is free, and close it immediately.
   'src/worker/engine/spawn/open.ts': [[]],
   'src/node/cluster-port/listen.ts': [[]],
 }
@@ -37,7 +37,7 @@ const rowsByCall: Readonly<Record<string, readonly (readonly string[])[]>> = {
 const makesServer = /\b(create\w*Server|createSocket|new (\w+\.)?(Tls|Http|WebSocket)?Server|Fastify)\(/g
 const read = (file: string) => readFileSync(file, 'utf8')
 
-test('each place that makes a server is known', () => {
+test('every call that creates a server is listed', () => {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.ts'),
   )

@@ -18,7 +18,7 @@ const shared = [
   /^src\/store\/(local-images|local-volumes|revisions|stickiness|volume-moves)\./,
 ]
 
-/** The source files of a bundled file and of all that it loads without `import()`. */
+/** Returns the source files of a bundle and of its static imports. */
 function sourcesOf(program: string): readonly string[] {
   const files = new Set([program])
   for (const file of files) {

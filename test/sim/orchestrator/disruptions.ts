@@ -6,18 +6,16 @@ import type { Change } from '../../../src/store/apply.js'
 import { slotKey, type View } from '../../../src/store/schema.js'
 
 /**
- * Watches what is done on purpose to tasks that run: while one update or drain of a service is under way, no
- * more of its slots may be without a running task for its sake than its settings allow. Slots whose new task
- * failed do not count: the settings say what becomes of those. Nor does what a drain stops that came no further
- * for five minutes.
+ * Checks that an update or a drain never takes down more slots of a service than its parallelism allows. Two cases do
+ * not count: slots whose new task failed, and tasks that a drain stops after its timeout.
  */
 export class Disruptions {
-  /** Slots whose task was stopped on purpose and that have no running one since, by service. */
+  /** By service: the slots whose task was stopped on purpose, and that have had no running task since. */
   readonly #down = new Map<string, Set<string>>()
-  /** Since when nodes are being drained. */
+  /** When each node's drain began, by node ID. */
   readonly #drainedAtMs = new Map<string, number>()
 
-  /** @returns what is wrong with the change. `view` has it already. */
+  /** Checks a change that is already applied to `view`. Returns the violation, if any. */
   note(view: View, change: Change): string | undefined {
     if (change.table === 'services') this.#noteService(change.id, change.before, change.after)
     if (change.table === 'nodes') this.#noteNode(change.id, change.after)
@@ -29,7 +27,7 @@ export class Disruptions {
     else if (!this.#drainedAtMs.has(id)) this.#drainedAtMs.set(id, after.updatedAtMs)
   }
 
-  /** Another spec, or the way back: what is under way begins anew. */
+  /** Restarts the count when a service gets a new spec or update state, such as a rollback. */
   #noteService(id: string, before: Service | undefined, after: Service | undefined): void {
     const isSame = before?.spec === after?.spec && before?.updateStatus?.state === after?.updateStatus?.state
     if (!isSame) this.#down.delete(id)

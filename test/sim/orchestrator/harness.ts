@@ -20,15 +20,15 @@ import { Disruptions } from './disruptions.js'
 
 /** How the simulated containers of an image behave. Times in ms. */
 export interface Behaviour {
-  /** Before it is running: `rejected` while preparing, `failed` while starting. */
+  /** Makes the task fail before it runs: `rejected` while preparing, `failed` while starting. */
   readonly refuses?: 'rejected' | 'failed'
   readonly startMs?: number
-  /** It runs, but takes no connections for so long. */
+  /** How long the running container takes to accept connections. */
   readonly listenMs?: number
-  /** The node reports these from STARTING on. Absent: nothing, like a node of cluster version 1. */
+  /** The node reports these mounts from STARTING on. If absent, it reports none, like a node of cluster version 1. */
   readonly localMounts?: readonly number[]
   readonly stopMs?: number
-  /** Ends by itself after so long, with success or not. */
+  /** The container exits by itself after this time, with `endState`. */
   readonly endsAfterMs?: number
   readonly endState?: typeof TaskState.Complete | typeof TaskState.Failed
 }
@@ -40,9 +40,9 @@ interface Options {
   readonly seed?: number
   readonly commitMs?: number
   readonly loops?: readonly LoopFactory[]
-  /** False: nobody runs tasks; tests do it by hand. */
+  /** If false, no simulated agents run the tasks, and the test reports their states itself. */
   readonly agents?: boolean
-  /** False: allocator and scheduler are among the loops. */
+  /** If false, the harness does not place tasks, because the real allocator and scheduler are among the loops. */
   readonly placement?: boolean
 }
 
@@ -51,26 +51,26 @@ interface Entry {
 }
 
 /**
- * A cluster around the orchestrator: a leader's store with its loops, a follower that applies the same
- * log and takes over when the leader changes, and a stand-in for allocator, scheduler and agents.
+ * A test cluster for the orchestrator. It has a leader's store with its loops, a follower that applies the same log and
+ * can take over, and fakes for the allocator, the scheduler and the agents.
  */
 export class Harness {
   readonly env: SimulatedEnv
   readonly behaviours = new Map<string, Behaviour>()
-  /** Nodes whose agent is cut off: it neither hears nor reports. */
+  /** The nodes whose agent is partitioned: it neither receives tasks nor reports. */
   readonly silent = new Set<string>()
-  /** What went wrong on the way. */
+  /** The invariant violations found so far. */
   readonly violations: string[] = []
-  /** Entries of the log so far: what a steady cluster must not make more of. */
+  /** The number of log entries so far. It must not grow in a steady cluster. */
   entries = 0
   store: Store
-  /** What the next leader runs. */
+  /** The control loops that the next leader runs. */
   loops: readonly LoopFactory[]
   #follower: Store
-  /** Of the leader, and of the follower. */
+  /** The wall clocks of the leader and the follower. */
   #clock: WallClock = { aheadMs: 0 }
   #followerClock: WallClock = { aheadMs: 0 }
-  /** Apart from all else, so that clocks change a history only by what they do. */
+  /** Clock steps have their own random source, so that they do not shift the history's other random choices. */
   readonly #clockRandom: () => number
   #runner: LoopRunner
   #queue: Entry[] = []
@@ -91,13 +91,13 @@ export class Harness {
     this.#lead()
   }
 
-  /** Somebody sets the leader's wall clock, or that of the manager that leads next. */
+  /** Steps the wall clock of the leader, or of the follower that leads next. */
   stepClock(ms: number, whose: 'leader' | 'follower' = 'leader'): void {
     const clock = whose === 'leader' ? this.#clock : this.#followerClock
     clock.aheadMs += ms
   }
 
-  /** Of ten calls, one sets each of the two clocks: by seconds or by months, more often back. */
+  /** Steps each wall clock with a probability of 10%, by seconds to months, and more often backwards. */
   stepClocksAtTimes(): void {
     for (const whose of ['leader', 'follower'] as const) {
       if (this.#clockRandom() > 0.1) continue
@@ -106,7 +106,7 @@ export class Harness {
     }
   }
 
-  /** The leader dies: some of what is in flight is lost, and the follower goes on. */
+  /** Kills the leader, and lets the follower take over. Only `keepInFlight` uncommitted entries survive. */
   async changeLeader(keepInFlight = 0): Promise<void> {
     const old = this.store
     const lost = this.#queue.splice(keepInFlight)
@@ -161,7 +161,7 @@ export class Harness {
     }
   }
 
-  /** Looks at the cluster every 10 ms until `condition` holds. */
+  /** Calls `look` every 10 ms until `condition` holds. */
   async watch(what: string, condition: () => boolean, look: () => void | Promise<void>): Promise<void> {
     for (let step = 0; !condition(); step++) {
       if (step > 12_000) throw new Error(`waited in vain for ${what}\n${this.describe()}`)
@@ -183,7 +183,7 @@ export class Harness {
     return [...services, ...tasks.sort(), ...this.violations].join('\n')
   }
 
-  // What users do.
+  // ---- User actions
 
   async cluster(historyLimit?: number): Promise<void> {
     const done = this.store.update((tx) => {
@@ -296,7 +296,7 @@ export class Harness {
     await this.#wait(done)
   }
 
-  /** An agent's report. Waits for its commit. */
+  /** Reports a task's state as an agent would, and waits for the commit. */
   async report(taskId: string, state: TaskState, appliedAtMs = this.store.clock.nowMs()): Promise<void> {
     const status = { ...this.#status(state), appliedAtMs }
     await this.#wait(
@@ -315,7 +315,7 @@ export class Harness {
     )
   }
 
-  // What tests look at.
+  // ---- Queries for tests
 
   service(id: string): Service {
     const service = this.store.view.services.get(id)
@@ -335,7 +335,7 @@ export class Harness {
     return this.live(serviceId).filter((task) => task.status.state === TaskState.Running)
   }
 
-  // How it works.
+  // ---- Internals
 
   #newStore(clock: WallClock): Store {
     const term = this.#term
@@ -364,7 +364,7 @@ export class Harness {
     if (entry === undefined) return
     const index = this.store.appliedIndex + 1
     this.store.apply(index, entry.data)
-    // As over the network: other bytes.
+    // Copy the bytes, as the network would.
     this.#follower.apply(index, Uint8Array.from(entry.data))
   }
 
@@ -405,7 +405,7 @@ export class Harness {
     }
   }
 
-  /** What allocator, scheduler and agent will do next about a task. */
+  /** Schedules the next step that the fake allocator, scheduler or agent takes for a task. */
   #think(task: Task): void {
     if (this.#options.agents === false) return
     const next = this.#nextStep(task)
@@ -523,7 +523,7 @@ export class Harness {
     await this.#settle()
   }
 
-  /** Loops let others run by `setImmediate`: a few turns are enough for each of their steps. */
+  /** Lets the loops run. They yield with `setImmediate`, and a few turns are enough for each of their steps. */
   async #settle(): Promise<void> {
     for (let turn = 0; turn < 4; turn++) await settle()
   }

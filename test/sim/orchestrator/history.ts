@@ -59,7 +59,7 @@ class History {
     }
   }
 
-  /** With a port of the node at times: two of them have no room beside each other. */
+  /** Makes a service global, sometimes with a host port, so that its old and new task cannot share a node. */
   global(spec: ServiceSpec): ServiceSpec {
     const PublishedPort = 8000 + this.#names
     const port = { TargetPort: 80, PublishedPort, PublishMode: 'host' }
@@ -125,13 +125,13 @@ class History {
     } else if (action < 92) {
       await h.changeLeader(h.env.randomInt(3))
     } else {
-      // Somebody kills a container.
+      // Kill a container.
       const running = this.pick(h.running(service))
       if (running !== undefined) await h.report(running.id, TaskState.Failed)
     }
   }
 
-  /** All faults end. */
+  /** Ends all faults. */
   async heal(): Promise<void> {
     const { h } = this
     for (const image of images) h.behaviours.set(image, { startMs: 50, stopMs: 50 })
@@ -141,7 +141,7 @@ class History {
       await h.setNodeState(node, 'ready')
       await h.setAvailability(node, 'active')
     }
-    // What was about to fail fails; then a paused update goes on with the next one.
+    // Let pending failures happen. Then resume each paused update with a new one.
     await h.run(10_000)
     for (const id of this.services) {
       if (h.service(id).updateStatus?.state.endsWith('paused') === true)
@@ -154,7 +154,7 @@ class History {
     const tasks = this.h.tasks(id).filter((task) => task.jobIteration === jobStatus?.iteration)
     const complete = tasks.filter((task) => task.status.state === TaskState.Complete)
     const nodes = new Set(complete.map(({ nodeId }) => nodeId))
-    // A node that was removed or came back may have done it, too.
+    // A global job may also have completed on nodes that were removed since, so check only the current nodes.
     const enough =
       desired === undefined ? this.nodes.every((node) => nodes.has(node)) : complete.length === desired
     const active = tasks.filter((task) => task.desiredState <= TaskState.Complete && task.status.state <= 512)
@@ -162,7 +162,7 @@ class History {
     return active.length === 0 ? wrong : [...wrong, `${spec.Name}: ${active.length} still run`]
   }
 
-  /** What is not as the specs say. */
+  /** Lists the differences between the cluster and its specs. */
   wrong(): string[] {
     const { h } = this
     const wrong: string[] = []
@@ -197,8 +197,8 @@ class History {
 }
 
 /**
- * One random history: services come, change and go, nodes are drained, cut off, lost and added, images fail,
- * the leader changes. Once that stops, everything must be as the specs say, and stay so by itself.
+ * Plays one random history: services are created, updated and removed; nodes are drained, partitioned, lost and added;
+ * images fail; the leader changes. Afterwards, the cluster must converge to its specs and stay there.
  */
 export async function runHistory(seed: number, realLoops: boolean): Promise<void> {
   const history = new History(seed, realLoops)

@@ -66,7 +66,7 @@ class World extends Harness {
     assert.equal(this.service(id).updateStatus?.state, 'completed', this.describe())
   }
 
-  /** Makes a node the last choice for tasks without data. */
+  /** Loads a node with other tasks, so that it is the scheduler's last choice for tasks without data. */
   fleet(node: string): Promise<string> {
     return this.deploy('crowd', { replicas: 3, sources: [], task: on(node) })
   }
@@ -188,7 +188,7 @@ test('an update keeps its parallelism while a task waits for its predecessor', a
     const world = await World.create()
     world.behaviours.set('app:1', { stopMs: 3000 })
     const db = await world.deploy('db', { replicas: 3, Labels })
-    // With a slot that does not run, the update may stop other slots to make room.
+    // While one slot is down, the update may stop other slots to make room.
     await world.report(world.running(db)[0]?.id ?? '', TaskState.Failed)
     await world.updateService(db, withImage('app:2'))
     const isDone = () => world.service(db).updateStatus?.state === 'completed'
@@ -205,7 +205,7 @@ test('a new service of the same name finds the data, and waits for the old conta
   assert.deepEqual(world.violations, [])
 })
 
-test('with prefer, services that share a volume leave a dead node together, and say what stayed', async () => {
+test('with prefer, services that share a volume leave a dead node together, and report the data left behind', async () => {
   const world = await World.create()
   await world.deployStack({ db: {}, backup: {} })
   const home = world.where('db')
@@ -231,7 +231,7 @@ test('with prefer, a task waits for a node whose daemon restarts', async () => {
   assert.equal(world.where(db), home)
 })
 
-test('with require, a task says why it waits, until the record is gone', async () => {
+test('with require, a task reports why it waits, until the record is deleted', async () => {
   const { world, db, home } = await database()
   await world.write(
     (tx) => void tx.update('clusters', 'cluster', { spec: { Name: 'default', Labels: required } }),
@@ -276,7 +276,7 @@ test('tasks spread and fail over if their node finds the path on a network file 
   assert.equal(world.running(web).length, 3)
 })
 
-test('with one copy, all services that volumes connect run on a node that suits them all', async () => {
+test('with one copy, all services that share volumes run on a node that suits them all', async () => {
   for (const node of ['node001', 'node003']) {
     const world = await World.create()
     await world.deployStack({
@@ -293,7 +293,7 @@ test('with one copy, all services that volumes connect run on a node that suits 
   }
 })
 
-test('a task whose volumes are on two nodes says so', async () => {
+test('a task reports that its volumes are on two different nodes', async () => {
   const world = await World.create()
   await world.deployStack({
     a: { sources: ['a'], task: on('node001') },
@@ -362,7 +362,7 @@ test('a renamed service waits for the container of the removed one', async () =>
   assert.deepEqual(world.violations, [])
 })
 
-test('a task says how to keep its data after its node has joined again', async () => {
+test('a task reports how to keep its data after its node has rejoined', async () => {
   const { world, db, home } = await database({ Labels: required })
   const again = home === 'node001' ? 'node002' : 'node001'
   await world.setNodeState(home, 'down')
@@ -394,7 +394,7 @@ test('a hold stops all users of a copy until it ends', async () => {
   assert.deepEqual([world.where(db), world.running(global).length], [home, 3])
 })
 
-test('the records of removed services are limited, and those unused for the longest time go first', async () => {
+test('the records of removed services are limited, and the least recently used are deleted first', async () => {
   const { world, db, home } = await database()
   const { localVolumes } = world.store.view
   const users = Array.from({ length: 2 * maxRemovedUsers }, (_, at) => `gone${at}.1`)

@@ -7,7 +7,7 @@ import type { Share } from './seed-worker.js'
 
 const seeds = seedCount(160)
 
-/** Plays `count` seeds, each core its share. Rejects with the first failure, which names its seed. */
+/** Plays `count` seeds, split across the cores. Rejects with the first failure, which names its seed. */
 async function playAll(kind: Share['kind'], count: number): Promise<void> {
   const played = await playSeeds(new URL('./seed-worker.js', import.meta.url), firstSeed, count, { kind })
   assert.equal(played.length, count)
@@ -15,15 +15,15 @@ async function playAll(kind: Share['kind'], count: number): Promise<void> {
 
 const from = `from seed ${firstSeed}`
 
-test(`2.4 ${seeds} random histories end as the specs say, and no desired state goes back, ${from}`, async () => {
+test(`2.4 ${seeds} random histories converge to their specs, and no desired state goes back, ${from}`, async () => {
   await playAll('histories', seeds)
 })
 
-test(`2.7 random histories with the real allocator and scheduler end as the specs say, ${from}`, async () => {
+test(`2.7 random histories with the real allocator and scheduler converge to their specs, ${from}`, async () => {
   await playAll('real loops', Math.ceil(seeds / 10))
 })
 
-test(`3.8 random updates and drains leave as many replicas as their settings ask for, ${from}`, async () => {
+test(`3.8 random updates and drains keep as many replicas running as their settings require, ${from}`, async () => {
   await playAll('updates', Math.ceil(seeds / 4))
 })
 

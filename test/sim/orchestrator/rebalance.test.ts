@@ -19,9 +19,9 @@ import { Harness, replicated, withImage } from './harness.js'
 const auto = { 'skep.rebalance': 'auto' }
 const seeds = seedCount(5)
 
-/** A cluster with everything that decides about tasks. */
+/** A cluster with all control loops that create, place or move tasks. */
 class World extends Harness {
-  /** Tasks that were marked to be moved, as they were then. */
+  /** The tasks that were marked for a move, as of that moment. */
   readonly moved: Task[] = []
 
   constructor(seed = 1) {
@@ -58,7 +58,7 @@ class World extends Harness {
     )
   }
 
-  /** How many tasks of services run on each node, sorted. */
+  /** Returns the sorted numbers of running tasks per node, for the given services. */
   loads(...serviceIds: string[]): number[] {
     const { nodes } = this.store.view
     const tasks = serviceIds.flatMap((id) => this.serving(id))
@@ -86,7 +86,7 @@ async function world(nodes: number, replicas: number, spec: Partial<ServiceSpec>
   return { w, id }
 }
 
-test('14.5 tasks move to a new node one by one, and never fewer run than the service wants', async () => {
+test('14.5 tasks move to a new node one by one, and the service never has fewer than its desired replicas', async () => {
   const { w, id } = await world(3, 12)
   await w.addNodes(1)
   await w.run(25_000)
@@ -193,7 +193,7 @@ test('14.8 constraints, data on the node and packing keep tasks where they are',
   }
 })
 
-test('14.9 a move ends if its new task does not start; the old task stays, and the service rests', async () => {
+test('14.9 a move ends if its new task does not start; the old task stays, and the service backs off', async () => {
   const { w, id } = await world(2, 4)
   const [dead = ''] = await w.addNodes(1)
   w.silent.add(dead)
@@ -224,7 +224,7 @@ test('14.9 a move ends at once if its new task fails', async () => {
   await w.stop()
 })
 
-test('14.9 an update replaces a move that is under way', async () => {
+test('14.9 an update replaces a move that is in progress', async () => {
   const { w, id } = await world(2, 4)
   const [dead = ''] = await w.addNodes(1)
   w.silent.add(dead)
@@ -310,9 +310,9 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
       await w.setNodeState(node, 'ready')
       await w.setAvailability(node, 'active')
     }
-    // Whatever came later than the last change of a node would stay as it is.
+    // Add a node to trigger a rebalance. Tasks created after the last node change would otherwise stay in place.
     await w.addNodes(1, { Labels: { zone: 'a' } })
-    // Moves that failed rest for ten minutes.
+    // A failed move is retried only after ten minutes.
     await w.run(1_500_000)
     const { view } = w.store
     const facts = new ClusterFacts(view)
@@ -320,7 +320,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     for (const id of services) {
       const service = w.service(id)
       const obstacle = obstacleOf(service, w.tasks(id), facts)
-      // Too few nodes for the limit of replicas on each.
+      // The cluster may have too few nodes for the service's limit of replicas per node.
       if (obstacle?.text.includes('replicas running')) continue
       assert.equal(obstacle, undefined, `${service.spec.Name} ${obstacle?.text}\n${w.describe()}`)
       const planner = new MovePlanner(set, facts, { nowMs: w.env.nowMs(), settleMs: 0 })

@@ -6,8 +6,8 @@ import { Harness, ms, replicated, withImage } from './harness.js'
 const actions = ['pause', 'continue', 'rollback']
 
 /**
- * Random updates on nodes that stay up, to images that start slowly, crash or never start, with the leader
- * changing and a node being drained: at no moment do fewer tasks run than the settings allow.
+ * Runs random updates to images that start slowly, crash or never start, while the leader changes and a node is
+ * drained. Checks that the number of running tasks never falls below what the settings allow.
  */
 export async function runUpdates(seed: number): Promise<void> {
   const h = new Harness({ seed, commitMs: 1 + (seed % 4) })
@@ -29,7 +29,7 @@ export async function runUpdates(seed: number): Promise<void> {
     MaxFailureRatio: choose([0, 0, 0.4], 0),
     Order,
   })
-  // What is good enough to be rolled back to has to be started first, so that it can be told apart.
+  // Rollbacks are start-first too, so that the replica count must hold in both directions.
   const UpdateConfig = config('start-first')
   const RollbackConfig = config('start-first')
   const TaskTemplate = { ContainerSpec: { Image: 'good:1' }, RestartPolicy: { Delay: 100 * ms } }
@@ -38,7 +38,7 @@ export async function runUpdates(seed: number): Promise<void> {
   )
   await h.until('running', () => h.running(id).length === replicas)
 
-  // Start-first: a task is only ever stopped when its successor runs, whatever that does later.
+  // Start-first: a task stops only once its replacement runs, even if the replacement crashes later.
   const crashes = () => h.tasks(id).some((task) => task.spec.ContainerSpec?.Image === 'crashes:1')
   const look = () => {
     if (!crashes()) assert.ok(h.running(id).length >= replicas, `seed ${seed}\n${h.describe()}`)
@@ -55,7 +55,7 @@ export async function runUpdates(seed: number): Promise<void> {
 
   // Stop-first: no more slots than `Parallelism` are without a running task.
   await h.updateService(id, (spec) => ({ ...withImage('good:1')(spec), UpdateConfig: config('stop-first') }))
-  // Tasks that have the image already need no update: then there is no status of one.
+  // If all tasks already have the image, no update starts, so there is no update status.
   const settled = () => {
     const service = h.service(id)
     const live = h.live(id)
@@ -71,7 +71,7 @@ export async function runUpdates(seed: number): Promise<void> {
   await h.watch(`seed ${seed} to be updated`, settled, () => {
     assert.ok(h.running(id).length >= replicas - parallelism, `seed ${seed}\n${h.describe()}`)
   })
-  // A drain in the middle of another update: the two share the slots that may be under way.
+  // Drain a node during an update. Both share one limit on the slots being replaced.
   await h.until(`seed ${seed} to be quiet`, settled)
   const { FailureAction: _, ...calm } = config(choose(['stop-first', 'start-first'], 'stop-first'))
   const before = h.service(id).spec
@@ -87,7 +87,7 @@ export async function runUpdates(seed: number): Promise<void> {
     async () => {
       assert.ok(h.running(id).length >= least, `seed ${seed}\n${h.describe()}`)
       h.stepClocksAtTimes()
-      // Rarely: with each new leader, starts begin anew in this simulation.
+      // Change the leader only rarely, because the harness restarts all pending task starts each time.
       if (env.randomInt(200) === 0) await h.changeLeader(env.randomInt(3))
     },
   )

@@ -2,7 +2,7 @@ import { NotLeaderError } from '../../../src/raft/index.js'
 import type { SimulationContext } from './context.js'
 import type { SimulatedMember } from './member.js'
 
-/** Writes and reads anywhere, and states that are persisted now and then. */
+/** Sends random writes and reads to the members, and occasionally persists their state. */
 export class SimulatedClients {
   readonly #sim: SimulationContext
   #nextValue = 1
@@ -24,7 +24,7 @@ export class SimulatedClients {
     }
   }
 
-  /** One write there, if that member leads. */
+  /** Proposes one write on `member`, if it leads. */
   write(member: SimulatedMember): void {
     const value = `v${this.#nextValue++}`
     const data = Buffer.from(JSON.stringify({ register: `r${this.#sim.chance.below(5)}`, value }))
@@ -77,7 +77,7 @@ export class SimulatedClients {
     }
   }
 
-  /** Nobody asks a witness. */
+  /** Returns the members that serve clients, which excludes witnesses. */
   #servers(): SimulatedMember[] {
     return [...this.#sim.members.values()].filter(
       (member) => member.driver !== undefined && !member.isWitness,

@@ -5,7 +5,7 @@ import type { Chance, SimulationOptions, World } from './options.js'
 import type { Oracle } from './oracle.js'
 import type { SimulatedClock } from './simulated-clock.js'
 
-/** What the parts of a simulated cluster share. */
+/** The state that the parts of a simulated cluster share. */
 export interface SimulationContext {
   readonly options: SimulationOptions
   readonly world: World
@@ -14,16 +14,16 @@ export interface SimulationContext {
   readonly oracle: Oracle
   readonly network: SimulatedNetwork
   readonly members: ReadonlyMap<MemberId, SimulatedMember>
-  /** Proposals that wait for their acknowledgement, and the process that made them. */
+  /** The unacknowledged proposals, each with the process that proposed it. */
   readonly proposals: Map<Uint8Array, { readonly by: string }>
   readonly deferred: (() => void)[]
-  /** False once everything is to work again. */
+  /** False once the fault phase has ended and the cluster must recover. */
   readonly hasFaults: boolean
-  /** Promises settle because of the event under way. */
+  /** Reports that the current event settles promises, so microtasks must run before time advances. */
   settling(): void
   /** Ends the run with this error. */
   fail(error: unknown): void
-  /** Runs a check; what it throws also ends the run. */
+  /** Runs a check, and ends the run if it throws. */
   watch(check: () => void): void
   trace(...values: readonly (string | number)[]): void
 }

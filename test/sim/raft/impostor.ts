@@ -3,7 +3,7 @@ import type { MemberId, Message, RaftDriver } from '../../../src/raft/index.js'
 import { refusalOf } from '../../../src/raft/transport/index.js'
 import type { SimulationContext } from './context.js'
 
-/** A program that has a member's certificate, and wants to lead. It connects as the cluster port would let it. */
+/** An attacker that has a member's certificate and tries to become leader. It passes the cluster port's checks. */
 export class Impostor {
   readonly #sim: SimulationContext
   #messages = 0
@@ -12,7 +12,7 @@ export class Impostor {
     this.#sim = sim
   }
 
-  /** Says something to a member, under its own name or another one. */
+  /** Sends a forged message to a member, under its own ID or another one. */
   speak(): void {
     const { chance, members, oracle } = this.#sim
     const running = [...members.values()].filter(({ driver }) => driver !== undefined)
@@ -34,12 +34,12 @@ export class Impostor {
     }
   }
 
-  /** To show that the simulation notices: a server may say all this. */
+  /** With a server's certificate, the forged messages are accepted. Mutation tests use this to check the oracle. */
   get #isServer(): boolean {
     return this.#sim.options.impostor === 'server'
   }
 
-  /** What only those say who lead, or want to. */
+  /** Builds a random message that only a leader or a candidate would send. */
   #message(driver: RaftDriver, from: MemberId, to: MemberId): Message {
     const { chance } = this.#sim
     const { term: present, lastIndex } = driver.status()

@@ -13,7 +13,7 @@ import type { SimulationContext } from './context.js'
 import { emptyMachine, RegisterMachine } from './register-machine.js'
 import { DiskLog, SimulatedDisk } from './simulated-disk.js'
 
-/** A host: its disk stays, the process on it comes and goes. */
+/** A simulated host. Its disk persists, while its process crashes and restarts. */
 export class SimulatedMember {
   readonly id: MemberId
   readonly isWitness: boolean
@@ -23,7 +23,7 @@ export class SimulatedMember {
   #machine: RegisterMachine | undefined
   #log: DiskLog | undefined
   #checkedIndex = 0
-  /** Counts starts and crashes: what an earlier process left behind has no effect. */
+  /** Counts starts and crashes, so that callbacks of an earlier process can be ignored. */
   #generation = 0
   #isUp = false
   #isRetired = false
@@ -45,7 +45,7 @@ export class SimulatedMember {
     )
   }
 
-  /** Undefined while no process runs, or it has not read its log yet. */
+  /** Undefined while the process is down or still loading its log. */
   get driver(): RaftDriver | undefined {
     return this.#driver
   }
@@ -58,7 +58,7 @@ export class SimulatedMember {
     return this.#driver?.leadership.isLeader === true
   }
 
-  /** Names the process that runs now. */
+  /** Identifies the current process. */
   get process(): string {
     return `${this.id}/${this.#generation}`
   }
@@ -87,14 +87,14 @@ export class SimulatedMember {
     }
   }
 
-  /** A process ends when its disk fails, and for no other reason. */
+  /** Handles a fatal error of the driver. Any cause other than a disk failure fails the simulation. */
   #failed(error: Error): void {
     if (!/disk failed/.test(error.message)) this.#sim.fail(error)
     this.#sim.oracle.counts.diskFailures++
     this.crash()
   }
 
-  /** Power loss, until the next `start`. */
+  /** Simulates a power loss. The host stays down until the next `start`. */
   powerOff(): void {
     if (!this.#isUp) return
     this.#sim.trace('crash', this.id)
@@ -102,7 +102,7 @@ export class SimulatedMember {
     this.#end()
   }
 
-  /** Power loss; the host comes back by itself. */
+  /** Simulates a power loss, after which the host restarts by itself. */
   crash(): void {
     if (!this.#isUp) return
     const { chance, options, clock } = this.#sim
@@ -112,7 +112,7 @@ export class SimulatedMember {
     clock.after(downMs, () => void this.start())
   }
 
-  /** A crash a little later, unless something else happens to the process first. */
+  /** Crashes the process after a delay, unless it has already ended by then. */
   crashAfter(delayMs: number): void {
     const { process } = this
     this.#sim.clock.after(delayMs, () => {
@@ -122,13 +122,13 @@ export class SimulatedMember {
     })
   }
 
-  /** Gone for good. */
+  /** Shuts the host down permanently. */
   retire(): void {
     this.#isRetired = true
     this.powerOff()
   }
 
-  /** Shows the oracle what was committed here since the last call. */
+  /** Reports to the oracle which entries this member has committed since the last call. */
   checkCommitted(): void {
     const driver = this.#driver
     const log = this.#log
@@ -138,7 +138,7 @@ export class SimulatedMember {
     this.#sim.oracle.onCommitted(this.id, log.view, before, driver.appliedIndex)
   }
 
-  /** The disk will never answer this process again. */
+  /** Ends the process. Its pending disk writes never complete. */
   #end(): void {
     this.#generation++
     this.#isUp = false
@@ -220,7 +220,7 @@ export class SimulatedMember {
     }
   }
 
-  /** In a deadly world a new leader reaches only some of the others, and does not live long. */
+  /** With `deadlyLeadership`, a new leader reaches only some members, and crashes soon. */
   #onLeading(): void {
     const { hasFaults, options, network, members, chance } = this.#sim
     if (!hasFaults || options.deadlyLeadership !== true) return
@@ -229,7 +229,7 @@ export class SimulatedMember {
     this.crashAfter(chance.below(300))
   }
 
-  /** Right after a promise to others is the moment to forget it. */
+  /** Sometimes crashes right after sending, especially a vote, to check that the promised state was on disk. */
   #crashAwkwardly(messages: readonly Message[]): void {
     const { hasFaults, world, chance } = this.#sim
     if (!hasFaults) return
@@ -239,7 +239,7 @@ export class SimulatedMember {
     }
   }
 
-  /** What a leader commits by counting may be replaced as long as nothing of its own term follows: strike. */
+  /** Isolates and crashes a leader that commits an entry of an older term, because that entry can then be replaced. */
   #deadlyRules(rules: Rules): Rules {
     const { network, chance, members } = this.#sim
     return {

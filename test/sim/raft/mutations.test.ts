@@ -5,7 +5,7 @@ import { raftRules } from '../../../src/raft/core/index.js'
 import { seedCount } from '../seeds.js'
 import { simulate, type SimulationOptions } from './simulation.js'
 
-/** Says that it has what it was sent, though its log does not fit. */
+/** Turns a rejected append into an acknowledgement, although the log does not match. */
 function acknowledgesAnything(message: Message): Message {
   if (message.type !== 'appendReply' || !message.refused) return message
   const { from, to, term, index } = message
@@ -13,8 +13,8 @@ function acknowledgesAnything(message: Message): Message {
 }
 
 /**
- * A simulation that never complains proves nothing. Each of these breaks one rule on purpose; some seed must
- * notice. Without the mutation the same worlds must pass.
+ * Proves that the simulation can fail. Each mutation breaks one rule on purpose, and some seed must detect it. The same
+ * seeds must pass without the mutation.
  */
 const mutations: readonly [string, number, Omit<SimulationOptions, 'seed'>][] = [
   ['a disk that acknowledges before it syncs', 40, { skipFsync: 'all' }],

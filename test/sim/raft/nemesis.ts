@@ -3,10 +3,10 @@ import { mayLead } from '../../../src/raft/core/index.js'
 import type { SimulationContext } from './context.js'
 import type { SimulatedMember } from './member.js'
 
-/** Makes a host that is to become a member. */
+/** Creates a host for a new member. */
 export type NewMember = (isWitness: boolean) => SimulatedMember
 
-/** Crashes, partitions, changes of leader and of members. */
+/** Injects faults: crashes, partitions, leadership transfers and membership changes. */
 export class Nemesis {
   readonly #sim: SimulationContext
   readonly #newMember: NewMember
@@ -41,7 +41,7 @@ export class Nemesis {
       case 6:
         if (leader === undefined) return
         network.isolate(leader.id)
-        // A word that is wrong.
+        // Falsely report that the leader's process has ended.
         this.#tellGone(leader.id)
         return
       case 7:

@@ -2,10 +2,10 @@ import { RefusedMessageError } from '../../../src/raft/core/index.js'
 import type { MemberId, Message, MessageOf } from '../../../src/raft/index.js'
 import type { SimulationContext } from './context.js'
 
-/** Loses, delays, repeats and reorders what members say to each other, and parts them. */
+/** A network that loses, delays, duplicates and reorders messages, and can be partitioned. */
 export class SimulatedNetwork {
   readonly #sim: SimulationContext
-  /** `a>b` when nothing of `a` comes to `b`. */
+  /** Contains `a>b` if messages from `a` to `b` are dropped. */
   readonly #blocked = new Set<string>()
 
   constructor(sim: SimulationContext) {
@@ -59,7 +59,7 @@ export class SimulatedNetwork {
     this.#sim.trace('isolate', id)
   }
 
-  /** Two sides that do not hear each other, or of which only one hears the other. */
+  /** Splits the members into two sides, with a two-way or one-way partition between them. */
   part(): void {
     const { members, chance } = this.#sim
     this.heal()
@@ -85,7 +85,7 @@ export class SimulatedNetwork {
       try {
         driver.receive(messages)
       } catch (error) {
-        // A leader that was deposed does not know new members; nobody else refuses an honest one.
+        // A deposed leader may reject a new member that it does not know. Any other rejection is a bug.
         const isNew = error instanceof RefusedMessageError && error.message.endsWith(' is no member')
         if (!isNew) sim.fail(error)
       }

@@ -4,23 +4,23 @@ import type { Oracle } from './oracle.js'
 
 export interface SimulationOptions {
   readonly seed: number
-  /** How long faults happen. */
+  /** The duration of the fault phase. */
   readonly faultsMs?: number
   readonly verbose?: boolean
-  /** Two servers and a witness, whatever the seed says; else some seeds have a witness. */
+  /** Forces two servers and a witness. Otherwise the seed decides whether there is a witness. */
   readonly twoAndWitness?: boolean
-  /** Nothing goes wrong by itself: what happens is up to the test. */
+  /** Injects no random faults, so that the test controls what happens. */
   readonly quiet?: boolean
   // Deliberately broken parts, for the mutation tests.
   readonly rules?: Rules
   readonly witnessRules?: Rules
-  /** Whose disk says "written" before it is. */
+  /** Which disks acknowledge writes before they are synced. */
   readonly skipFsync?: 'all' | 'witness'
-  /** Changes what the witness says. */
+  /** Tampers with the messages that the witness sends. */
   readonly lie?: (message: Message) => Message
-  /** Whose certificate a program has that wants to lead. Default: the witness's, where there is one. */
+  /** Whose certificate the attacker (`Impostor`) has. Defaults to the witness's, if there is one. */
   readonly impostor?: 'witness' | 'server'
-  /** Leaders die young and messages carry one entry: where commit rules are put to the test. */
+  /** Stresses the commit rules: leaders crash soon after their election, and each append carries one entry. */
   readonly deadlyLeadership?: boolean
 }
 
@@ -29,11 +29,11 @@ export interface SimulationResult {
   readonly counts: Oracle['counts']
 }
 
-/** Choices that follow from the seed. */
+/** Random choices that are determined by the seed. */
 export class Chance {
   readonly #random: () => number
 
-  /** @param random uniform in [0, 1). */
+  /** @param random returns a uniform number in [0, 1). */
   constructor(random: () => number) {
     this.#random = random
   }
@@ -57,7 +57,7 @@ export class Chance {
   }
 }
 
-/** What kind of world a seed lives in. */
+/** The cluster size and fault rates that a seed selects. */
 export interface World {
   readonly servers: number
   readonly hasWitness: boolean
@@ -68,7 +68,7 @@ export interface World {
   readonly keepEntries: number
   readonly nemesisMs: number
   readonly awkwardPerMille: number
-  /** Clocks run up to so many per cent fast or slow, another rate after each start. */
+  /** Clocks run up to this many percent fast or slow. Each restart picks a new rate. */
   readonly skewPercent: number
 }
 

@@ -1,7 +1,7 @@
 import type { Entry, RaftBatch, LogState, MemberId, Message } from '../../../src/raft/index.js'
 import { mix, type MachineState } from './register-machine.js'
 
-/** A rule that no run may break was broken. */
+/** Thrown when a run breaks a safety invariant. */
 export class Violation extends Error {
   override readonly name = 'Violation'
 }
@@ -11,10 +11,12 @@ interface Written {
   readonly prevTerm: number | undefined
 }
 
-/** Sees everything that happens in the cluster and knows what must never happen. */
+/** Observes everything in the cluster, and checks Raft's safety invariants. */
 export class Oracle {
   readonly #leaders = new Map<number, MemberId>()
-  /** Entries ever written, by index and term: equal ones must be equal in content and in what is before. */
+  /**
+   * All entries ever written, by index and term. Entries with the same key must have the same content and predecessor.
+   */
   readonly #written = new Map<string, Written>()
   /** Terms of committed entries, by index. */
   readonly #committed = new Map<number, number>()
@@ -39,7 +41,7 @@ export class Oracle {
     forgeries: 0,
   }
 
-  /** @param verbose keeps a readable trace. */
+  /** @param verbose true to record a readable trace. */
   constructor(verbose: boolean) {
     this.#lines = verbose ? [] : undefined
   }
@@ -70,7 +72,7 @@ export class Oracle {
     this.#lines?.push(`${nowMs.toFixed(1)} ${values.join(' ')}`)
   }
 
-  /** Election safety, and leader completeness when a leader first speaks. */
+  /** Checks election safety, and checks leader completeness on a leader's first message. */
   onSend(message: Message, log: LogState, isWitness: boolean): void {
     if (isWitness && !message.type.endsWith('Reply')) throw new Violation(`a witness sent ${message.type}`)
     if (message.type !== 'append' && message.type !== 'heartbeat' && message.type !== 'snapshot') return
@@ -89,7 +91,7 @@ export class Oracle {
     }
   }
 
-  /** Log matching: an entry of one index and term is the same everywhere, and so is all before it. */
+  /** Checks log matching: entries with the same index and term are identical, and so are all entries before them. */
   onSave(before: LogState, after: LogState, batch: RaftBatch, isWitness: boolean): void {
     if (batch.hardState.term < before.hardState.term) throw new Violation('a term went back')
     for (const entry of batch.entries) {
@@ -100,7 +102,7 @@ export class Oracle {
         throw new Violation(`the witness got a payload with ${key}`)
       }
       if (known === undefined) {
-        // Payloads come to a leader's disk and the witness in any order.
+        // The witness may store an entry before the leader does. Its copy has no payload, so do not record it.
         if (!isWitness) this.#written.set(key, { data: entry.data, prevTerm })
         continue
       }
@@ -111,7 +113,7 @@ export class Oracle {
     }
   }
 
-  /** A member went through the committed entries in (`after`, `to`], of whatever kind. */
+  /** Checks the entries of any kind that a member has committed in (`after`, `to`]. */
   onCommitted(id: MemberId, log: LogState, after: number, to: number): void {
     for (let index = Math.max(after, log.snapshot.index) + 1; index <= to; index++) {
       const term = termAt(log, index)
@@ -122,7 +124,7 @@ export class Oracle {
     }
   }
 
-  /** State machine safety: equal index, equal history. */
+  /** Checks state machine safety: members at the same index have applied the same entries. */
   onApply(id: MemberId, state: MachineState, index: number): void {
     this.counts.applied++
     const known = this.#applied.get(index)
@@ -134,13 +136,13 @@ export class Oracle {
     }
   }
 
-  /** A client was told that its write at `index` succeeded. */
+  /** Records that a client's write at `index` was acknowledged. */
   onAcknowledge(index: number): void {
     this.counts.acknowledged++
     this.#observedIndex = Math.max(this.#observedIndex, index)
   }
 
-  /** A read on a member that had applied `appliedIndex`; `floor` had been seen when it was asked for. */
+  /** Checks that a read is linearizable: `appliedIndex` must reach `floor`, the highest index seen before the read. */
   onRead(id: MemberId, appliedIndex: number, floor: number): void {
     this.counts.reads++
     if (appliedIndex < floor) {
@@ -151,7 +153,7 @@ export class Oracle {
     this.#observedIndex = Math.max(this.#observedIndex, Math.min(appliedIndex, this.#appliedTo))
   }
 
-  /** Nothing that was seen may be missing in the end. */
+  /** Checks that a member's final state contains everything that was ever applied. */
   onConverged(id: MemberId, state: MachineState): void {
     const known = this.#applied.get(this.#appliedTo)
     if (known === undefined) return

@@ -9,7 +9,7 @@ const seeds = seedCount(320)
 
 type Counts = Oracle['counts']
 
-test(`${seeds} seeds: no rule of raft is broken, and every cluster recovers`, async (t) => {
+test(`${seeds} seeds: no Raft invariant is violated, and every cluster recovers`, async (t) => {
   const all = await playSeeds(new URL('./seed-worker.js', import.meta.url), firstSeed, seeds)
   assert.equal(all.length, seeds)
   const totals: Record<string, number> = {}
@@ -17,7 +17,7 @@ test(`${seeds} seeds: no rule of raft is broken, and every cluster recovers`, as
     for (const [name, count] of Object.entries(counts)) totals[name] = (totals[name] ?? 0) + count
   }
   t.diagnostic(JSON.stringify({ firstSeed, ...totals }))
-  // A simulation in which nothing happens finds nothing.
+  // Check that every kind of event occurred, because an idle simulation would pass too.
   if (seeds >= 100) {
     for (const [name, count] of Object.entries(totals)) assert.ok(count > seeds / 10, `${name}: ${count}`)
   }

@@ -1,6 +1,6 @@
 import type { SnapshotMetadata, StagedState, StateMachine } from '../../../src/raft/index.js'
 
-/** A few registers and a hash of everything that ever happened to them. Never changed in place. */
+/** A few registers, and a hash of all writes to them. Immutable. */
 export interface MachineState {
   readonly appliedIndex: number
   readonly hash: number
@@ -57,7 +57,7 @@ export class RegisterMachine implements StateMachine {
     this.#options.onApply(this.#state, index, term, data)
   }
 
-  /** Writes the state as it is. Returns the index that may be compacted then. */
+  /** Persists the current state. Returns the index up to which the log may then be compacted. */
   async persist(): Promise<number> {
     const state = this.#state
     await this.#options.persist(state)
@@ -82,7 +82,7 @@ export class RegisterMachine implements StateMachine {
     if (state.appliedIndex > snapshot.index) throw new Error('snapshot is newer than it says')
     return {
       install: () => {
-        // Later entries may have been no data: the state is that of the snapshot's index.
+        // Use the snapshot's index, because its last entries may not have been data entries.
         this.#state = { ...state, appliedIndex: snapshot.index }
         return this.#options.persist(this.#state)
       },

@@ -7,7 +7,7 @@ interface Timer {
   fn: (() => void) | undefined
 }
 
-/** One clock for a whole cluster: a heap of timers, since every message in flight is one. */
+/** One clock for the whole cluster. It keeps timers in a heap, because every message in flight has one. */
 export class SimulatedClock {
   #nowMs = 0
   #order = 0
@@ -41,7 +41,7 @@ export class SimulatedClock {
     }
   }
 
-  /** A member's view of time. @param rate of its clock: 1.1 runs ten per cent fast. */
+  /** Creates the `Env` of one member. @param rate its clock's speed: 1.1 runs 10% fast. */
   env(random: (bound: number) => number, rate: number, defer: Env['defer']): Env {
     return {
       nowMs: () => this.#nowMs * rate,

@@ -3,7 +3,7 @@ import { applyBatch, compactState } from '../../../src/raft/log/memory-log.js'
 import type { MachineState } from './register-machine.js'
 import type { SimulatedClock } from './simulated-clock.js'
 
-/** The log and the state machine's objects: one database, so one order of writes. */
+/** The log and the state machine's objects. They share one database, so their writes are ordered. */
 export interface DiskState {
   readonly log: LogState
   readonly machine: MachineState
@@ -16,17 +16,17 @@ interface PendingWrite {
 }
 
 export interface DiskOptions {
-  /** Time of the next sync. */
+  /** Returns the duration of the next sync. */
   readonly syncMs: () => number
-  /** Whether the next sync fails, for good until a restart. */
+  /** Whether the next sync fails. The disk then stays broken until a restart. */
   readonly fails: () => boolean
-  /** The broken disk of a mutation test: says "written" before it is. */
+  /** For mutation tests: acknowledges writes before they are synced. */
   readonly skipFsync: boolean
-  /** Promises are about to settle. */
+  /** Called just before the disk settles promises. */
   readonly onSettle: () => void
 }
 
-/** A disk that forgets on a crash what was not synced; writes during a sync share the next one. */
+/** A disk that loses unsynced writes in a crash. Writes that arrive during a sync share the next one. */
 export class SimulatedDisk {
   readonly #clock: SimulatedClock
   readonly #options: DiskOptions
@@ -85,7 +85,7 @@ export class SimulatedDisk {
     })
   }
 
-  /** Power loss. @param survive how many of `count` unsynced writes reached the disk nevertheless. */
+  /** Simulates a power loss. @param survive returns how many of the `count` unsynced writes still reach the disk. */
   crash(survive: (count: number) => number): void {
     const kept = this.#options.skipFsync ? 0 : survive(this.#pending.length)
     for (const write of this.#pending.slice(0, kept)) this.#durable = write.change(this.#durable)
@@ -96,7 +96,7 @@ export class SimulatedDisk {
   }
 }
 
-/** The log's part of a simulated disk, and what the log is meant to be once everything is synced. */
+/** The Raft log on a simulated disk. It also tracks the log as it will be once all writes are synced. */
 export class DiskLog implements LogStorage {
   readonly #disk: SimulatedDisk
   readonly #onSave: (before: LogState, after: LogState, batch: RaftBatch) => void

@@ -16,16 +16,13 @@ import { SimulatedClock } from './simulated-clock.js'
 
 export type { SimulationOptions, SimulationResult } from './options.js'
 
-/** After the faults: time in which everything must work again. */
+/** The cluster must recover within this time after the faults end. */
 const convergeMs = 20_000
 
-/** Turns of the microtask queue after an event that settled promises, before time moves on. */
+/** How many microtask rounds run after an event that settled promises, before time advances. */
 const drainRounds = 12
 
-/**
- * A cluster of real drivers with simulated time, network and disks. Everything that happens follows from the
- * seed.
- */
+/** A cluster of real Raft drivers with simulated time, network and disks. The seed determines everything. */
 export class Simulation implements SimulationContext {
   readonly options: SimulationOptions
   readonly chance: Chance
@@ -39,7 +36,9 @@ export class Simulation implements SimulationContext {
   readonly deferred: (() => void)[] = []
   readonly #nemesis: Nemesis
   #violation: Error | undefined
-  /** The event under way settled promises; most do not, and waiting for nothing is most of the time. */
+  /**
+   * True if the current event settled promises. Most events do not, and skipping their microtask rounds is much faster.
+   */
   #settling = false
   #hasFaults: boolean
   #nextMember = 1
@@ -90,7 +89,7 @@ export class Simulation implements SimulationContext {
     return { traceHash: this.oracle.traceHash, counts: this.oracle.counts }
   }
 
-  /** Brings the first members up; nothing happens to them yet. */
+  /** Starts the initial members, without faults yet. */
   async start(): Promise<void> {
     const { servers, hasWitness } = this.world
     const ids = Array.from({ length: servers + (hasWitness ? 1 : 0) }, () => this.#newId())
@@ -111,7 +110,7 @@ export class Simulation implements SimulationContext {
     return this.oracle.lines
   }
 
-  // ---- What the parts share
+  // ---- SimulationContext
 
   get hasFaults(): boolean {
     return this.#hasFaults
@@ -140,7 +139,7 @@ export class Simulation implements SimulationContext {
 
   // ---- Time
 
-  /** Until the faults end. */
+  /** Calls `fn` repeatedly until the faults end. */
   #repeat(delayMs: () => number, fn: () => void): void {
     this.clock.after(delayMs(), () => {
       if (!this.#hasFaults) return
@@ -159,7 +158,7 @@ export class Simulation implements SimulationContext {
     }
   }
 
-  /** Lets everything happen that follows at once from the last event. */
+  /** Runs the microtasks and deferred callbacks that the last event caused. */
   async #drain(): Promise<void> {
     this.#settling = false
     for (let round = 0; round < drainRounds; round++) {
@@ -184,7 +183,7 @@ export class Simulation implements SimulationContext {
     return member
   }
 
-  /** A leader, a write, and the same state everywhere: soon, and not only at the last moment. */
+  /** Checks that the cluster soon elects a leader, commits a write, and reaches the same state everywhere. */
   async #converge(): Promise<void> {
     const { clock, oracle } = this
     const deadlineMs = clock.nowMs + convergeMs
@@ -215,7 +214,7 @@ export class Simulation implements SimulationContext {
   }
 }
 
-/** Runs a seed; on a failure runs it once more to show what led to it. */
+/** Runs a seed. On a failure, runs it again with a trace that shows the cause. */
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
   try {
     return await new Simulation(options).run()

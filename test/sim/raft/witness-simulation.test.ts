@@ -8,7 +8,7 @@ import { Violation } from './oracle.js'
 import { emptyMachine } from './register-machine.js'
 import { Simulation } from './simulation.js'
 
-/** Two servers and a witness under load, in a world where nothing goes wrong but what the test does. */
+/** Two servers and a witness under load. The only faults are those that the test injects. */
 class Scene {
   readonly sim: Simulation
   #isWriting = true
@@ -56,7 +56,7 @@ class Scene {
     return this.sim.oracle.counts.acknowledged - acknowledged
   }
 
-  /** Both servers have all that was ever seen. */
+  /** Checks that both servers end up with every write that any client has seen. */
   async converges(): Promise<void> {
     this.#isWriting = false
     await this.sim.runUntil(this.sim.clock.nowMs + 5000)
@@ -64,7 +64,7 @@ class Scene {
       this.sim.oracle.onConverged(id, machine?.state ?? emptyMachine)
   }
 
-  /** Whoever leads gets writes all the time: at any moment some are on their way. */
+  /** Writes to the leader continuously, so that some writes are always in flight. */
   #write(): void {
     const { clock, chance, clients } = this.sim
     clock.after(chance.between(1, 25), () => {
@@ -77,7 +77,7 @@ class Scene {
 
 const mostSeeds = seedCount(20)
 
-/** So long a death of one may keep the others from writing: an election, or a little longer than a check of silence. */
+/** How long writes may pause after a member dies: enough for an election, or for the leader to notice the silence. */
 const pauseMs = 6000
 
 async function survives(
@@ -100,7 +100,7 @@ for (const victim of ['leader', 'follower', 'witness'] as const) {
   })
 }
 
-test('caught: a witness that gets entries which a living server lacks', async (t) => {
+test('caught: a witness that gets entries which a live server lacks', async (t) => {
   const rules = { ...raftRules, witnessWaits: false }
   for (let seed = firstSeed; seed < firstSeed + mostSeeds; seed++) {
     const failure = await survives({ seed, rules }, 'leader').catch((error: unknown) => error)
@@ -113,7 +113,7 @@ test('caught: a witness that gets entries which a living server lacks', async (t
   assert.fail('no seed noticed')
 })
 
-test('a server that is behind refuses writes after a leader that wrote with the witness alone has died', async () => {
+test('a lagging server refuses writes after the death of a leader that committed with only the witness', async () => {
   for (let seed = firstSeed; seed < firstSeed + mostSeeds / 5; seed++) {
     const scene = await Scene.start({ seed })
     const { leader, follower, sim } = scene

@@ -46,7 +46,7 @@ test('a node cannot issue certificates with its own key', () => {
   })
 })
 
-test('a certificate can sign others only if it has every mark of a CA', () => {
+test('a certificate can sign others only if it has all the extensions of a CA', () => {
   const env = new SimulatedEnv()
   const root = newRoot(env)
   const middle = newRoot(env)

@@ -18,7 +18,7 @@ test('a request is refused unless its own key signed it', () => {
   assert.ok(block)
   const label = 'CERTIFICATE REQUEST'
   const forged = Buffer.from(block.der)
-  // Within the public key's point, which ends before the attributes and the signature.
+  // Flip a bit inside the public key, which comes before the attributes and the signature.
   const at = forged.indexOf(Buffer.from('0342000', 'hex')) + 20
   forged[at] = (forged[at] ?? 0) ^ 1
   assert.throws(() => parseCsr(formatPem(label, forged)), /invalid certificate signing request/)

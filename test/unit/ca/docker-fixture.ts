@@ -1,4 +1,4 @@
-/** Made by a throw-away dockerd 20.10: nothing here opens anything. */
+/** Created by a throwaway dockerd 20.10. None of these values protects anything. */
 export const dockerRootPem = `-----BEGIN CERTIFICATE-----
 MIIBajCCARCgAwIBAgIUQOwTo1TDW1v2xFJCEIkTMqoaPzkwCgYIKoZIzj0EAwIw
 EzERMA8GA1UEAxMIc3dhcm0tY2EwHhcNMjYxMTIxMDUyNDAwWhcNNDYxMTE2MDUy
@@ -33,7 +33,7 @@ export const dockerCluster = {
   nodeId: 'iqcik2djjj6l1ucn9xhec6ut5',
   workerToken: 'SWMTKN-1-1ui9j6mbzgohcocjjjhdogjloe01vnh6rvt5zajcp1u26fusi6-6hrh7sn1tatrtqpo6deithtie',
   managerToken: 'SWMTKN-1-1ui9j6mbzgohcocjjjhdogjloe01vnh6rvt5zajcp1u26fusi6-7ujwn58o5v6st8qkqer1d5q46',
-  /** As `GET /swarm` showed them. */
+  /** These values are from `GET /swarm`. */
   certIssuerSubject: 'MBMxETAPBgNVBAMTCHN3YXJtLWNh',
   certIssuerPublicKey:
     'MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEP1xAiT+jGvtc28105cCFNjS2fLPY+LFYapE19tMEHj9WZ1MXWB5YdMK5rWW/J0Gmci4u7QuNfdRIh3iyzpMPMw==',

@@ -35,7 +35,7 @@ export function newNode(
   return { key, certificatePem, rootPem: signer.certificate.pem }
 }
 
-// By way of PEM, as `generateKey` goes by way of DER, and for its reason.
+// Keys go through PEM to avoid the Node.js 20 deadlock that `generateKey` describes.
 const privateKeyEncoding = { type: 'pkcs8', format: 'pem' } as const
 const publicKeyEncoding = { type: 'spki', format: 'pem' } as const
 

@@ -44,7 +44,7 @@ test('a node certificate carries the identity, the names and the dates that Dock
   assert.deepEqual(worker.dnsNames, ['swarm-worker', 'node1'])
 })
 
-test('our parser agrees with the one of Node.js', () => {
+test('our parser agrees with that of Node.js', () => {
   const env = new SimulatedEnv()
   const { certificatePem } = newNode(env, newRoot(env))
   for (const pem of [certificatePem, dockerNodePem, dockerRootPem]) {
@@ -60,7 +60,7 @@ test('our parser agrees with the one of Node.js', () => {
   }
 })
 
-test('certificates made by dockerd are read and verified', () => {
+test('certificates from dockerd are parsed and verified', () => {
   const root = parseCertificate(dockerRootPem)
   const node = parseCertificate(dockerNodePem)
   assert.deepEqual(certificateIdentity(node), {
@@ -109,9 +109,9 @@ test('openssl accepts the chain', { skip: withoutOpenssl }, (t) => {
   assert.match(output, /DNS:swarm-manager, DNS:node1, DNS:swarm-ca\n/)
 })
 
-test('imported roots of every accepted kind sign nodes', { skip: withoutOpenssl }, (t) => {
+test('imported roots of every accepted kind sign node certificates', { skip: withoutOpenssl }, (t) => {
   const folder = temporaryFolder(t)
-  // A minute ahead, since openssl dates the roots with the machine's clock while this one stands still.
+  // Start a minute ahead, because openssl dates the roots with the real clock, while the simulated one stands still.
   const env = new SimulatedEnv(1, { startMs: Date.now() + 60_000 })
   const keys = {
     rsa: rsaKey(2048),

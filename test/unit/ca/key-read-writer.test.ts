@@ -22,7 +22,7 @@ async function stateOf(folder: string, unlockKey?: Buffer): Promise<string> {
   return (await KeyReadWriter.load(realEnv.files, folder, unlockKey)).state
 }
 
-test('created files can be loaded again, and have the modes of Docker', async (t) => {
+test("created files can be loaded again, and have the same modes as Docker's", async (t) => {
   const folder = join(temporaryFolder(t), 'certificates')
   assert.equal(await stateOf(folder), 'missing')
   const node = newNode(env, newRoot(env))
@@ -40,7 +40,7 @@ test('created files can be loaded again, and have the modes of Docker', async (t
   assert.equal((statSync(folder).mode & 0o777).toString(8), '700')
 })
 
-test('a locked file shows neither key nor data key, and opens with the unlock key alone', async (t) => {
+test('a locked file reveals neither key nor data key, and opens only with the unlock key', async (t) => {
   const folder = temporaryFolder(t)
   const unlockKey = createUnlockKey(env)
   const node = newNode(env, newRoot(env))
@@ -65,7 +65,7 @@ test('openssl opens a locked key with the text of the unlock key', { skip: witho
   const keys = await KeyReadWriter.create(realEnv.files, folder, newNode(env, newRoot(env)), { unlockKey })
   assert.equal(keys.dataKey, undefined)
   const path = join(folder, 'swarm-node.key')
-  // OpenSSL knows no headers but its own.
+  // Remove our PEM header, because OpenSSL rejects unknown headers.
   writeFileSync(path, readFileSync(path, 'utf8').replace(/\nkek-version.*\n\n/, '\n'))
   const password = formatUnlockKey(unlockKey).slice('SWMKEY-1-'.length)
   assert.match(openssl('pkey', '-in', path, '-passin', `pass:${password}`).output, /BEGIN PRIVATE KEY/)
@@ -152,17 +152,17 @@ test('a renewal that was interrupted is finished at the next start', async (t) =
     writeFileSync(file('.swarm-node.crt'), after.certificatePem)
     writeFileSync(file('swarm-node.key'), key)
   }
-  // Before the key was replaced: the old pair still holds.
+  // A crash before the key was replaced leaves the old pair valid.
   cutShort(oldKey)
   assert.equal((await loaded(folder)).credentials.certificatePem, before.certificatePem)
-  // After: the certificate beside its place belongs to the key.
+  // After the key was replaced, the pending certificate file matches it.
   cutShort(newKey)
   assert.equal((await loaded(folder)).credentials.certificatePem, after.certificatePem)
   assert.equal(readFileSync(file('swarm-node.crt'), 'utf8'), after.certificatePem)
-  // The same for a node's first certificate.
+  // A node's first certificate is recovered in the same way.
   renameSync(file('swarm-node.crt'), file('.swarm-node.crt'))
   assert.equal((await loaded(folder)).credentials.certificatePem, after.certificatePem)
-  // Nothing fits: no guess.
+  // If no certificate matches the key, loading fails.
   writeFileSync(file('swarm-node.crt'), before.certificatePem)
   await assert.rejects(KeyReadWriter.load(realEnv.files, folder), /do not belong together/)
 })

@@ -12,7 +12,7 @@ test('a certificate is renewed between half and four fifths of its lifetime', ()
   const delays = Array.from({ length: 2000 }, () => renewalDelayMs(env, lifetime))
   assert.ok(Math.min(...delays) >= 50 * hourMs)
   assert.ok(Math.max(...delays) < 80 * hourMs)
-  // Spread over the whole window, not bunched up.
+  // The delays cover the whole window.
   assert.ok(Math.min(...delays) < 51 * hourMs && Math.max(...delays) > 79 * hourMs)
 })
 

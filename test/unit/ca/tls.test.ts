@@ -19,17 +19,19 @@ import {
 import { newImportedRoot, newIntermediate, type Root } from '../../lib/certificates.js'
 import { aManager, newNode, newRoot, temporaryFolder } from './helpers.js'
 
-// OpenSSL compares dates with the machine's clock.
+// Use the real clock, because OpenSSL checks certificate dates against it.
 const env = systemEnv(silentLog)
 
-/** As `handshake`, when it is to fail. */
+/** Runs a handshake that must fail, and returns the reason. */
 async function refusal(...args: Parameters<typeof handshake>): Promise<string> {
   const seen = await handshake(...args)
   assert.equal(typeof seen, 'string')
   return JSON.stringify(seen).slice(1)
 }
 
-/** What the server saw of one client: an identity, `anonymous`, or the reason of a refusal on either side. */
+/**
+ * Connects one client. Returns its identity as the server saw it, `anonymous`, or the reason why either side refused.
+ */
 async function handshake(
   t: TestContext,
   server: NodeCredentials,
@@ -110,7 +112,7 @@ test('while the root rotates, old and new nodes talk to each other', async (t) =
   const { certPem, keyPem } = createRootCa(env)
   const newSigner = createSigner(certPem, keyPem, crossSign(oldRoot, parseCertificate(certPem)))
   const oldNode = newNode(env, oldRoot, { nodeId: 'old' })
-  // A renewed node still trusts the old root: the new one is handed out when all have renewed.
+  // A renewed node still trusts the old root, because the new one is distributed only after all nodes have renewed.
   const renewed = { ...newNode(env, newSigner, { nodeId: 'new' }), rootPem: oldRoot.certificate.pem }
   assert.equal(((await handshake(t, oldNode, clientTlsOptions(renewed))) as NodeIdentity).nodeId, 'new')
   assert.equal(((await handshake(t, renewed, clientTlsOptions(oldNode))) as NodeIdentity).nodeId, 'old')
@@ -155,7 +157,7 @@ test('under an intermediate CA as the root, nodes trust neither its issuer nor i
   }
 })
 
-/** Connects with `client`, and gives what `look` makes of the server's and of the client's end. */
+/** Connects with `client`, and returns the result of `look` for the server's and the client's socket. */
 async function bothEnds<T>(
   t: TestContext,
   server: NodeCredentials,

@@ -37,7 +37,7 @@ test("dockerd's tokens name dockerd's root", () => {
   )
 })
 
-test('a malformed token is refused in the words of Docker', () => {
+test("a malformed token is refused with Docker's error text", () => {
   const good = dockerCluster.workerToken
   const [, , digest, secret] = good.split('-')
   const bad = [
@@ -64,7 +64,7 @@ test('a malformed token is refused in the words of Docker', () => {
   })
 })
 
-test('a token gives a role only if all of it matches', () => {
+test('a token grants a role only if it matches completely', () => {
   const { managerToken: manager, workerToken: worker } = dockerCluster
   const role = (token: string) => joinTokenRole(token, { manager, worker })
   assert.equal(role(manager), 'manager')
@@ -74,7 +74,7 @@ test('a token gives a role only if all of it matches', () => {
   assert.equal(role(''), undefined)
 })
 
-test('an unlock key can be written as text and read again', () => {
+test('an unlock key can be formatted and parsed again', () => {
   const env = new SimulatedEnv(5)
   for (let round = 0; round < 100; round++) {
     const key = createUnlockKey(env)
@@ -84,7 +84,7 @@ test('an unlock key can be written as text and read again', () => {
   }
 })
 
-test('a malformed unlock key is refused in the words of Docker', () => {
+test("a malformed unlock key is refused with Docker's error text", () => {
   const good = formatUnlockKey(Buffer.alloc(32, 7))
   for (const text of [
     '',

@@ -8,7 +8,7 @@ import { anySignal, withAnySignal } from '../../../src/env/any-signal.js'
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 
-test('the first source that aborts gives its reason to all signals that were made from it', () => {
+test('the first source that aborts passes its reason to all signals derived from it', () => {
   const [first, second] = [new AbortController(), new AbortController()]
   const sources = [second.signal, first.signal]
   const early = [anySignal(sources), anySignal(sources)]
@@ -22,7 +22,7 @@ test('the first source that aborts gives its reason to all signals that were mad
   )
 })
 
-test('a lasting source keeps no signal that has aborted, or whose work has ended', async () => {
+test('a long-lived source retains no signal that has aborted, or whose work has ended', async () => {
   const lasting = new AbortController()
   const made: WeakRef<AbortSignal>[] = []
   const use = (signal: AbortSignal) => {

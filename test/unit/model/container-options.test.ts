@@ -68,7 +68,7 @@ const unreadable: Readonly<Record<string, readonly string[]>> = {
 }
 
 for (const [label, values] of Object.entries(unreadable)) {
-  test(`invalid values of skep.${label} are refused, with the valid ones`, () => {
+  test(`invalid values of skep.${label} are refused, and the error lists the valid ones`, () => {
     for (const value of values) {
       assert.throws(
         () => parseContainerOptions({ [`skep.${label}`]: value }),
@@ -81,7 +81,7 @@ for (const [label, values] of Object.entries(unreadable)) {
   })
 }
 
-test('devices and GPUs are asked for together', () => {
+test('devices and GPUs can be requested together', () => {
   const labels = { 'skep.devices': 'vendor.com/nic=0', 'skep.gpus': '1' }
   assert.deepEqual(
     parseContainerOptions(labels).DeviceRequests?.map(({ Driver }) => Driver),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatDuration, parseDuration, parseDurationMs } from '../../../src/model/duration.js'
 
-test('Go durations are read', () => {
+test('Go durations are parsed', () => {
   const cases: Readonly<Record<string, number>> = {
     '0': 0,
     '5s': 5e9,
@@ -23,7 +23,7 @@ test('Go durations are read', () => {
   assert.equal(parseDurationMs('1.5s'), 1500)
 })
 
-test('malformed durations are refused in Go’s words', () => {
+test("malformed durations are refused with Go's error text", () => {
   const cases = {
     '': 'time: invalid duration ""',
     '3': 'time: missing unit in duration "3"',
@@ -39,7 +39,7 @@ test('malformed durations are refused in Go’s words', () => {
     assert.throws(() => parseDuration(text), { message }, text)
 })
 
-test('durations are written as in Go', () => {
+test('durations are formatted as in Go', () => {
   const cases: readonly (readonly [number, string])[] = [
     [0, '0s'],
     [1, '1ns'],

@@ -4,7 +4,7 @@ import { parseImageReference } from '../../../src/model/image-reference.js'
 
 const digest = `sha256:${'a'.repeat(64)}`
 
-test('short references are completed', () => {
+test('short references get the default registry and namespace', () => {
   const cases = {
     busybox: { domain: 'docker.io', path: 'library/busybox' },
     'busybox:1.2': { domain: 'docker.io', path: 'library/busybox', tag: '1.2' },

@@ -6,7 +6,7 @@ import { reservedSubnetIn } from '../../../src/model/reserved-ranges.js'
 const subnet = (text: string) => ip.parseIpSubnet(text) ?? assert.fail(text)
 const address = (text: string) => ip.parseIp(text) ?? assert.fail(text)
 
-test('addresses of both families are read, and written in their short form', () => {
+test('addresses of both families are parsed, and formatted in their short form', () => {
   for (const [text, short] of [
     ['10.0.1.2', '10.0.1.2'],
     ['255.255.255.255', '255.255.255.255'],
@@ -48,7 +48,7 @@ test('addresses in a subnet, and overlapping subnets, are found', () => {
   assert.ok(!ip.isSubnetWithin(subnet('fd00:0:0:9::/64'), subnet('fd00::/48')))
 })
 
-test('networks of users cannot have reserved ranges', () => {
+test('user networks cannot overlap reserved ranges', () => {
   const reserved = (text: string) => {
     const found = reservedSubnetIn(subnet(text))
     return found && ip.formatIpSubnet(found)

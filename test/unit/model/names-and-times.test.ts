@@ -25,13 +25,13 @@ test('generated names are valid, and there are many', () => {
   assert.ok(new Set(names).size > 900)
 })
 
-test('times lose the zeros at their end', () => {
+test('formatted times have no trailing zeros', () => {
   assert.equal(formatTime(Date.UTC(2026, 10, 21, 5, 10, 26, 120)), '2026-11-21T05:10:26.12Z')
   assert.equal(formatTime(Date.UTC(2026, 10, 21, 5, 10, 20)), '2026-11-21T05:10:20Z')
   assert.equal(formatTime(undefined), '0001-01-01T00:00:00Z')
 })
 
-test('only RFC 3339 times are read', () => {
+test('only RFC 3339 times are parsed', () => {
   assert.equal(parseTime('2026-11-21T05:10:26.123456789Z'), Date.UTC(2026, 10, 21, 5, 10, 26, 123))
   assert.equal(parseTime('2026-11-21T05:10:26+02:00'), Date.UTC(2026, 10, 21, 3, 10, 26))
   for (const text of ['', '2026', '2026-11-21', '21 Nov 2026', '2026-13-01T00:00:00Z']) {

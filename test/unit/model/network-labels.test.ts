@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { networkLabelsOf, parseNetworkLabels } from '../../../src/model/network-labels.js'
 import { checkSkepLabels } from '../../../src/model/skep-labels.js'
 
-test('labels of a service say how connections reach its containers', () => {
+test("a service's labels control how connections reach its containers", () => {
   const labels = {
     'skep.lb': 'sourcehash',
     'skep.lb.idle': '15m',
@@ -22,7 +22,7 @@ test('labels of a service say how connections reach its containers', () => {
   })
 })
 
-test('without labels connections are spread in turn and keep the client’s address', () => {
+test("without labels, connections are balanced round-robin and keep the client's address", () => {
   const defaults = { balancing: 'roundrobin', ingress: 'preserve', publishAddr: [], drainDelayMs: 0 }
   assert.deepEqual(parseNetworkLabels({}), defaults)
   assert.deepEqual(networkLabelsOf(undefined), defaults)

@@ -4,7 +4,7 @@ import { newKeyPair } from '../../../src/worker/dataplane/encryption/keys.js'
 import { hostAddress, isPublicKey, peerAddress } from '../../../src/model/peer-checks.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
-test('an address has one spelling', () => {
+test('addresses are normalized', () => {
   for (const text of ['10.0.0.1', '::ffff:10.0.0.1', '0::FFFF:a00:1'])
     assert.equal(peerAddress(text), '10.0.0.1')
   for (const text of ['FD00::1', 'fd00:0:0::0001', 'fd00::0.0.0.1'])
@@ -21,7 +21,7 @@ test('no node has an unspecified, multicast, link-local or reserved address', ()
   }
 })
 
-test('real keys pass, but not second spellings or points of low order', () => {
+test('real keys pass, but non-canonical encodings and points of low order do not', () => {
   const env = new SimulatedEnv()
   for (let made = 0; made < 100; made++) assert.ok(isPublicKey(newKeyPair(env).publicKey))
   assert.equal(isPublicKey(`${'B'.repeat(43)}=`), false)

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkSkepLabels, checkSwarmLabels } from '../../../src/model/skep-labels.js'
 
-test('known labels, and labels of others, are accepted', () => {
+test('known skep labels and other labels are accepted', () => {
   checkSkepLabels({ a: 'b', skep: '1', 'skeptic.x': '1' }, { 'skep.sim.exit': '1@2s', 'com.example': '' })
 })
 
-test('unknown, misplaced and malformed labels are refused, with the known ones', () => {
+test('unknown, misplaced and malformed labels are refused, and the error lists the known ones', () => {
   const unknown =
     /^unknown label skep\.sim\.exitt; known labels of services: .*of containers: .*skep\.sim\.exit, /
   assert.throws(() => checkSkepLabels({}, { 'skep.sim.exitt': '1@2s' }), {
@@ -19,7 +19,7 @@ test('unknown, misplaced and malformed labels are refused, with the known ones',
   assert.throws(() => checkSkepLabels({}, { 'skep.sim.exit': 'never' }), { code: 'InvalidArgument' })
 })
 
-test('14.3 labels about placement: grammar and defaults of the swarm', () => {
+test('14.3 placement labels: syntax and swarm defaults', () => {
   checkSkepLabels(
     {
       'skep.affinity': 'cache, prefer tier=data,com.example.x=*',

@@ -7,7 +7,7 @@ import {
   componentName,
 } from '../../../src/model/spec/index.js'
 
-test('canonical form: zero values, order and unknown members', () => {
+test('canonical form: zero values, order and unknown fields', () => {
   const sent = {
     Mode: { Replicated: { Replicas: 0 } },
     Labels: { b: '2', a: '1' },

@@ -17,12 +17,12 @@ const context: TemplateContext = {
 const reach = { secrets: { key: 's3cret' }, configs: { 'app.conf': 'a=1' }, env: { HOME: '/root' } }
 const expand = (source: string) => expandPayload(source, context, reach)
 
-/** What Go answers, by template. Made by record.go beside it. */
+/** Go's output for each template, recorded by go-templates/record.go. */
 const recorded = JSON.parse(readFileSync('test/unit/model/go-templates/recorded.json', 'utf8')) as Readonly<
   Record<string, string>
 >
 
-test('11.4 templates are expanded, and refused, as Go does it', () => {
+test('11.4 templates are expanded and refused as in Go', () => {
   const answer = (source: string) => {
     try {
       return expand(source)
@@ -108,7 +108,7 @@ test('errors name the position of the template', () => {
   }
 })
 
-test('11.5 templates of secrets and configs can use what their task refers to', () => {
+test("11.5 templates in secrets and configs can read the task's other secrets and configs", () => {
   assert.equal(
     expand('{{secret "key"}} {{config "app.conf"}} {{env "HOME"}}{{env "no"}}'),
     's3cret a=1 /root',

@@ -6,7 +6,7 @@ import { coreOf, CoreNetwork, entry, voter } from './core-network.js'
 const witness = { ...voter('w'), witness: true } as const
 const forged = { index: 2, term: 9, kind: 'data', data: Buffer.from('mine') } as const
 
-/** Everything that a member may say, from `from` to `to` in `term`. */
+/** Returns one message of every type, from `from` to `to` in `term`. */
 function allMessages(from: string, to: string, term: number): readonly Message[] {
   const head = { from, to, term }
   const membership = { members: [voter(from)], removedIds: [] }
@@ -26,7 +26,7 @@ function allMessages(from: string, to: string, term: number): readonly Message[]
   ]
 }
 
-/** The types that a member of `core` refuses, and that change nothing there. */
+/** Returns the message types that `core` refuses, and checks that they leave its state unchanged. */
 function refusedTypes(core: ReturnType<typeof coreOf>, messages: readonly Message[]): readonly string[] {
   const look = () => [core.term, core.role, core.leaderId, core.log.lastIndex, core.log.committed]
   return messages.flatMap((message) => {
@@ -42,7 +42,7 @@ function refusedTypes(core: ReturnType<typeof coreOf>, messages: readonly Messag
   })
 }
 
-test('a witness can send answers, and no messages of leaders or candidates', () => {
+test('a witness can send replies, but no messages of leaders or candidates', () => {
   const says = ['preVoteReply', 'voteReply', 'appendReply', 'heartbeatReply']
   const members = [voter('a'), voter('b'), witness]
   for (const term of [1, 9]) {
@@ -56,7 +56,7 @@ test('a witness can send answers, and no messages of leaders or candidates', () 
   }
 })
 
-test('a witness cannot use up the terms', () => {
+test('a witness cannot exhaust the term numbers', () => {
   const core = coreOf('b', [voter('a'), voter('b'), witness], { term: 1 })
   assert.equal(refusedTypes(core, allMessages('w', 'b', Number.MAX_SAFE_INTEGER)).length, 12)
 })
@@ -70,7 +70,7 @@ test('a leader accepts only members, and a follower may learn of a new one', () 
   assert.equal(net.core('b').leaderId, 'x')
 })
 
-test('messages that no honest member sends change nothing', () => {
+test('messages that no correct member sends change nothing', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   const head = { type: 'heartbeat', to: 'b', term: 1, readSequence: 0 } as const

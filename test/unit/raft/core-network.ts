@@ -19,7 +19,7 @@ export function entry(index: number, term: number, text = ''): Entry {
   return { index, term, kind: text === '' ? 'noop' : 'data', data: Buffer.from(text) }
 }
 
-/** A member that starts with `members` and, after them, `entries`. */
+/** Creates a core whose log starts with the membership `members`, followed by `entries`. */
 export function coreOf(
   id: string,
   members: readonly Member[],
@@ -40,7 +40,7 @@ export function coreOf(
   })
 }
 
-/** Cores joined by a network without delay, and disks without delay. */
+/** Connects Raft cores through a network and disks that have no delay. */
 export class CoreNetwork {
   readonly cores = new Map<string, RaftCore>()
   readonly applied = new Map<string, Entry[]>()
@@ -89,7 +89,7 @@ export class CoreNetwork {
     for (let i = 0; i < count; i++) for (const id of this.cores.keys()) this.tick(id)
   }
 
-  /** Ticks `id` until it campaigns and the others have answered. */
+  /** Ticks `id` until it has won an election, or for at most 25 ticks. */
   elect(id: string): void {
     for (let i = 0; i < 25 && this.core(id).role !== 'leader'; i++) this.tick(id)
   }
@@ -100,7 +100,7 @@ export class CoreNetwork {
     return index
   }
 
-  /** Cuts `id` off from all others, or joins everything again. */
+  /** Partitions `ids` from all other members. Without arguments, heals the partition. */
   isolate(...ids: readonly string[]): void {
     this.delivers = (message) => ids.includes(message.from) === ids.includes(message.to)
   }
@@ -109,7 +109,7 @@ export class CoreNetwork {
     this.delivers = () => true
   }
 
-  /** Delivers until nothing is left to do. */
+  /** Delivers messages until no work is left. */
   settle(): void {
     for (let busy = true; busy;) {
       busy = false

@@ -47,7 +47,7 @@ class ListMachine implements StateMachine {
   }
 }
 
-/** A log whose writes wait until they are let through. */
+/** A log whose writes wait until the test releases them. */
 class SlowLog extends MemoryLog {
   readonly batches: RaftBatch[] = []
   hold = false
@@ -109,7 +109,7 @@ test('a first member leads within a few turns and without any timer', async () =
   ])
 })
 
-test('apply gets the very object that was proposed, at the index that propose returned', async () => {
+test('apply gets the same object that was proposed, at the index that propose returned', async () => {
   const { driver, machine } = await start(new MemoryLog())
   await turns()
   const proposed = ['x', 'y', 'z'].map((text) => Buffer.from(text))
@@ -123,7 +123,7 @@ test('apply gets the very object that was proposed, at the index that propose re
   for (const [i, { data }] of machine.applied.entries()) assert.equal(data, proposed[i])
 })
 
-test('proposals of one turn are one write; those made while the disk works are the next one', async () => {
+test('proposals of one turn share a write, and those that arrive while the disk is busy share the next', async () => {
   const log = new SlowLog()
   const { driver, machine } = await start(log)
   await turns()
@@ -143,7 +143,7 @@ test('proposals of one turn are one write; those made while the disk works are t
   assert.equal(machine.applied.length, 128)
 })
 
-test('a failed write stops the member; what was not written is not acknowledged', async () => {
+test('a failed write stops the member, and unwritten entries are not acknowledged', async () => {
   const log = new SlowLog()
   const { driver, machine, fatal } = await start(log)
   await turns()
@@ -177,7 +177,7 @@ test('an apply that throws stops the member', async () => {
   assert.equal(driver.leadership.isLeader, false)
 })
 
-test('a restart applies what came after the persisted state, and leads after that', async () => {
+test('a restart applies the entries after the persisted state, and then leads', async () => {
   const log = new MemoryLog()
   const first = await start(log)
   await turns()
@@ -257,7 +257,7 @@ test('readIndex without a leader is refused after an election timeout', async ()
   await refused
 })
 
-test('a leader without other members answers reads in the same turn', async () => {
+test('a leader without other members serves reads in the same turn', async () => {
   const { driver } = await start(new MemoryLog())
   await turns()
   let turned = false
@@ -274,7 +274,7 @@ test('stop ends reads that wait for a leader', async () => {
   await read
 })
 
-test('stop ends ticks, and tells the listeners', async () => {
+test('stop ends ticks, and notifies the listeners', async () => {
   const { driver, env } = await start(new MemoryLog())
   await turns()
   const seen: boolean[] = []
@@ -333,7 +333,7 @@ test('a snapshot whose installation was interrupted is finished when the state h
   assert.equal(log.state.staged, undefined)
 })
 
-test('a snapshot whose installation was interrupted is forgotten when the state does not have it', async () => {
+test('a snapshot whose installation was interrupted is discarded when the state does not have it', async () => {
   const membership = { members: [{ id: 'a', kind: 'voter', context: '' } as const], removedIds: [] }
   const log = new MemoryLog({
     hardState: { term: 4, votedFor: undefined, commit: 1 },
@@ -378,7 +378,7 @@ test('a received snapshot is installed, acknowledged, and followed by entries', 
   assert.deepEqual(driver.leadership, { isLeader: false, leaderId: 'l', term: 3 })
 })
 
-test('a sole member ticks rarely, and sends heartbeats at once when it gets company', async () => {
+test('a sole member ticks rarely, and sends heartbeats immediately when another member joins', async () => {
   let heartbeats = 0
   const send: Transport['send'] = (_to, messages) => {
     heartbeats += messages.filter(({ type }) => type === 'heartbeat').length

@@ -23,7 +23,7 @@ test('a single member leads at once, without a tick, once its vote is on disk', 
   assert.equal(core.log.committed, 1)
 })
 
-test('three members elect the first whose timer ends; the others follow', () => {
+test('three members elect the one whose timer expires first, and the others follow', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('b')
   assert.deepEqual(
@@ -50,7 +50,7 @@ test('a follower waits between 10 and 20 ticks before it campaigns', () => {
   assert.deepEqual([...ticks], [10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
 })
 
-test('when the process of the leader is known to have ended, the others wait no election timeout', () => {
+test("when the leader's process is known to have ended, the others do not wait for the election timeout", () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.tickAll(3)
@@ -121,7 +121,7 @@ test('one vote per term: the second candidate of a term is refused, the first ma
   assert.deepEqual(ask('b'), [true])
 })
 
-test('a vote is remembered over a restart', () => {
+test('a vote survives a restart', () => {
   const core = coreOf('a', ['a', 'b', 'c'].map(voter), { term: 5, votedFor: 'b' })
   core.step({ type: 'vote', from: 'c', to: 'a', term: 5, lastIndex: 9, lastTerm: 4, force: false })
   const [reply] = core.ready()?.messagesAfterPersist ?? []
@@ -129,7 +129,7 @@ test('a vote is remembered over a restart', () => {
   assert.equal(reply.granted, false)
 })
 
-test('a vote is answered only after it is on disk', () => {
+test('a vote reply is sent only after the vote is on disk', () => {
   const core = coreOf('a', ['a', 'b'].map(voter))
   core.step({ type: 'vote', from: 'b', to: 'a', term: 1, lastIndex: 0, lastTerm: 0, force: false })
   const ready = core.ready()
@@ -201,7 +201,7 @@ test('a leader that was replaced steps down when it learns of the newer term', (
   assert.deepEqual(net.texts('a'), ['kept'])
 })
 
-test('a member whose term ran ahead is led again after one election', () => {
+test('a member whose term ran ahead follows a leader again after one election', () => {
   const members = ['a', 'b', 'c'].map(voter)
   const net = new CoreNetwork([coreOf('a', members), coreOf('b', members), coreOf('c', members, { term: 7 })])
   net.isolate('c')
@@ -221,7 +221,7 @@ test('a learner never campaigns', () => {
   assert.equal(core.role, 'follower')
 })
 
-test('a learner that hears nothing from its leader for long reports no leader', () => {
+test('a learner that has not heard from its leader for a long time reports no leader', () => {
   const core = coreOf('b', [voter('a'), learner('b')])
   const heartbeat = { type: 'heartbeat', from: 'a', to: 'b', term: 1, commit: 0, readSequence: 0 } as const
   core.step(heartbeat)
@@ -265,7 +265,7 @@ test('transfer: a follower that is behind gets the log first; proposals wait mea
   assert.deepEqual(net.texts('c'), ['x'])
 })
 
-test('transfer: the leader gives it up after an election timeout', () => {
+test('transfer: the leader aborts it after an election timeout', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.isolate('c')
@@ -276,7 +276,7 @@ test('transfer: the leader gives it up after an election timeout', () => {
   assert.deepEqual(net.texts('b'), ['x'])
 })
 
-test('transfer: learners, strangers and followers are refused', () => {
+test('transfer: learners and unknown members cannot be the target, and followers cannot start one', () => {
   const members = [voter('a'), learner('b')]
   const net = new CoreNetwork([coreOf('a', members), coreOf('b', members)])
   assert.throws(() => net.core('a').transferLeadership('b'), NotLeaderError)

@@ -1,4 +1,4 @@
-// A process that writes to a raft log as fast as it can and says what was acknowledged, until it is killed.
+// A process that writes to a Raft log as fast as it can, and prints each acknowledged write, until it is killed.
 import { writeSync } from 'node:fs'
 import { DatabaseThread } from '../../../src/env/db/database-thread.js'
 import { Sealer } from '../../../src/env/db/index.js'
@@ -18,7 +18,7 @@ const driver = await RaftDriver.start(systemEnv(silentLog), {
     apply(index, _term, data) {
       const text = Buffer.from(data).toString()
       if (!text.startsWith(`${round}/`)) return
-      // One line per acknowledged write; a kill cuts the last one at most.
+      // Print one line per acknowledged write. A kill can truncate only the last line.
       writeSync(1, `${index} ${text}\n`)
       setImmediate(propose)
     },

@@ -8,7 +8,7 @@ import { MemoryLog } from '../../../src/raft/log/memory-log.js'
 
 const member = (id: string, kind: Member['kind'] = 'voter'): Member => ({ id, kind, context: `at ${id}` })
 
-/** A log that begins after index 10, of term 4. */
+/** Builds a log whose snapshot is at index 10 and term 4. */
 function logOf(members: readonly Member[], changes: readonly MembershipChange[], commit: number): LogState {
   const data = (text: string) => ({ kind: 'data' as const, data: Buffer.from(text) })
   const kinds = [
@@ -24,7 +24,7 @@ function logOf(members: readonly Member[], changes: readonly MembershipChange[],
   }
 }
 
-/** The members and entries that a core on this log has, with the role that it takes. */
+/** Starts a core on this log, and returns its role, members and entries. */
 function started(id: string, { state }: MemoryLog) {
   const core = new RaftCore({
     id,
@@ -44,7 +44,7 @@ function started(id: string, { state }: MemoryLog) {
   }
 }
 
-test('one of three managers leads alone, and keeps all that may have been acknowledged', async () => {
+test('one of three managers leads alone, and keeps all entries that may have been acknowledged', async () => {
   const log = new MemoryLog(logOf([member('a'), member('b'), member('c')], [], 11))
   await formNewCluster(log, 10, 'c', 'at c')
   assert.deepEqual(started('c', log), {
@@ -73,7 +73,7 @@ test('a learner becomes a voter, and has the new address', async () => {
   assert.equal(role, 'leader')
 })
 
-test('members that only the end of the log names are removed, too', async () => {
+test('members that were added at the end of the log are removed, too', async () => {
   const added: MembershipChange = { type: 'add', member: member('d', 'learner') }
   const log = new MemoryLog(logOf([member('a'), member('c')], [added, { type: 'remove', id: 'a' }], 11))
   await formNewCluster(log, 10, 'c', 'at c')

@@ -64,7 +64,7 @@ test('conflicting entries of a follower are replaced', () => {
   net.sent.length = 0
   net.elect('a')
   for (const id of ['a', 'b', 'c']) assert.deepEqual(net.texts(id), ['one', 'right'], id)
-  // Whole terms are skipped: not one refusal for each of the 30 entries.
+  // The leader skips whole terms, so it does not need one rejection for each of the 30 entries.
   assert.ok(net.sent.filter((m) => m.type === 'appendReply' && m.refused).length <= 4)
 })
 
@@ -75,7 +75,7 @@ test('an entry of an older term is committed only together with one of the new l
     coreOf('b', members, { entries: [entry(1, 1, 'old')], term: 1 }),
     coreOf('c', members),
   ])
-  // The leader's own first entry gets lost; the older one is on a majority already.
+  // The leader's own first entry gets lost, while a majority already has the older one.
   net.delivers = (message: Message) => message.type !== 'append'
   net.elect('a')
   const { term } = net.core('a')
@@ -88,7 +88,7 @@ test('an entry of an older term is committed only together with one of the new l
   assert.deepEqual(net.texts('c'), ['old'])
 })
 
-test('appends in flight are limited, and continue with the replies', () => {
+test('appends in flight are limited, and more are sent as replies arrive', () => {
   const members = ['a', 'b'].map(voter)
   const options = { maxInflightMessages: 3, maxMessageBytes: 1 }
   const net = new CoreNetwork([coreOf('a', members, {}, options), coreOf('b', members)])
@@ -143,7 +143,7 @@ test('entries that were replaced while they were being written do not count as w
   assert.equal(core.log.stable, 1)
 })
 
-test('a follower that needs what the log no longer has gets a snapshot, then the rest', () => {
+test('a follower that needs compacted entries gets a snapshot, then the rest', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.isolate('c')
@@ -161,7 +161,7 @@ test('a follower that needs what the log no longer has gets a snapshot, then the
   assert.deepEqual(net.core('c').membership, net.core('a').membership)
 })
 
-test('a snapshot that was not delivered is sent again after the follower speaks', () => {
+test("a snapshot that was not delivered is sent again after the follower's next reply", () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.isolate('c')
@@ -176,7 +176,7 @@ test('a snapshot that was not delivered is sent again after the follower speaks'
   assert.equal(net.core('c').log.committed, net.core('a').log.committed)
 })
 
-test('a snapshot older than what is committed is answered and ignored', () => {
+test('a snapshot older than the commit index is acknowledged and ignored', () => {
   const net = CoreNetwork.of('a', 'b')
   net.elect('a')
   net.propose('a', 'x')
@@ -191,7 +191,7 @@ test('a snapshot older than what is committed is answered and ignored', () => {
   assert.equal(reply.index, committed)
 })
 
-test('readIndex: a single member answers at once', () => {
+test('readIndex: a single member responds immediately', () => {
   const net = CoreNetwork.of('a')
   net.propose('a', 'x')
   net.core('a').readIndex(7)
@@ -199,7 +199,7 @@ test('readIndex: a single member answers at once', () => {
   assert.deepEqual(net.reads.get('a'), [{ context: 7, index: 2 }])
 })
 
-test('readIndex: a leader without a majority does not answer', () => {
+test('readIndex: a leader without a majority does not respond', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.isolate('a')
@@ -237,12 +237,12 @@ test('readIndex: a follower asks the leader', () => {
   assert.deepEqual(net.reads.get('c'), [{ context: 3, index }])
 })
 
-test('readIndex: without a leader there is nobody to ask', () => {
+test('readIndex: no request is sent without a leader', () => {
   const core = coreOf('a', ['a', 'b'].map(voter))
   assert.equal(core.readIndex(1), false)
 })
 
-test('readIndex: a new leader answers only after it knows what is committed', () => {
+test('readIndex: a new leader responds only after it knows the commit index', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.delivers = (message) => message.type !== 'append'
   net.elect('a')
@@ -268,7 +268,7 @@ test('members: a learner gets the log without a vote, then becomes a voter', () 
     net.core('b').membership.members.map((m) => m.kind),
     ['voter', 'learner'],
   )
-  // Its silence stops nothing.
+  // An unreachable learner does not block commits.
   net.isolate('b')
   net.propose('a', 'y')
   assert.deepEqual(net.texts('a'), ['x', 'y'])
@@ -314,7 +314,7 @@ test('members: invalid changes are refused', () => {
   assert.throws(propose({ type: 'add', member: learner('b') }), /was removed/)
 })
 
-test('members: a learner that never answered is not promoted, however short the log', () => {
+test('members: a learner that never responded is not promoted, however short the log', () => {
   const net = CoreNetwork.of('a')
   net.core('a').proposeMembership({ type: 'add', member: learner('b') })
   net.settle()
@@ -322,7 +322,7 @@ test('members: a learner that never answered is not promoted, however short the 
   assert.throws(promote, /does not answer/)
   net.add(coreOf('b', []))
   net.tick('a', 2)
-  // It has answered, but not lately.
+  // The learner has responded before, but not recently.
   net.isolate('b')
   net.tick('a', 20)
   assert.throws(promote, /does not answer/)
@@ -342,7 +342,7 @@ test('members: a learner that lags far behind is not promoted', () => {
   assert.throws(() => a.proposeMembership({ type: 'promote', id: 'b' }), /not caught up/)
 })
 
-test('members: a leader that removes itself commits that by the others and names a successor', () => {
+test('members: a leader that removes itself commits the change, and nominates a successor', () => {
   const net = CoreNetwork.of('a', 'b', 'c')
   net.elect('a')
   net.core('a').proposeMembership({ type: 'remove', id: 'a' })
@@ -368,7 +368,7 @@ test('members: entries that waited for a removed voter are committed by the othe
   assert.deepEqual(net.texts('a'), ['x'])
 })
 
-test('a restart applies again what came after the persisted state, and finds the members', () => {
+test('a restart reapplies the entries after the persisted state, and restores the members', () => {
   const net = CoreNetwork.of('a')
   net.core('a').proposeMembership({ type: 'add', member: learner('b') })
   net.settle()

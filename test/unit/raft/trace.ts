@@ -1,7 +1,7 @@
 import type { Entry, Member, Message } from '../../../src/raft/core/index.js'
 import { CoreNetwork, coreOf, learner, voter } from './core-network.js'
 
-/** Applies a command to the members. Its arguments are the words after it. */
+/** The commands of a trace file. Each receives the words that follow its name. */
 const commands: Readonly<Record<string, (net: CoreNetwork, words: readonly string[]) => void>> = {
   elect: (net, [id = '']) => net.elect(id),
   tick: (net, [id = '', count = '1']) => net.tick(id, Number(count)),
@@ -15,9 +15,9 @@ const commands: Readonly<Record<string, (net: CoreNetwork, words: readonly strin
 }
 
 /**
- * Plays the blocks of a trace: comments and a command, `----`, and what the command has caused.
- * The first command names the members: `members a b c=learner d=witness`.
- * @returns the same text with what the commands cause now.
+ * Replays a trace. Each block has comments and a command, then `----`, then the command's effects. The first command
+ * lists the members: `members a b c=learner d=witness`.
+ * @returns the same text, with the effects that the commands have now.
  */
 export function playTrace(text: string): string {
   let net = new CoreNetwork([])
@@ -47,7 +47,7 @@ function memberOf(word: string): Member {
   return kind === 'witness' ? { ...voter(id), witness: true } : voter(id)
 }
 
-/** Messages in the order of their first appearance, then what members have applied, then their new roles. */
+/** Runs `act`, and lists the messages sent, then the entries applied, then the role changes. */
 function effectsOf(net: CoreNetwork, act: () => void): readonly string[] {
   const states = statesOf(net)
   const applied = new Map([...net.applied].map(([id, entries]) => [id, entries.length]))
@@ -72,7 +72,7 @@ function statesOf(net: CoreNetwork): readonly string[] {
   return [...net.cores.values()].map(({ id, role, term }) => `${id} is ${role} in term ${term}`)
 }
 
-/** `2/1 x`: index, term and text. A witness gets no text. */
+/** Formats an entry as index, term and text: `2/1 x`. A witness's entries have no text. */
 function entryText({ index, term, kind, data }: Entry): string {
   return `${index}/${term} ${kind === 'data' ? Buffer.from(data).toString() || '-' : kind}`
 }

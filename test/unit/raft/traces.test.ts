@@ -6,7 +6,7 @@ import { playTrace } from './trace.js'
 
 const folder = 'test/unit/raft/traces'
 
-/** `SKEP_TEST_REWRITE=1` writes what members send now. Then review the diff. */
+/** `SKEP_TEST_REWRITE=1` overwrites the trace files with the current output. Review the diff afterwards. */
 const rewrites = process.env['SKEP_TEST_REWRITE'] === '1'
 
 for (const name of readdirSync(folder)) {

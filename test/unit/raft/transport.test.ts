@@ -57,7 +57,7 @@ const snapshot: MessageOf<'snapshot'> = {
   },
 }
 
-describe('raft messages on the wire', () => {
+describe('Raft messages on the wire', () => {
   test('are decoded as they were encoded', () => {
     assert.deepEqual(readFrame(messagesFrame(examples), ends), { kind: 'messages', messages: examples })
     assert.deepEqual(readFrame(snapshotHeadFrame(snapshot), ends), {
@@ -71,7 +71,7 @@ describe('raft messages on the wire', () => {
     const strange = Buffer.from(snapshotHeadFrame(snapshot)).toString('latin1').replace('voter', 'ghost')
     for (const frame of [
       messagesFrame([append(5, [change])]),
-      // Its content would be missing.
+      // A snapshot message is invalid in an ordinary frame, because its content would be missing.
       messagesFrame([snapshot]),
       Buffer.from(strange, 'latin1'),
     ]) {
@@ -88,7 +88,7 @@ describe('raft messages on the wire', () => {
     }
   })
 
-  test('give each entry its own memory, so that the log does not keep the buffers of the socket', () => {
+  test("give each entry its own memory, so that the log does not retain the socket's buffers", () => {
     const frame = readFrame(messagesFrame([append(4, [entry(5, 100)])]), ends)
     assert.ok(frame.kind === 'messages' && frame.messages[0]?.type === 'append')
     assert.equal(frame.messages[0].entries[0]?.data.buffer.byteLength, 100)
@@ -115,9 +115,9 @@ interface Node {
 class Net {
   readonly env = new SimulatedEnv()
   readonly nodes = new Map<string, Node>()
-  /** By `a>b`, in the order in which they were made. */
+  /** The connections in the order of their creation, each named like `a>b`. */
   readonly links: { readonly name: string; readonly link: PeerLink }[] = []
-  /** Nodes whose certificate is a witness's. */
+  /** The nodes that have a witness certificate. */
   readonly witnesses = new Set<string>()
   dials = 0
   isDown = false
@@ -195,19 +195,19 @@ async function advance(env: SimulatedEnv, totalMs: number): Promise<void> {
 }
 
 describe('PeerTransport', () => {
-  test('puts all messages of a turn into one frame, the first ones behind the hello', async () => {
+  test('puts all messages of a turn into one frame, and sends the hello first', async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [append(1, [entry(2)])])
     a.transport.send('b', [heartbeat])
     await settle()
     assert.deepEqual(b.received, [append(1, [entry(2)]), heartbeat])
     const { sent } = net.link('a>b').client
-    // Hello, ping and the messages.
+    // The three frames are the hello, a ping and the messages.
     assert.equal(sent.length, 3)
     assert.equal(net.dials, 1)
   })
 
-  test('lets heartbeats pass what waits for a slow peer, and drops appends when too much waits', async () => {
+  test('lets heartbeats overtake queued appends, and drops the appends when the queue is too long', async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [heartbeat])
     await settle()
@@ -230,7 +230,7 @@ describe('PeerTransport', () => {
     assert.equal(appends.length, 1)
   })
 
-  test('resumes the appends that waited when the peer takes more', async () => {
+  test('resumes the queued appends when the peer reads more', async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [heartbeat])
     await settle()
@@ -243,7 +243,7 @@ describe('PeerTransport', () => {
     assert.deepEqual(b.received, [heartbeat, ...appends])
   })
 
-  test('says that a member is gone when its connection breaks and nothing listens there', async () => {
+  test('reports a member as gone when its connection breaks and its host refuses a new one', async () => {
     for (const [dialCode, gone] of [
       ['ECONNREFUSED', ['b']],
       ['EHOSTUNREACH', []],
@@ -261,7 +261,7 @@ describe('PeerTransport', () => {
     }
   })
 
-  test('connects again after a break, with growing waits, and tells raft', async () => {
+  test('reconnects with backoff after a break, and notifies Raft', async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [heartbeat])
     await settle()
@@ -285,7 +285,7 @@ describe('PeerTransport', () => {
     assert.deepEqual(b.received, [heartbeat])
   })
 
-  test('a member that connects is connected to at once', async () => {
+  test('skips the backoff for a member that connects to us', async () => {
     const { net, a, b } = pair()
     net.isDown = true
     for (let ms = 0; ms < 5000; ms += 50) {
@@ -322,7 +322,7 @@ describe('PeerTransport', () => {
     assert.equal(net.dials, 1)
   })
 
-  test('believes only the node that the list of members names', async () => {
+  test('accepts a member only from the node that the membership names', async () => {
     const { net, a, b } = pair()
     const impostor = net.add('a', 'node-x')
     impostor.transport.updateMembers(members('a', 'b'))
@@ -335,7 +335,7 @@ describe('PeerTransport', () => {
     assert.deepEqual(b.received, [heartbeat])
   })
 
-  test('a witness speaks only as the witness that the list names', async () => {
+  test('accepts a witness only as the witness that the membership names', async () => {
     const { net, b } = pair()
     const { members: managers } = members('a', 'b')
     const listed = { id: 'w', kind: 'voter', witness: true, context: 'node-w' } as const
@@ -355,7 +355,7 @@ describe('PeerTransport', () => {
     }
   })
 
-  test('closes the connection of a member that sends dishonest messages', async () => {
+  test('closes the connection of a member that sends forged messages', async () => {
     const { net, a, b } = pair()
     b.onReceived = () => {
       throw new RefusedMessageError('two leaders in term 3')
@@ -366,7 +366,7 @@ describe('PeerTransport', () => {
     assert.equal(net.dials, 1)
   })
 
-  test('answers a member that the list does not know yet', async () => {
+  test('replies to a member that is not in the membership yet', async () => {
     const { net, b } = pair()
     const c = net.add('c')
     c.transport.updateMembers(members('a', 'b', 'c'))
@@ -381,7 +381,7 @@ describe('PeerTransport', () => {
     assert.deepEqual(c.received, [{ ...heartbeat, from: 'b', to: 'c' }])
   })
 
-  test('a removed member is told so and disconnected', async () => {
+  test('notifies and disconnects a removed member', async () => {
     const { a, b } = pair()
     a.transport.send('b', [heartbeat])
     await settle()
@@ -393,7 +393,7 @@ describe('PeerTransport', () => {
     assert.deepEqual(b.received, [heartbeat])
   })
 
-  test('a newer connection of a member replaces the one before', async () => {
+  test("replaces a member's connection with its newer one", async () => {
     const { net, a, b } = pair()
     a.transport.send('b', [heartbeat])
     await settle()
@@ -408,11 +408,11 @@ describe('PeerTransport', () => {
   })
 })
 
-describe('a snapshot on its way', () => {
+describe('a snapshot transfer', () => {
   const message = snapshot
   const megabytes = 8
 
-  /** Tells how far it was read. */
+  /** Returns snapshot content, and a function that reports how much of it was read. */
   function content(): { readonly pieces: AsyncIterable<Uint8Array>; readonly position: () => number } {
     let position = 0
     async function* pieces() {
@@ -479,7 +479,7 @@ describe('a snapshot on its way', () => {
     await assert.rejects(a.transport.sendSnapshot('b', message, content().pieces), /being received already/)
   })
 
-  test('ends early when the receiver needs no more of it', async () => {
+  test('ends early when the receiver does not need the rest', async () => {
     const { a, b } = pair()
     const { pieces, position } = content()
     b.onSnapshot = () => Promise.resolve()

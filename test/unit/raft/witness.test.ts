@@ -7,7 +7,7 @@ function witness(id: string): Member {
   return { id, kind: 'voter', witness: true, context: '' }
 }
 
-/** Two servers and a witness; `a` leads, and all have its log. */
+/** Creates two servers and a witness. `a` leads, and all members have its log. */
 function twoAndWitness(): CoreNetwork {
   const members = [voter('a'), voter('b'), witness('w')]
   const net = new CoreNetwork(members.map(({ id }) => coreOf(id, members)))
@@ -17,7 +17,7 @@ function twoAndWitness(): CoreNetwork {
   return net
 }
 
-/** Entries that went to `to`, in order. */
+/** Returns the entries that were sent to `to`, in order. */
 function sentTo(net: CoreNetwork, to: string): { kind: string; text: string }[] {
   return net.sent.flatMap((message) =>
     message.type === 'append' && message.to === to
@@ -37,7 +37,7 @@ test('a witness gets every entry, but no payload of the state machine', () => {
   assert.deepEqual(kinds, ['noop', 'data', 'membership'])
   assert.deepEqual(net.texts('w'), [''])
   assert.deepEqual(net.texts('b'), ['first'])
-  // It knows the members as all do.
+  // The witness has the same membership as the servers.
   assert.deepEqual(net.core('w').membership, net.core('a').membership)
 })
 
@@ -67,14 +67,14 @@ test('only its successor can remove a leader, because the witness may know more 
   assert.deepEqual(net.texts('b'), ['first', 'alone with the witness'])
 })
 
-test('a witness gets no entry that a server which keeps up lacks', () => {
+test('a witness gets an entry only after every server that keeps up has it', () => {
   const net = twoAndWitness()
   const before = net.core('w').log.lastIndex
   const isAppendToB = (message: Message) => message.to === 'b' && message.type === 'append'
   net.delivers = (message) => !isAppendToB(message)
   net.propose('a', 'second')
   assert.equal(net.core('w').log.lastIndex, before)
-  // The leader dies now: the other server can take over, with all that was committed.
+  // If the leader dies now, the other server can take over with all committed entries.
   net.isolate('a')
   net.tickAll(25)
   assert.equal(net.core('b').role, 'leader')
@@ -110,7 +110,7 @@ test('writes do not wait for a server that the transport reports as gone', () =>
   assert.deepEqual(net.texts('a'), ['first', 'alone'])
 })
 
-test('a server that answers but does not write delays writes only for a while', () => {
+test('a server that responds but does not write delays writes only for a while', () => {
   const net = twoAndWitness()
   net.delivers = (message) => message.from !== 'b' || message.type !== 'appendReply'
   net.propose('a', 'stuck')
@@ -184,7 +184,7 @@ test('there is at most one witness, and one member must be able to lead', () => 
   assert.throws(change({ type: 'remove', id: 'a' }), MembershipError)
 })
 
-test('a witness joins as a learner: its silence stops nothing, and it votes once it has answered', () => {
+test('a witness joins as a learner that does not block commits, and votes once it has responded', () => {
   const net = CoreNetwork.of('a', 'b')
   net.elect('a')
   net.propose('a', 'x')
@@ -203,7 +203,7 @@ test('a witness joins as a learner: its silence stops nothing, and it votes once
   assert.deepEqual(net.texts('w'), [''])
 })
 
-test('a witness that lags behind the log is sent where the log begins', () => {
+test('a witness that needs compacted entries gets a snapshot without content', () => {
   const net = twoAndWitness()
   net.isolate('w')
   for (let i = 0; i < 20; i++) net.propose('a', `n${i}`)
@@ -237,11 +237,11 @@ test('the witness gets no entry that the leader itself could still lose', () => 
   assert.equal(toWitness(a.ready()?.messages).length, 1)
 })
 
-test('a leader that finds its own removal in the log stays until another server has all that the witness has', () => {
+test('a leader that finds its own removal in the log stays until another server has all entries of the witness', () => {
   const net = twoAndWitness()
   net.core('a').transferLeadership('b')
   net.settle()
-  // It comes to the disk of the one to be removed, and no further.
+  // The removal entry reaches only the member that it removes.
   net.delivers = ({ from, to }) => from === 'b' && to === 'a'
   net.core('b').proposeMembership({ type: 'remove', id: 'a' })
   net.settle()

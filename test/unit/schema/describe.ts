@@ -8,7 +8,7 @@ import { containerLabelNames, serviceLabelNames, swarmSettingLabels } from '../.
 const folder = resolve('test/unit/schema')
 export const recordingPath = join(folder, `version-${latestClusterVersion}.txt`)
 
-/** A type as data: a primitive, or its parts by the suffix of their path (`.id`, `[]`). */
+/** Describes a type: either a primitive's name, or its parts, each with a path suffix such as `.id` or `[]`. */
 type Shape = string | readonly (readonly [suffix: string, Shape])[]
 
 /**

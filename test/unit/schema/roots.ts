@@ -26,7 +26,7 @@ type NodeCalls<T extends Record<string, Record<'args' | 'result', { schema: TSch
   }
 }
 
-/** Everything that one node writes and another one reads. */
+/** The types of all data that one node writes and another one reads. */
 export interface Roots {
   log: {
     tables: Tables

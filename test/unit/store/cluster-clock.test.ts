@@ -6,8 +6,8 @@ import { SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
 
 const hourMs = 3_600_000
 
-/** What the clocks of three members say that are told of the same writes, while wall clocks are set. */
-test('members agree about the time, whatever their wall clocks say', () => {
+/** Three members apply the same writes while their wall clocks jump. */
+test('members agree on the cluster time, whatever their wall clocks show', () => {
   const env = new SimulatedEnv()
   const startMs = env.nowMs()
   const leader = new ClusterClock(env)
@@ -19,14 +19,14 @@ test('members agree about the time, whatever their wall clocks say', () => {
   env.stepClock(-hourMs)
   env.advance(5000)
   for (const clock of [leader, behind, ahead]) assert.equal(clock.nowMs() - startMs, 10_000)
-  // Old news, and what says no time, change nothing.
+  // Old timestamps, and objects without one, do not change the clock.
   behind.learn('nodes', aNode({ id: 'n', status: { state: 'down', message: '', addr: '', sinceMs: 5 } }))
   behind.learn('nodes', aNode({ id: 'n' }))
   behind.learn('nodes', undefined)
   assert.equal(behind.nowMs() - startMs, 10_000)
 })
 
-test('after a restart of all managers, the clock has moved on, unless the wall clock was set back', () => {
+test('after a restart of all managers, the clock has advanced, unless the wall clock was set back', () => {
   const env = new SimulatedEnv()
   const lastMs = env.nowMs()
   const status = { state: 'down' as const, message: '', addr: '', sinceMs: 1_000_000 }
@@ -38,7 +38,7 @@ test('after a restart of all managers, the clock has moved on, unless the wall c
   }
   assert.equal(restartedAfter(hourMs).nowMs(), 1_000_000 + hourMs)
   assert.equal(restartedAfter(-hourMs).nowMs(), 1_000_000)
-  // Only once: from then on this member knows better.
+  // The wall clock is trusted only once, so a later step has no effect.
   const clock = restartedAfter(0)
   env.stepClock(hourMs)
   clock.resume()

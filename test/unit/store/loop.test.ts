@@ -5,7 +5,7 @@ import { aService, newObject } from '../../lib/builders.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
-/** A loop that notes what is asked of it. */
+/** Sets up a loop that records the calls it receives. */
 function setUp(
   onTick: (tick: number, signal: AbortSignal) => Promise<void> | void = () => undefined,
   hasWork: () => boolean = () => true,
@@ -81,7 +81,7 @@ test('under a stream of commits a loop ticks at once a few times, then every 50 
   }
 })
 
-test('a commit that gives a loop no work makes no tick', async () => {
+test('a commit that gives a loop no work causes no tick', async () => {
   let hasWork = false
   const { env, calls, runner, create } = setUp(undefined, () => hasWork)
   runner.start()
@@ -111,7 +111,7 @@ test('a tick never runs twice at once, and later work waits for its end', async 
   assert.deepEqual(calls.at(-1), 'tick')
 })
 
-test('a failed tick is repeated after a growing delay, which commits do not shorten', async () => {
+test('a failed tick is retried with a backoff that commits do not shorten', async () => {
   const { env, calls, runner, create } = setUp((tick) => {
     if (tick <= 2) throw new Error('not now')
   })
@@ -131,7 +131,7 @@ test('a failed tick is repeated after a growing delay, which commits do not shor
   assert.equal(ticks(), 3)
 })
 
-test('stop waits for the tick, tells it to write nothing more, and no tick follows', async () => {
+test('stop aborts the running tick and waits for it, and no tick follows', async () => {
   let finish: () => void = () => undefined
   let signal: AbortSignal | undefined
   const { env, calls, runner, create, wake } = setUp((_tick, given) => {

@@ -23,7 +23,7 @@ import { realEnv } from '../../lib/real-env.js'
 
 const sealer = Sealer.of(new Uint8Array(32).fill(7))
 
-/** A database whose disk can be made to refuse: after so many more writes. */
+/** A database whose writes fail after `writesLeft` more of them. */
 class FragileDatabase implements ObjectDatabase {
   readonly #db: DatabaseThread
   writesLeft = Infinity
@@ -53,7 +53,7 @@ async function openDatabase(t: TestContext) {
   return { path, thread, db: new FragileDatabase(thread) }
 }
 
-/** A process that works on the database until it is killed: read what is there, apply the log's tail, go on. */
+/** Starts a member on the database as a restart would: loads the objects, and then applies the rest of the log. */
 async function openMember(db: ObjectDatabase, entries: MemoryLog['entries'] = []) {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)
@@ -71,7 +71,7 @@ const createServices = (store: Store, ...ids: string[]) =>
     for (const id of ids) tx.create('services', newObject(aService({ id })))
   })
 
-/** So large that a few hundred of them take several transactions. */
+/** A spec so large that a few hundred of them need several transactions. */
 const largeSpec = (id: string) => ({ Name: id, Labels: { text: 'x'.repeat(2000) } })
 
 async function createMany(store: Store, prefix: string, count: number): Promise<void> {
@@ -82,11 +82,11 @@ async function createMany(store: Store, prefix: string, count: number): Promise<
     })
 }
 
-/** Numbers of the flushes that have segments on disk. */
+/** Returns the numbers of the flushes that have segments on disk. */
 const flushesOnDisk = async (thread: DatabaseThread) =>
   (await thread.read('SELECT DISTINCT flush FROM segments ORDER BY flush')).map(({ flush }) => flush)
 
-test('a restart finds the objects as of the index that was written', async (t) => {
+test('a restart finds the objects as of the persisted index', async (t) => {
   const { db } = await openDatabase(t)
   const first = await openMember(db)
   await createServices(first.store, 'a', 'b')
@@ -107,7 +107,7 @@ test('objects are ciphertext on disk', async (t) => {
   assert.equal((await readFile(path)).includes('ZmluZC1tZQ'), false)
 })
 
-test('a segment that was moved or changed does not open', async (t) => {
+test('a segment that was moved or changed fails to decrypt', async (t) => {
   const { thread, db } = await openDatabase(t)
   const { store, persistence } = await openMember(db)
   await createServices(store, 'a', 'b')
@@ -116,7 +116,7 @@ test('a segment that was moved or changed does not open', async (t) => {
   await assert.rejects(loadObjects(db, sealer), { name: 'SealError' })
 })
 
-test('changes are written after a while, and several changes of an object once', async (t) => {
+test('changes are written after a delay, and an object that changed several times is written once', async (t) => {
   const { thread, db } = await openDatabase(t)
   const { env, store, persisted } = await openMember(db)
   await createServices(store, 'a')
@@ -149,7 +149,7 @@ test('all objects are written again when most entries on disk are outdated', asy
   assert.equal(stateHash((await openMember(db)).store.view), stateHash(store.view))
 })
 
-test('a large flush that fails at any write does not count, and the next one replaces it', async (t) => {
+test('a large flush that fails at any write has no effect, and the next one replaces it', async (t) => {
   const { thread, db } = await openDatabase(t)
   const first = await openMember(db)
   await createMany(first.store, 'old', 700)
@@ -215,7 +215,7 @@ test('a hundred tasks with the same spec need little more space than one', async
   assert.equal(stateHash((await openMember(db)).store.view), stateHash(store.view))
 })
 
-test('a staged snapshot counts once it is installed: in memory, on disk, and after a restart', async (t) => {
+test('a staged snapshot takes effect once it is installed: in memory, on disk, and after a restart', async (t) => {
   const { thread, db } = await openDatabase(t)
   const leader = memoryStore(new SimulatedEnv())
   await createMany(leader.store, 's', 1100)
@@ -240,7 +240,7 @@ test('a staged snapshot counts once it is installed: in memory, on disk, and aft
   assert.equal((await openMember(db)).loadedIndex, 51)
 })
 
-test('a discarded snapshot leaves nothing, and what was changed meanwhile is written', async (t) => {
+test('a discarded snapshot leaves nothing, and changes made meanwhile are written', async (t) => {
   const { thread, db } = await openDatabase(t)
   const leader = memoryStore(new SimulatedEnv())
   await createServices(leader.store, 'theirs')

@@ -37,7 +37,7 @@ const restored = (objects: readonly StoredObject[]) => {
   return store
 }
 
-test('a snapshot can be read again, wherever the stream is cut into pieces', async () => {
+test('a snapshot can be decoded, wherever its stream is split', async () => {
   const store = await filled()
   const bytes = Buffer.concat(await collect(encodeSnapshot(realEnv, store.view)))
   for (const pieceBytes of [1, 7, 4096, bytes.length]) {

@@ -19,7 +19,7 @@ const service = (id: string, fields: Partial<Service> = {}) => newObject(aServic
 const labelled = (id: string, labels: Record<string, string>) =>
   service(id, { spec: { Name: id, Labels: labels, TaskTemplate: { ContainerSpec: { Image: 'i' } } } })
 
-/** Another member that hears of the same entries, as bytes. */
+/** Creates a follower's store that applies copies of the same entries. */
 function follower(log: {
   readonly entries: readonly { readonly index: number; readonly data: Uint8Array }[]
 }) {
@@ -56,7 +56,7 @@ test('1.2 an update changes the given fields, removes those given as undefined, 
   assert.equal(before?.specVersion, 3)
 })
 
-test('transactions build on those in flight, and each is an entry of its own', async () => {
+test('transactions build on those in flight, and each gets its own entry', async () => {
   const { store, log } = open()
   log.held = true
   const all = [
@@ -117,7 +117,7 @@ test('completers add to new tasks and services in the transaction that creates t
   assert.equal(store.view.services.get('r')?.registryAuth, 'undefined, second')
 })
 
-test('completers learn when an object is discarded, and add nothing to one that cannot be created', async () => {
+test('completers are notified when an object is discarded, and add nothing to one that cannot be created', async () => {
   const { store, log } = open()
   const given: string[] = []
   const discarded: string[] = []
@@ -362,7 +362,7 @@ test('after a loss of leadership, writes in flight fail as unknown, and transact
   assert.deepEqual(seen, [['s', 0]])
 })
 
-test('lost entries that are committed later are applied like those of others', async () => {
+test("lost entries that are committed later are applied like another leader's entries", async () => {
   const { store, log } = open()
   log.held = true
   const write = store.update((tx) => tx.create('services', service('s')))
@@ -388,7 +388,7 @@ test('a write in flight is lost if the entry of another leader takes its place',
   assert.deepEqual(await store.update((tx) => tx.services.list().map(({ id }) => id)), ['theirs'])
 })
 
-test('an empty entry moves the index and disturbs nothing in flight', async () => {
+test('an empty entry advances the index and does not affect writes in flight', async () => {
   const { store, log } = open()
   log.held = true
   log.receive(new Uint8Array())
@@ -397,14 +397,14 @@ test('an empty entry moves the index and disturbs nothing in flight', async () =
   assert.equal((await write).version, 2)
 })
 
-test('an entry has its own memory, so that the log keeps nothing else', () => {
+test('an entry has its own memory, so that the log retains nothing else', () => {
   const actions = [{ op: 'remove', table: 'services', id: 'größe' }] as const
   const data = encodeActions(actions)
   assert.equal(data.buffer.byteLength, data.byteLength)
   assert.deepEqual(decodeActions(data), actions)
 })
 
-test('an entry that does not fit the state stops the process', () => {
+test('an entry that is inconsistent with the state stops the process', () => {
   const { store } = open()
   assert.throws(() => store.apply(1, encodeActions([{ op: 'remove', table: 'services', id: 's' }])))
   store.apply(2, new Uint8Array())

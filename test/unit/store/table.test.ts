@@ -97,7 +97,7 @@ test('an object is found under each of its keys, and not under those it has lost
   assert.equal(table.size, 0)
 })
 
-test('a table answers like a plain map after random changes', () => {
+test('a table behaves like a plain map after random changes', () => {
   const seed = 20261121
   const random = seededRandom(seed)
   const below = (bound: number) => Math.floor(random() * bound)

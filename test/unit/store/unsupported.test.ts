@@ -8,7 +8,7 @@ import { SimulatedEnv } from '../../lib/simulated-env.js'
 
 const refusal = (what: string) => new RegExp(`the swarm uses ${what}, .* upgrade its skepd$`)
 
-test('a log entry of a newer build changes nothing, not even by its known actions', () => {
+test('a log entry from a newer build changes nothing, not even through its known actions', () => {
   const { store } = memoryStore(new SimulatedEnv())
   const known = { op: 'create', table: 'services', object: newObject(aService({ id: 's' })) }
   for (const [what, entry] of Object.entries({

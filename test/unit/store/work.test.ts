@@ -5,7 +5,7 @@ import { Work } from '../../../src/store/work.js'
 import { memoryStore } from '../../lib/memory-log.js'
 import { settle, SimulatedEnv } from '../../lib/simulated-env.js'
 
-/** A tick that creates `count` configs. Each takes `eachMs`, and the log commits nothing by itself. */
+/** Starts a tick that creates `count` configs, each taking `eachMs`. The log commits only when the test says so. */
 function aTick(count: number, eachMs: number) {
   const env = new SimulatedEnv()
   const { store, log } = memoryStore(env)

@@ -18,7 +18,7 @@ test('a frame keeps bytes, nanoseconds and order', () => {
   assert.deepEqual(decodeLogFrame(encodeLogFrame({ subscriptionId: 's', messages: [] })).messages, [])
 })
 
-test('a frame has the start of logs, and the nodes that are away', () => {
+test('a frame carries the start positions of logs, and the unavailable nodes', () => {
   const frame = {
     subscriptionId: '',
     messages: [],
@@ -28,14 +28,14 @@ test('a frame has the start of logs, and the nodes that are away', () => {
   assert.deepEqual(decodeLogFrame(encodeLogFrame(frame)), frame)
 })
 
-test('a frame that was cut or lengthened anywhere is refused', () => {
+test('a frame that was truncated or extended is refused', () => {
   const whole = encodeLogFrame({ subscriptionId: 's', messages })
   for (let length = 0; length < whole.length; length++)
     assert.throws(() => decodeLogFrame(whole.subarray(0, length)), /malformed log frame/)
   assert.throws(() => decodeLogFrame(Buffer.concat([whole, Buffer.from('x')])), /malformed log frame/)
 })
 
-test('a frame whose header is not one is refused', () => {
+test('a frame with a malformed header is refused', () => {
   const frameOf = (header: string, rest = 0) => {
     const length = Buffer.alloc(4)
     length.writeUInt32BE(header.length)

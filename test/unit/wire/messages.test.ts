@@ -83,7 +83,7 @@ test('nodes may have long labels, and tasks thousands of ports', () => {
   for (const message of messages) assert.deepEqual(decodeAgentMessage(encodeMessage(message)), message)
 })
 
-test('unknown types and members of messages are ignored', () => {
+test('unknown message types and fields are ignored', () => {
   assert.equal(decodeAgentMessage('{"type":"exec-output","data":1}'), undefined)
   assert.equal(decodeManagerMessage('{"type":"endpoints","tables":[]}'), undefined)
   assert.deepEqual(decodeAgentMessage('{"type":"heartbeat","load":3}'), { type: 'heartbeat' })
@@ -122,7 +122,7 @@ test('malformed messages are refused, and the error quotes nothing', () => {
   assert.throws(() => decodeAgentMessage(report), /malformed status message/)
 })
 
-test('nodes announce nothing but addresses and keys, which other nodes write into packet filters', () => {
+test('nodes can announce only valid addresses and keys, because other nodes write them into packet filters', () => {
   const key = `${'A'.repeat(43)}=`
   const hello = (dataPath: object) =>
     JSON.stringify({ type: 'hello', protocol: 1, description: {}, dataPath: { addr: '', ...dataPath } })
@@ -147,7 +147,7 @@ test('nodes announce nothing but addresses and keys, which other nodes write int
   }
 })
 
-test('a reason for closing is cut at a character border', () => {
+test('a close reason is truncated at a character boundary', () => {
   assert.equal(closeReason('short'), 'short')
   const cut = closeReason('ü'.repeat(100))
   assert.ok(Buffer.byteLength(cut) <= 123)

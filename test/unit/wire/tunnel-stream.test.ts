@@ -12,12 +12,12 @@ async function streams(context: TestContext): Promise<{ near: Duplex; far: Duple
   const sockets = await webSocketPair(context)
   const near = tunnelStream(sockets.near)
   const far = tunnelStream(sockets.far)
-  // The end of a test cuts off what is left.
+  // Ignore the errors that occur when the test's cleanup destroys the streams.
   for (const stream of [near, far]) stream.on('error', () => undefined)
   return { near, far, cut: () => sockets.near.terminate() }
 }
 
-/** All that comes until the other side ends; without an end of this one, which async iterators bring. */
+/** Reads until the other side ends. Avoids an async iterator, which would also end this side. */
 async function heard(stream: Duplex): Promise<string> {
   let all = ''
   stream.setEncoding('utf8').on('data', (data: string) => (all += data))
@@ -25,7 +25,7 @@ async function heard(stream: Duplex): Promise<string> {
   return all
 }
 
-test('each direction ends by itself', async (context) => {
+test('each direction ends separately', async (context) => {
   const { near, far } = await streams(context)
   near.end('a question')
   assert.equal(await heard(far), 'a question')
@@ -56,7 +56,7 @@ test('a writer waits for a slow reader', async (context) => {
   near.on('drain', write)
   write()
   let before = -1
-  // Whatever the kernel takes: far less than 125 MB.
+  // The writer stalls once the kernel's buffers are full, far below 125 MB.
   await eventually('the writer to stand still', async () => {
     const isStill = written === before
     before = written

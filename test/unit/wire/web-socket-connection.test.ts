@@ -21,7 +21,7 @@ function received(connection: Connection, count: number): Promise<(string | Buff
   })
 }
 
-test('text and binary messages arrive as they were sent, also those before anybody listens', async (context) => {
+test('text and binary messages arrive unchanged, even if they come before a listener is set', async (context) => {
   const { near, far } = await pair(context)
   far.send('early')
   far.send(Buffer.from([1, 2, 255]))
@@ -31,7 +31,7 @@ test('text and binary messages arrive as they were sent, also those before anybo
   assert.deepEqual(await received(near, 2), ['early', Buffer.from([1, 2, 255])])
 })
 
-test('the other side is told why a connection was closed', async (context) => {
+test('the other side learns why a connection was closed', async (context) => {
   const { near, far } = await pair(context)
   const end = closed(far)
   near.close(4410, 'x'.repeat(300))

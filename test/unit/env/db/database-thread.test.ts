@@ -46,7 +46,7 @@ test('values of every type survive a restart', async (t) => {
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
 
-test('a write is atomic, and its failure does not touch the others of its group', async (t) => {
+test('a write is atomic, and its failure does not affect the others in its group', async (t) => {
   const db = await open(t)
   const results = await Promise.allSettled([
     db.write([row(1)]),
@@ -117,7 +117,7 @@ test('after a failed write of a chain, its later writes fail, too', async (t) =>
   assert.equal(await count(db), 4)
 })
 
-test('a file that is not a database is refused by name', async (t) => {
+test('a file that is not a database is refused, and the error names it', async (t) => {
   const path = temporaryPath(t)
   writeFileSync(path, 'no database, but long enough to look at: '.repeat(100))
   await assert.rejects(DatabaseThread.open(path, { schema: [table] }), (error) => {
@@ -128,7 +128,7 @@ test('a file that is not a database is refused by name', async (t) => {
   })
 })
 
-test('a directory that does not exist is refused by name', async () => {
+test('a directory that does not exist is refused, and the error names it', async () => {
   await assert.rejects(
     DatabaseThread.open('/nonexistent/dir/x.db', { schema: [] }),
     /\/nonexistent\/dir\/x\.db/,

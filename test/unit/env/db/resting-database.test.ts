@@ -26,7 +26,7 @@ async function open() {
   return { env, db, calls, disk }
 }
 
-test('a database rests only when no call has come or run for five seconds', async () => {
+test('a database stops its thread only after five seconds without calls', async () => {
   const { env, db, calls, disk } = await open()
   await env.advanceAsync(4000)
   disk.delayMs = 10_000

@@ -16,7 +16,7 @@ test('a sealed payload opens with its key and context only', () => {
   assert.throws(() => Sealer.of(key, 2).open(sealed, 'entry/7'), /data key 1, which is unknown/)
 })
 
-test('any changed byte is noticed', () => {
+test('any changed byte is detected', () => {
   const sealer = Sealer.of(key)
   const sealed = sealer.seal(plain)
   for (let at = 0; at < sealed.byteLength; at++) {
@@ -33,7 +33,7 @@ test('an empty payload is sealed like any other; equal payloads look different',
   assert.notDeepEqual(sealer.seal(plain), sealer.seal(plain))
 })
 
-test('old payloads open while a new key seals', () => {
+test('old payloads still decrypt after a new key takes over', () => {
   const old = Sealer.of(key, 1)
   const rotated = new Sealer(
     new Map([
