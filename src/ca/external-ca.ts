@@ -189,15 +189,15 @@ function namesOf({ organization, organizationalUnit: unit }: DistinguishedName):
 
 /** @throws {SwarmError} Unavailable if `text` is not a CFSSL response; Unknown if CFSSL refused. */
 function readResponse(text: string): string {
-  let answer: unknown
+  let response: unknown
   try {
-    answer = JSON.parse(text)
+    response = JSON.parse(text)
   } catch (error) {
     throw new SwarmError('Unavailable', 'unable to parse JSON response', { cause: error })
   }
-  if (!Value.Check(ResponseSchema, answer))
+  if (!Value.Check(ResponseSchema, response))
     throw new SwarmError('Unavailable', 'unable to parse JSON response')
-  const { success, result, errors } = answer
+  const { success, result, errors } = response
   if (!success || result === undefined || result === null) {
     const reasons = Value.Check(ErrorsSchema, errors) ? errors : []
     if (reasons.length === 0) throw new SwarmError('Unknown', 'certificate signing request failed')

@@ -2,7 +2,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 
 /** The limit of pipelined requests per connection. Docker's clients and browsers send one request at a time. */
-const maxUnanswered = 16
+const maxPipelined = 16
 const maxUpgradeDelayMs = 2000
 const tinyChunkBytes = 16
 const maxTinyChunksPerTurn = 2048
@@ -13,15 +13,15 @@ const maxTinyChunksPerTurn = 2048
  * after adding the server's handlers.
  */
 export function limitRequests(server: Server): void {
-  const unanswered = new WeakMap<Duplex, Set<ServerResponse>>()
+  const pending = new WeakMap<Duplex, Set<ServerResponse>>()
   const admit = (request: IncomingMessage, response: ServerResponse): boolean => {
     const { socket } = request
-    const responses = unanswered.get(socket) ?? new Set()
-    if (responses.size >= maxUnanswered) {
+    const responses = pending.get(socket) ?? new Set()
+    if (responses.size >= maxPipelined) {
       cutOff(socket)
       return false
     }
-    unanswered.set(socket, responses.add(response))
+    pending.set(socket, responses.add(response))
     response.once('close', () => {
       responses.delete(response)
       // After a response without a `Connection` header, Node.js forgets that the client has closed its side.
@@ -52,7 +52,7 @@ export function limitRequests(server: Server): void {
     // Node.js has removed its own handlers. `off` prevents duplicates if one connection upgrades many times.
     socket.off('error', ignoreError).on('error', ignoreError)
     socket.off('finish', skipUnread).on('finish', skipUnread)
-    const last = [...(unanswered.get(socket) ?? [])].at(-1)
+    const last = [...(pending.get(socket) ?? [])].at(-1)
     if (last === undefined) {
       upgrade(request, socket, head)
       return

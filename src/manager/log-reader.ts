@@ -10,7 +10,7 @@ import {
   type LogRequest,
   type LogSelector,
   type LogStarts,
-  type TaskPlace,
+  type TaskLocation,
 } from '../model/logs.js'
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/store.js'
@@ -88,7 +88,7 @@ function startsOf(view: View, selector: LogSelector, tail: number, follow: boole
 class Absences {
   readonly #nodeIds = new Set<string>()
 
-  news({ messages, absent = [] }: LogBatch): readonly TaskPlace[] {
+  news({ messages, absent = [] }: LogBatch): readonly TaskLocation[] {
     if (this.#nodeIds.size > 0) for (const { source } of messages) this.#nodeIds.delete(source.nodeId)
     const news = absent.filter(({ nodeId }) => !this.#nodeIds.has(nodeId))
     for (const { nodeId } of news) this.#nodeIds.add(nodeId)

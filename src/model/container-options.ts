@@ -35,38 +35,38 @@ export interface DeviceRequest {
 
 type Labels = Readonly<Record<string, string>>
 
-/** The parser of one label. `read` returns undefined for an invalid value; `wants` describes valid ones in errors. */
+/** The parser of one label. `read` returns undefined for an invalid value; `expected` describes valid ones in errors. */
 interface Reader {
-  readonly wants: string
+  readonly expected: string
   readonly read: (value: string) => ContainerOptions | undefined
 }
 
 const readers: Readonly<Record<string, Reader>> = {
   'skep.gpus': {
-    wants: 'all, a number, or devices as in docker run --gpus (device=0; "device=0,1" with the quotes)',
+    expected: 'all, a number, or devices as in docker run --gpus (device=0; "device=0,1" with the quotes)',
     read: list(readGpus),
   },
   'skep.devices': {
-    wants:
+    expected:
       'devices as in docker run --device, comma-separated (/dev/fuse, /dev/sda:/dev/xvda:r, vendor.com/gpu=0)',
     read: list(readDevices),
   },
   'skep.ipc': {
-    wants: 'host, none, private or shareable',
+    expected: 'host, none, private or shareable',
     read: (value) =>
       ['host', 'none', 'private', 'shareable'].includes(value) ? { IpcMode: value } : undefined,
   },
-  'skep.pid': { wants: 'host', read: (value) => (value === 'host' ? { PidMode: value } : undefined) },
+  'skep.pid': { expected: 'host', read: (value) => (value === 'host' ? { PidMode: value } : undefined) },
   'skep.privileged': {
-    wants: 'true or false',
+    expected: 'true or false',
     read: (value) => (value === 'true' ? { Privileged: true } : value === 'false' ? {} : undefined),
   },
   'skep.security-opt': {
-    wants:
+    expected:
       'options as in docker run --security-opt, comma-separated (no-new-privileges, apparmor=PROFILE, label=type:TYPE, seccomp=unconfined, systempaths=unconfined)',
     read: list(readSecurityOptions),
   },
-  'skep.shm-size': { wants: 'a size such as 64m or 1g', read: readShmSize },
+  'skep.shm-size': { expected: 'a size such as 64m or 1g', read: readShmSize },
 }
 
 const readersByLabel = Object.entries(readers)
@@ -80,12 +80,12 @@ export const containerOptionLabels: readonly string[] = Object.keys(readers).sor
  */
 export function parseContainerOptions(labels: Labels): ContainerOptions {
   const all: ContainerOptions[] = []
-  for (const [name, { wants, read }] of readersByLabel) {
+  for (const [name, { expected, read }] of readersByLabel) {
     const value = labels[name]
     if (value === undefined) continue
     const options = read(value)
     if (options === undefined) {
-      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${wants}`)
+      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${expected}`)
     }
     all.push(options)
   }

@@ -89,7 +89,7 @@ export interface ServiceNetworkOptions {
   readonly idleMs?: number
   /** `preserve` keeps the client's address, `snat` hides it, `local` uses only containers on the receiving node. */
   readonly ingress: 'preserve' | 'snat' | 'local'
-  /** The addresses, subnets or interfaces on which ports are published (see `placesOfPorts`). Empty means all. */
+  /** The addresses, subnets or interfaces on which ports are published (see `publishAddrsOfPorts`). Empty means all. */
   readonly publishAddr: readonly string[]
 }
 

@@ -39,7 +39,7 @@ export function errorText(error: unknown): string {
 }
 
 /** Whether the error is transient: the peer may be busy or starting, or another peer may respond. */
-export function isPassing(error: unknown): error is SwarmError {
+export function isTransient(error: unknown): error is SwarmError {
   return error instanceof SwarmError && (error.code === 'Unavailable' || error.code === 'DeadlineExceeded')
 }
 

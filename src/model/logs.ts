@@ -33,14 +33,14 @@ export interface LogSelector {
 }
 
 /** A task and the node that it is on. */
-export interface TaskPlace {
+export interface TaskLocation {
   readonly nodeId: string
   readonly serviceId: string
   readonly taskId: string
 }
 
 /** The origin of log messages. All messages with the same origin share one object. */
-export interface LogSource extends TaskPlace {
+export interface LogSource extends TaskLocation {
   readonly stream: LogMessage['stream']
   readonly attrs: LogMessage['attrs']
 }
@@ -85,7 +85,7 @@ export interface LogBatch {
   /** The resolved start positions of logs requested with `tail`, by task ID. Process them before the messages. */
   readonly positions?: ReadonlyMap<string, LogPosition>
   /** Nodes that have been unavailable for a while, each with one task whose log is still outstanding. */
-  readonly absent?: readonly TaskPlace[]
+  readonly absent?: readonly TaskLocation[]
 }
 
 /** Error at the end of an incomplete stream. Behaviour: moby/swarmkit manager/logbroker/subscription.go. */

@@ -23,43 +23,43 @@ const maxIdleMs = 7 * 24 * 60 * 60 * 1000
 const maxDrainDelayMs = 60 * 60 * 1000
 const maxPublishAddresses = 32
 
-/** The parser of each label. `wants` describes the valid values in error messages. */
-const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
+/** The parser of each label. `expected` describes the valid values in error messages. */
+const readers: Readonly<Record<string, { readonly expected: string; readonly read: Reader }>> = {
   'skep.drain-delay': {
-    wants: 'a duration of at most 1h such as 10s',
+    expected: 'a duration of at most 1h such as 10s',
     read(value) {
       const drainDelayMs = readDurationMs(value, 0, maxDrainDelayMs)
       return drainDelayMs === undefined ? undefined : { drainDelayMs }
     },
   },
   'skep.ingress': {
-    wants: ingressModes.join(', '),
+    expected: ingressModes.join(', '),
     read(value) {
       const ingress = ingressModes.find((known) => known === value)
       return ingress && { ingress }
     },
   },
   'skep.lb': {
-    wants: balancings.join(' or '),
+    expected: balancings.join(' or '),
     read(value) {
       const balancing = balancings.find((known) => known === value)
       return balancing && { balancing }
     },
   },
   'skep.lb.idle': {
-    wants: 'a duration from 1s to 168h such as 15m',
+    expected: 'a duration from 1s to 168h such as 15m',
     read(value) {
       const idleMs = readDurationMs(value, minIdleMs, maxIdleMs)
       return idleMs === undefined ? undefined : { idleMs }
     },
   },
   [publishAddrLabel]: {
-    wants: `up to ${maxPublishAddresses} comma-separated addresses, subnets or interfaces (192.0.2.7, 10.0.0.0/8, eth0), and any for single ports (5432=127.0.0.1, 53/udp=eth0)`,
+    expected: `up to ${maxPublishAddresses} comma-separated addresses, subnets or interfaces (192.0.2.7, 10.0.0.0/8, eth0), and any for single ports (5432=127.0.0.1, 53/udp=eth0)`,
     read(value) {
       const publishAddr = value.split(',').map((part) => part.trim())
       const entries = publishAddr.map(splitEntry)
       const general = entries.filter(({ port }) => port === '')
-      return general.length <= maxPublishAddresses && entries.every(({ place }) => isPlace(place))
+      return general.length <= maxPublishAddresses && entries.every(({ addr }) => isPublishAddr(addr))
         ? { publishAddr }
         : undefined
     },
@@ -82,12 +82,12 @@ const defaults: NetworkLabels = {
  */
 export function parseNetworkLabels(labels: Labels): NetworkLabels {
   let options = defaults
-  for (const [name, { wants, read }] of Object.entries(readers)) {
+  for (const [name, { expected, read }] of Object.entries(readers)) {
     const value = labels[name]
     if (value === undefined) continue
     const found = read(value)
     if (found === undefined) {
-      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${wants}`)
+      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${expected}`)
     }
     options = { ...options, ...found }
   }
@@ -105,10 +105,10 @@ export function networkLabelsOf(labels: Labels | undefined): NetworkLabels {
 }
 
 /** Splits an entry of `skep.publish-addr` such as `53/udp=eth0`. `80=eth0` has the port `80/tcp`; `eth0` has ''. */
-function splitEntry(entry: string): { readonly port: string; readonly place: string } {
-  const [, number, protocol = 'tcp', place = entry] =
+function splitEntry(entry: string): { readonly port: string; readonly addr: string } {
+  const [, number, protocol = 'tcp', addr = entry] =
     /^(:?[1-9]\d{0,4})(?:\/(tcp|udp|sctp))?=(.*)$/.exec(entry) ?? []
-  return { port: number === undefined ? '' : `${number}/${protocol}`, place }
+  return { port: number === undefined ? '' : `${number}/${protocol}`, addr }
 }
 
 /**
@@ -116,7 +116,7 @@ function splitEntry(entry: string): { readonly port: string; readonly place: str
  * (`5432=127.0.0.1`), then for the container port (`:5432=127.0.0.1`), then those without a port. An empty result means
  * all addresses.
  */
-export function placesOfPorts(
+export function publishAddrsOfPorts(
   publishAddr: readonly string[],
 ): (published: number, target: number, protocol: string) => readonly string[] {
   const byPort = groupBy(publishAddr.map(splitEntry), ({ port }) => port)
@@ -126,7 +126,7 @@ export function placesOfPorts(
       byPort.get(`:${target}/${protocol}`) ??
       byPort.get('') ??
       []
-    ).map(({ place }) => place)
+    ).map(({ addr }) => addr)
 }
 
 function readDurationMs(value: string, minMs: number, maxMs: number): number | undefined {
@@ -142,7 +142,7 @@ function readDurationMs(value: string, minMs: number, maxMs: number): number | u
 /** Stricter than Linux, which also allows exotic names. A name of only digits and dots is a mistyped address. */
 export const isInterfaceName = (text: string): boolean => /^(?![\d.]+$)[a-zA-Z0-9][\w.@-]{0,14}$/.test(text)
 
-function isPlace(text: string): boolean {
+function isPublishAddr(text: string): boolean {
   const [address = '', prefix, ...rest] = text.split('/')
   const version = isIP(address)
   if (version === 0) return isInterfaceName(text)

@@ -469,6 +469,6 @@ export function madeAtMs(task: Pick<Task, 'madeAtMs' | 'createdAtMs'>): number {
 
 /** Name of a task, as clients compose it: `<service>.<slot or node ID>.<task ID>`. */
 export function taskName(task: Pick<Task, 'id' | 'slot' | 'nodeId' | 'serviceAnnotations'>): string {
-  const place = task.slot === 0 ? (task.nodeId ?? '') : String(task.slot)
-  return `${task.serviceAnnotations.name}.${place}.${task.id}`
+  const slotOrNode = task.slot === 0 ? (task.nodeId ?? '') : String(task.slot)
+  return `${task.serviceAnnotations.name}.${slotOrNode}.${task.id}`
 }

@@ -8,7 +8,7 @@ const subnets = (...texts: readonly string[]) => texts.flatMap((text) => parseIp
 const mapped = subnets('::ffff:0:0/96')
 const loopback = subnets('127.0.0.0/8', '::1/128')
 /** Ranges that cannot identify a host: unspecified, multicast, IPv4-compatible, and link-local IPv6. */
-const ofNoHost = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
+const nonHostRanges = subnets('0.0.0.0/8', '224.0.0.0/4', '::/96', 'fe80::/10', 'ff00::/8')
 
 const isIn = (ranges: typeof mapped, address: IpAddress) => ranges.some((range) => isInSubnet(range, address))
 
@@ -21,7 +21,9 @@ export function hostAddress(text: string): string | undefined {
   if (parsed === undefined) return undefined
   const address: IpAddress = isIn(mapped, parsed) ? { family: 4, value: parsed.value & 0xffffffffn } : parsed
   const isReserved = reservedSubnetIn(subnetAround(address, address.family === 4 ? 32 : 128)) !== undefined
-  return isReserved || (isIn(ofNoHost, address) && !isIn(loopback, address)) ? undefined : formatIp(address)
+  return isReserved || (isIn(nonHostRanges, address) && !isIn(loopback, address))
+    ? undefined
+    : formatIp(address)
 }
 
 /** Normalizes an address like `hostAddress`, but also rejects loopback addresses, which other hosts cannot reach. */

@@ -38,30 +38,30 @@ export interface PlacementLabels {
 type Labels = Readonly<Record<string, string>>
 type Reader = (value: string) => Partial<PlacementLabels> | undefined
 
-const wantsTerms = 'comma-separated service names or labels of services (web, tier=cache, prefer batch)'
+const expectedTerms = 'comma-separated service names or labels of services (web, tier=cache, prefer batch)'
 
-/** The parser of each label. `wants` describes the valid values in error messages. */
-const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
-  'skep.affinity': { wants: wantsTerms, read: (value) => wrap('affinity', readTerms(value)) },
-  'skep.anti-affinity': { wants: wantsTerms, read: (value) => wrap('antiAffinity', readTerms(value)) },
+/** The parser of each label. `expected` describes the valid values in error messages. */
+const readers: Readonly<Record<string, { readonly expected: string; readonly read: Reader }>> = {
+  'skep.affinity': { expected: expectedTerms, read: (value) => wrap('affinity', readTerms(value)) },
+  'skep.anti-affinity': { expected: expectedTerms, read: (value) => wrap('antiAffinity', readTerms(value)) },
   'skep.placement.strategy': {
-    wants: strategies.join(', '),
+    expected: strategies.join(', '),
     read(value) {
       const strategy = strategies.find((known) => known === value)
       return strategy && { strategy }
     },
   },
   'skep.rebalance': {
-    wants: 'auto or off',
+    expected: 'auto or off',
     read: (value) => (value === 'auto' || value === 'off' ? { rebalance: value } : undefined),
   },
   'skep.sticky': {
-    wants: 'prefer, require or off',
+    expected: 'prefer, require or off',
     read: (value) =>
       value === 'prefer' || value === 'require' || value === 'off' ? { sticky: value } : undefined,
   },
   'skep.volume-copies': {
-    wants: 'one or per-node',
+    expected: 'one or per-node',
     read: (value) => (value === 'one' || value === 'per-node' ? { volumeCopies: value } : undefined),
   },
 }
@@ -85,7 +85,7 @@ export function parsePlacementLabels(labels: Labels): PlacementLabels {
     if (value === undefined) continue
     const read = reader.read(value)
     if (read === undefined) {
-      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${reader.wants}`)
+      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${reader.expected}`)
     }
     placement = { ...placement, ...read }
   }

@@ -25,10 +25,10 @@ const prefix = 'skep.sim.'
 
 type Reader = (value: string) => Partial<SimBehaviour> | undefined
 
-/** The parser of each label. `wants` describes the valid values in error messages. */
-const readers: Readonly<Record<string, { readonly wants: string; readonly read: Reader }>> = {
+/** The parser of each label. `expected` describes the valid values in error messages. */
+const readers: Readonly<Record<string, { readonly expected: string; readonly read: Reader }>> = {
   'skep.sim.exit': {
-    wants: 'CODE@DURATION, such as 1@500ms',
+    expected: 'CODE@DURATION, such as 1@500ms',
     read(value) {
       const match = /^(\d{1,3})@(.+)$/.exec(value)
       const code = Number(match?.[1])
@@ -37,7 +37,7 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
     },
   },
   'skep.sim.health': {
-    wants: 'healthy@DURATION or unhealthy@DURATION, comma-separated in the order of time',
+    expected: 'healthy@DURATION or unhealthy@DURATION, comma-separated in the order of time',
     read(value) {
       const health: { status: 'healthy' | 'unhealthy'; afterMs: number }[] = []
       for (const part of value.split(',')) {
@@ -51,7 +51,7 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
     },
   },
   'skep.sim.log': {
-    wants: 'LINE@INTERVAL, such as hello@1s, with an interval of at least 1ms',
+    expected: 'LINE@INTERVAL, such as hello@1s, with an interval of at least 1ms',
     read(value) {
       const at = value.lastIndexOf('@')
       const intervalMs = readDurationMs(value.slice(at + 1))
@@ -60,21 +60,21 @@ const readers: Readonly<Record<string, { readonly wants: string; readonly read: 
     },
   },
   'skep.sim.pull': {
-    wants: 'a duration such as 1500ms, or fail',
+    expected: 'a duration such as 1500ms, or fail',
     read(value) {
       const pull = durationOrFail(value)
       return pull === undefined ? undefined : { pull }
     },
   },
   'skep.sim.start': {
-    wants: 'a duration such as 50ms, or fail',
+    expected: 'a duration such as 50ms, or fail',
     read(value) {
       const start = durationOrFail(value)
       return start === undefined ? undefined : { start }
     },
   },
   'skep.sim.stop': {
-    wants: 'a duration such as 2s',
+    expected: 'a duration such as 2s',
     read(value) {
       const stopMs = readDurationMs(value)
       return stopMs === undefined ? undefined : { stopMs }
@@ -118,7 +118,7 @@ export function parseSimLabels(labels: Readonly<Record<string, string>>): Partia
     }
     const read = reader.read(value)
     if (read === undefined) {
-      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${reader.wants}`)
+      throw new SwarmError('InvalidArgument', `invalid label ${name}=${value}: want ${reader.expected}`)
     }
     behaviour = { ...behaviour, ...read }
   }

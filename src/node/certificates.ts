@@ -14,7 +14,7 @@ import Value from 'typebox/value'
 import { sleep, type Env } from '../env/env.js'
 import type { IoEnv } from '../env/io.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
-import { SwarmError, clusterError, errorText, isPassing } from '../model/errors.js'
+import { SwarmError, clusterError, errorText, isTransient } from '../model/errors.js'
 import { IssuedCertificateSchema, type IssuedCertificate } from '../wire/index.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 import { callNode } from './cluster-port/cluster-calls.js'
@@ -186,7 +186,7 @@ async function withRetries<T>(env: IoEnv, signal: AbortSignal, call: () => Promi
     try {
       return await call()
     } catch (error) {
-      if (!isPassing(error) || attempt === attempts) throw error
+      if (!isTransient(error) || attempt === attempts) throw error
       env.log.info({ err: error.message, attempt }, 'no manager answers; retrying')
     }
     await sleep(env, betweenAttemptsMs, signal)

@@ -3,7 +3,7 @@ import Type from 'typebox'
 import { backoffMs } from '../env/backoff.js'
 import { sleep, type Env } from '../env/env.js'
 import { latestClusterVersion } from '../model/cluster-version.js'
-import { errorText, isPassing, hasCode } from '../model/errors.js'
+import { errorText, isTransient, hasCode } from '../model/errors.js'
 import { memberRemovedText } from '../raft/transport/connection.js'
 
 /** The call with which a manager joins Raft, or reports its new address. */
@@ -80,7 +80,7 @@ export async function leaveRaft(
     } catch (error) {
       // An earlier attempt already demoted this node, but its response was lost.
       if (hasCode(error, 'PermissionDenied')) return
-      if (!isPassing(error) || env.monotonicMs() >= endMs) throw error
+      if (!isTransient(error) || env.monotonicMs() >= endMs) throw error
     }
     await sleep(env, backoff.firstMs)
   }

@@ -1,5 +1,5 @@
 import type { Env } from '../env/env.js'
-import { clusterError, isPassing, type SwarmError } from '../model/errors.js'
+import { clusterError, isTransient, type SwarmError } from '../model/errors.js'
 import { defaultClusterPort, formatHostPort, parseHostPort, type HostPort } from './addresses.js'
 
 export interface RemoteManager {
@@ -84,7 +84,7 @@ export class Remotes {
       try {
         return await call(address)
       } catch (error) {
-        if (!isPassing(error)) throw error
+        if (!isTransient(error)) throw error
         this.failed(formatHostPort(address))
         last = error
       }

@@ -26,7 +26,7 @@ export function setHolder(tx: Tx, digest: string, nodeId: string, holds: boolean
 }
 
 /** Whether the leader can call the node about images now. */
-export function takesImageCalls(node: Node): boolean {
+export function acceptsImageCalls(node: Node): boolean {
   return node.status.state === 'ready' && storesImages(node)
 }
 

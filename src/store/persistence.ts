@@ -22,7 +22,7 @@ import type { Commit, Store } from './store.js'
 /** Delays the flush, so that short-lived states are never written. Until then, the Raft log holds the changes. */
 const flushDelayMs = 5000
 /** This many outdated entries are always tolerated on disk, so that a small store is not rewritten all the time. */
-const sparedEntries = 1000
+const toleratedEntries = 1000
 /** How many objects of an incoming snapshot are written at a time. */
 const snapshotChunk = 500
 
@@ -229,7 +229,7 @@ export class ObjectPersistence {
   /** Whether the outdated entries on disk outnumber the live objects, so that a full rewrite is worthwhile. */
   #isMostlyOutdated({ entries }: SegmentState): boolean {
     const present = tableNames.reduce((sum, table) => sum + this.#store.view[table].size, 0)
-    return entries > 2 * present + sparedEntries
+    return entries > 2 * present + toleratedEntries
   }
 
   #allObjects(): readonly ChangedObjects[] {

@@ -242,14 +242,14 @@ async function* readSegments(
     db.read(
       `SELECT flush, number, data FROM segments WHERE (flush, number) > (?, ?) AND flush <= ?
         ORDER BY flush, number LIMIT ${segmentsAtOnce}`,
-      [...(row === undefined ? [base, -1] : placeOf(row)), flush],
+      [...(row === undefined ? [base, -1] : primaryKeyOf(row)), flush],
     )
   for (let rows = await readAfter(undefined); rows.length > 0;) {
     const next = readAfter(rows.at(-1))
     // Prevent an unhandled rejection in case decryption throws below.
     next.catch(() => undefined)
     for (const row of rows) {
-      const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...placeOf(row)))
+      const opened = sealer.open(blobColumn(row, 'data'), segmentContext(...primaryKeyOf(row)))
       yield Buffer.from(opened.buffer, opened.byteOffset, opened.byteLength)
     }
     rows = await next
@@ -292,7 +292,7 @@ export async function deleteStraySegments(db: ObjectDatabase, { base, flush }: S
     await db.write(
       strays.map((row) => ({
         sql: 'DELETE FROM segments WHERE flush = ? AND number = ?',
-        params: placeOf(row),
+        params: primaryKeyOf(row),
       })),
     )
   }
@@ -303,10 +303,10 @@ export const sealedObjects: SealedColumn = {
   table: 'segments',
   column: 'data',
   key: ['flush', 'number'],
-  context: (row) => segmentContext(...placeOf(row)),
+  context: (row) => segmentContext(...primaryKeyOf(row)),
 }
 
-function placeOf(row: SqlRow): [flush: number, number: number] {
+function primaryKeyOf(row: SqlRow): [flush: number, number: number] {
   return [numberColumn(row, 'flush'), numberColumn(row, 'number')]
 }
 

@@ -66,7 +66,7 @@ export function copyUsedBy(view: View, user: string, key: string): LocalVolume |
  * Whether `task`, a first replica without data, inherits the data of `user`, a slot that its service no longer has.
  * Docker and cluster version 1 may keep any slot when they scale down, but a new deployment starts at slot 1.
  */
-export function succeeds(view: View, task: Task, user: string): boolean {
+export function inheritsData(view: View, task: Task, user: string): boolean {
   if (task.slot !== 1 || serviceOfUser(user) !== task.serviceAnnotations.name) return false
   const { serviceId = '' } = task
   const replicas = view.services.get(serviceId)?.spec.Mode?.Replicated?.Replicas ?? Infinity

@@ -223,7 +223,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
     if (object === undefined) this.#rows.delete(id)
     else if (known === undefined) this.#rows.add(row)
     else known.object = object
-    for (const index of this.#indexes.values()) refile(index, row, old, object)
+    for (const index of this.#indexes.values()) reindex(index, row, old, object)
   }
 
   clear(): void {
@@ -231,7 +231,7 @@ export class Table<T extends Meta, I extends string> implements ReadTable<T, I> 
   }
 }
 
-function refile<T>(
+function reindex<T>(
   { rule, entries }: Index<T>,
   row: Row<T>,
   old: T | undefined,

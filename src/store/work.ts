@@ -28,7 +28,7 @@ export class Work {
   }
 
   /** False once leadership is lost or a transaction has failed. The loop must then start no more work. */
-  get mayGoOn(): boolean {
+  get canContinue(): boolean {
     return this.#failure === undefined && !this.#signal.aborted
   }
 
@@ -53,12 +53,12 @@ export class Work {
   }
 
   /**
-   * Calls `batch` while `hasMore` and `mayGoOn` are true. Between batches, other work runs and the log catches up.
+   * Calls `batch` while `hasMore` and `canContinue` are true. Between batches, other work runs and the log catches up.
    * Unlike `inSlices`, this counts objects instead of time, so simulations interleave loops as a real manager does.
    * @param batch returns how many objects it has read or changed.
    */
   async inBatches(hasMore: () => boolean, batch: () => number): Promise<void> {
-    while (this.mayGoOn && hasMore()) await this.#pauseAfter(batch())
+    while (this.canContinue && hasMore()) await this.#pauseAfter(batch())
   }
 
   /**
@@ -68,7 +68,7 @@ export class Work {
    */
   async updateEach(dirty: Set<string>, fn: (tx: Tx, id: string) => number, failed = dirty): Promise<void> {
     for (const id of [...dirty].sort()) {
-      if (!this.mayGoOn) return
+      if (!this.canContinue) return
       dirty.delete(id)
       let cost = 1
       this.update(

@@ -60,11 +60,11 @@ export function bounded(schema: TSchema, exceptions: Readonly<Record<string, TSc
   const within = (inner: unknown) => bounded(inner as TSchema, exceptions)
   const { type, format, properties, additionalProperties, items } = schema as SchemaNode
   if (properties !== undefined) {
-    const members = Object.entries(properties).map(([name, member]) => [
+    const fields = Object.entries(properties).map(([name, field]) => [
       name,
-      exceptions[name] ?? within(member),
+      exceptions[name] ?? within(field),
     ])
-    return { ...schema, properties: Object.fromEntries(members) as object }
+    return { ...schema, properties: Object.fromEntries(fields) as object }
   }
   switch (type) {
     case 'array':
@@ -116,25 +116,25 @@ function plainValue(schema: SchemaNode, value: unknown): unknown {
 
 function plainObject(
   { properties, additionalProperties }: SchemaNode,
-  members: Readonly<Record<string, unknown>>,
+  fields: Readonly<Record<string, unknown>>,
 ): unknown {
   const inner = typeof additionalProperties === 'object' ? additionalProperties : {}
   const kept: [string, unknown][] = []
   let isSame = true
-  for (const name of Object.keys(members)) {
-    const schema = properties === undefined ? inner : memberOf(properties, name)
+  for (const name of Object.keys(fields)) {
+    const schema = properties === undefined ? inner : fieldOf(properties, name)
     const plainName = properties === undefined ? name.replace(unprintable, '') : name
-    const member = schema && plainValue(schema, members[name])
-    if (schema !== undefined) kept.push([plainName, member])
-    isSame &&= plainName === name && member === members[name]
+    const field = schema && plainValue(schema, fields[name])
+    if (schema !== undefined) kept.push([plainName, field])
+    isSame &&= plainName === name && field === fields[name]
   }
-  return isSame ? members : Object.fromEntries(kept)
+  return isSame ? fields : Object.fromEntries(kept)
 }
 
 function unprintableIn(multiline = false): RegExp {
   return multiline ? unprintableButLineEnds : unprintable
 }
 
-function memberOf(properties: Readonly<Record<string, SchemaNode>>, name: string): SchemaNode | undefined {
+function fieldOf(properties: Readonly<Record<string, SchemaNode>>, name: string): SchemaNode | undefined {
   return Object.hasOwn(properties, name) ? properties[name] : undefined
 }

@@ -138,11 +138,11 @@ export class DatabaseConnection {
    * sleep between attempts, because the other thread may need this CPU.
    */
   finishCheckpoint(): void {
-    const nobody = new Int32Array(new SharedArrayBuffer(4))
+    const sleepCell = new Int32Array(new SharedArrayBuffer(4))
     for (let waits = 0; waits < maxCheckpointWaits; waits++) {
       const [result] = this.#db.pragma('wal_checkpoint(PASSIVE)') as readonly { readonly busy: number }[]
       if (result?.busy === 0) return
-      Atomics.wait(nobody, 0, 0, 1)
+      Atomics.wait(sleepCell, 0, 0, 1)
     }
   }
 

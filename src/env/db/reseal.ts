@@ -26,14 +26,14 @@ export async function reseal(
   signal: AbortSignal,
 ): Promise<void> {
   const keys = key.join(', ')
-  const places = key.map(() => '?').join(', ')
+  const placeholders = key.map(() => '?').join(', ')
   const isRow = key.map((each) => `${each} = ?`).join(' AND ')
   // Wait for queued writes, which may still use the old key.
   await db.write([])
   let after: readonly SqlValue[] | undefined
   for (;;) {
     signal.throwIfAborted()
-    const isNext = after === undefined ? '' : `WHERE (${keys}) > (${places})`
+    const isNext = after === undefined ? '' : `WHERE (${keys}) > (${placeholders})`
     const rows = await db.read(
       `SELECT * FROM ${table} ${isNext} ORDER BY ${keys} LIMIT ${pageRows}`,
       after ?? [],
@@ -43,10 +43,10 @@ export async function reseal(
       if (row[column] === null) continue
       const sealed = blobColumn(row, column)
       if (sealed[0] === sealer.currentKeyId) continue
-      const place = context(row)
+      const rowContext = context(row)
       ops.push({
         sql: `UPDATE ${table} SET ${column} = ? WHERE ${isRow} AND ${column} = ?`,
-        params: [sealer.seal(sealer.open(sealed, place), place), ...keyOf(row, key), sealed],
+        params: [sealer.seal(sealer.open(sealed, rowContext), rowContext), ...keyOf(row, key), sealed],
       })
     }
     if (ops.length > 0) await db.write(ops)

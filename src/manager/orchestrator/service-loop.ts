@@ -89,7 +89,7 @@ class ServiceLoop implements Loop {
       () => this.#unscanned.length > 0,
       () => this.#scanSome(),
     )
-    while (work.mayGoOn && !this.#marks.isEmpty) {
+    while (work.canContinue && !this.#marks.isEmpty) {
       await this.#reconcileServices(work)
       await this.#reconcileSlots(work)
       await work.updateEach(

@@ -15,7 +15,7 @@ import type { LocalVolume, Service, Task } from '../../model/objects.js'
 import { placementOf } from '../../model/placement.js'
 import { copiesOf, tasksUsing } from '../../store/local-volumes.js'
 import type { View } from '../../store/schema.js'
-import { copyUsedBy, hostnameOfCopy, isNonLocal, succeeds } from '../../store/stickiness.js'
+import { copyUsedBy, hostnameOfCopy, isNonLocal, inheritsData } from '../../store/stickiness.js'
 
 /** The copies of one volume that a task could use. */
 export interface Home {
@@ -132,5 +132,5 @@ function suitsSpreadTask(view: View, copy: LocalVolume, task: Task): boolean {
   const hasData = copyUsedBy(view, userOf(task), volumeKey(copy)) !== undefined
   return users
     .filter((user) => user !== userOf(task) && serviceOfUser(user) === task.serviceAnnotations.name)
-    .every((user) => !hasData && succeeds(view, task, user))
+    .every((user) => !hasData && inheritsData(view, task, user))
 }

@@ -52,12 +52,12 @@ function formatKnown(
 
 function formatStruct({ type, fields }: TemplateStruct, verb: string, flags: Flags): string {
   const isNamed = flags.named === true || flags.asSource === true
-  const members = Object.entries(fields).map(
+  const parts = Object.entries(fields).map(
     ([name, field]) => (isNamed ? `${name}:` : '') + formatValue(field, verb, flags),
   )
   const isPointer = type.startsWith('*')
   const prefix = (isPointer ? '&' : '') + (flags.asSource === true ? type.slice(isPointer ? 1 : 0) : '')
-  return `${prefix}{${members.join(flags.asSource === true ? ', ' : ' ')}}`
+  return `${prefix}{${parts.join(flags.asSource === true ? ', ' : ' ')}}`
 }
 
 function formatText(text: string, verb: string, flags: Flags): string | undefined {

@@ -209,10 +209,10 @@ class Parser {
     }
     this.#take()
     if (commands.length === 0) throw this.#error(`missing value for ${context}`)
-    const dull = commands.findIndex(
+    const constantAt = commands.findIndex(
       ({ operands: [first] }, stage) => stage > 0 && ['literal', 'dot', 'nil'].includes(first.kind),
     )
-    if (dull > 0) throw this.#error(`non executable command in pipeline stage ${dull + 1}`)
+    if (constantAt > 0) throw this.#error(`non executable command in pipeline stage ${constantAt + 1}`)
     return { kind: 'pipe', variables, assigns, commands, at }
   }
 

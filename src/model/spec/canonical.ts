@@ -42,7 +42,7 @@ function sorted(map: Readonly<Record<string, unknown>>): object {
 }
 
 function structWriter(properties: Readonly<Record<string, Node>>): Writer {
-  const members = Object.entries(properties).map(([name, schema]) => ({
+  const fields = Object.entries(properties).map(([name, schema]) => ({
     name,
     write: writerOf(schema),
     isAlways: schema.presence === 'always',
@@ -53,10 +53,10 @@ function structWriter(properties: Readonly<Record<string, Node>>): Writer {
     // Most fields are absent, and V8 detects that faster in a short list of keys than in the object.
     const names = Object.keys(given)
     const out: Record<string, unknown> = {}
-    for (const { name, write, isAlways, keepsZero } of members) {
-      const member = names.includes(name) ? (given[name] ?? undefined) : undefined
-      if (member === undefined && !isAlways) continue
-      const written = write(member)
+    for (const { name, write, isAlways, keepsZero } of fields) {
+      const field = names.includes(name) ? (given[name] ?? undefined) : undefined
+      if (field === undefined && !isAlways) continue
+      const written = write(field)
       if (keepsZero || !isZero(written)) out[name] = written
     }
     return out

@@ -1,7 +1,7 @@
 import { example, flag, list, stringMap, struct, text, type Spec } from './schema.js'
 
 /** The fields that requests and responses have in common. */
-export const ipamConfigMembers = {
+export const ipamConfigFields = {
   Subnet: example('10.30.0.0/24', text('Subnet in CIDR notation.')),
   IPRange: example(
     '10.30.0.128/25',
@@ -14,7 +14,7 @@ export const ipamConfigMembers = {
   ),
 }
 
-export const IPAMConfigSchema = struct('IPAMConfig', ipamConfigMembers, {
+export const IPAMConfigSchema = struct('IPAMConfig', ipamConfigFields, {
   description: 'One subnet of a network. An empty `Subnet` takes a free one from the address pools.',
 })
 export type IPAMConfig = Spec<typeof IPAMConfigSchema>
@@ -43,7 +43,7 @@ export const NetworkConfigReferenceSchema = struct(
 )
 
 /** The fields that requests and responses have in common. */
-export const networkMembers = {
+export const networkFields = {
   Internal: flag('Isolates the network from the outside: containers only reach each other.'),
   Attachable: flag('Allows containers that belong to no service to join a network of the swarm.'),
   Ingress: flag('Makes the network the routing mesh, which carries published ports. A swarm has only one.'),
@@ -68,7 +68,7 @@ export const NetworkSpecSchema = struct(
         '`swarm` creates a network of the swarm with a driver that is local by default, such as `macvlan`.',
       ),
     ),
-    ...networkMembers,
+    ...networkFields,
     ConfigFrom: NetworkConfigReferenceSchema,
     EnableIPv4: flag('Gives the network IPv4 addresses. If absent, true.', 'pointer'),
     EnableIPv6: flag('Gives the network IPv6 addresses. If absent, false.', 'pointer'),

@@ -30,9 +30,9 @@ interface StructOptions {
 }
 
 /** Defines the schema of a Go struct: an object whose fields are all optional. */
-export function struct<P extends TProperties>(title: string, members: P, options: StructOptions) {
+export function struct<P extends TProperties>(title: string, fields: P, options: StructOptions) {
   const optional = Object.fromEntries(
-    Object.entries(members).map(([name, schema]) => [name, Type.Optional(schema)]),
+    Object.entries(fields).map(([name, schema]) => [name, Type.Optional(schema)]),
   ) as AllOptional<P>
   return Type.Object(optional, { title, ...options })
 }

@@ -3,12 +3,12 @@ import type { MemberId } from './types.js'
 
 /** Tallies a candidate's votes in one election. */
 export class Ballot {
-  readonly #answers = new Map<MemberId, boolean>()
+  readonly #votes = new Map<MemberId, boolean>()
 
   /** Records a vote and returns the election's result so far. Ignores repeated votes and votes of non-voters. */
   count(from: MemberId, granted: boolean, voters: readonly MemberId[]): 'won' | 'lost' | 'open' {
-    if (!this.#answers.has(from)) this.#answers.set(from, granted)
-    const responses = voters.map((voter) => this.#answers.get(voter))
+    if (!this.#votes.has(from)) this.#votes.set(from, granted)
+    const responses = voters.map((voter) => this.#votes.get(voter))
     const quorum = quorumOf(voters.length)
     if (responses.filter((response) => response === true).length >= quorum) return 'won'
     return responses.filter((response) => response === false).length > voters.length - quorum

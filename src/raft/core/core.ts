@@ -1,6 +1,6 @@
 import { checkMessage } from './admission.js'
 import { Ballot } from './ballot.js'
-import { answerAppend } from './follower.js'
+import { handleAppend } from './follower.js'
 import { Leader, type LeaderContext } from './leader.js'
 import { RaftLog } from './log.js'
 import {
@@ -16,7 +16,7 @@ import type { CoreOptions } from './options.js'
 import { Outbox } from './outbox.js'
 import { raftRules, type Rules } from './rules.js'
 import { Timers } from './timers.js'
-import { answerToPast, grantsVote, isFromLeader } from './voting.js'
+import { replyToStaleTerm, grantsVote, isFromLeader } from './voting.js'
 import {
   NotLeaderError,
   type Entry,
@@ -232,7 +232,7 @@ export class RaftCore {
     this.check(message)
     if (message.term > this.#term && !this.#onHigherTerm(message)) return
     if (message.term < this.#term) {
-      const response = answerToPast(message)
+      const response = replyToStaleTerm(message)
       if (response !== undefined) this.#send(message.from, response)
       return
     }
@@ -244,7 +244,7 @@ export class RaftCore {
   /** Returns the pending work, or undefined if there is none. See `Ready` for the order in which to do it. */
   ready(): Ready | undefined {
     this.#leader?.flush()
-    if (this.#leader !== undefined) this.#outbox.answerReads(this.#leader.takeReadStates())
+    if (this.#leader !== undefined) this.#outbox.addReadStates(this.#leader.takeReadStates())
     return this.#outbox.take({ term: this.#term, votedFor: this.#votedFor, commit: this.#log.committed })
   }
 
@@ -420,7 +420,7 @@ export class RaftCore {
         this.#leader?.read(message.from, message.context)
         return
       case 'readIndexReply':
-        this.#outbox.answerReads([{ context: message.context, index: message.index }])
+        this.#outbox.addReadStates([{ context: message.context, index: message.index }])
         return
       default:
         message satisfies never
@@ -434,7 +434,7 @@ export class RaftCore {
   }
 
   #onAppend(message: MessageOf<'append'>): void {
-    const { reply, commit } = answerAppend(this.#log, message)
+    const { reply, commit } = handleAppend(this.#log, message)
     this.#commitTo(commit)
     this.#send(message.from, reply)
   }

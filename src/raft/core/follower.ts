@@ -11,7 +11,7 @@ export interface AppendResponse {
  * Appends a leader's entries if the log matches at `prevIndex`, and builds the reply.
  * @throws {InvariantError} if they would replace committed entries.
  */
-export function answerAppend(log: RaftLog, message: MessageOf<'append'>): AppendResponse {
+export function handleAppend(log: RaftLog, message: MessageOf<'append'>): AppendResponse {
   const { prevIndex, prevTerm, entries } = message
   const { committed } = log
   if (prevIndex < committed) {

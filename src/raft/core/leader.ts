@@ -142,7 +142,7 @@ export class Leader {
     if (witness === undefined) return index
     const removal = log.range(log.committed, index).find((entry) => isRemovalOf(id, entry))
     if (removal === undefined) return index
-    const needed = Math.max(index, witness.toldIndex)
+    const needed = Math.max(index, witness.maxSentIndex)
     const others = members.current.members.filter((member) => mayLead(member) && member.id !== id)
     const hasSuccessor = others.some((member) => (this.#progress.get(member.id)?.match ?? 0) >= needed)
     return hasSuccessor ? index : removal.index - 1
@@ -251,7 +251,7 @@ export class Leader {
     const progress = this.#progress.get(message.from)
     if (progress === undefined) return
     progress.heard()
-    progress.heartbeatAnswered(this.#ctx.log.lastIndex)
+    progress.onHeartbeatReply(this.#ctx.log.lastIndex)
     if (message.readSequence > progress.readSequence) {
       progress.readSequence = message.readSequence
       this.#confirmReads()

@@ -34,7 +34,7 @@ export class Outbox {
     this.#snapshot = snapshot
   }
 
-  answerReads(states: readonly ReadState[]): void {
+  addReadStates(states: readonly ReadState[]): void {
     this.#readStates.push(...states)
   }
 

@@ -22,7 +22,7 @@ export class Progress {
   #next: number
   /** The index of the snapshot in transfer. Meaningful only in `snapshot`. */
   #snapshotIndex = 0
-  #toldIndex = 0
+  #maxSentIndex = 0
   /** In `probe`: an append is outstanding. Any heartbeat reply clears it, in case the append was lost. */
   #paused = false
   /** The unacknowledged appends, oldest first. Empty except in `replicate`. `#inflightBytes` is their total size. */
@@ -66,8 +66,8 @@ export class Progress {
   }
 
   /** The highest index that this leader has sent in an append or a snapshot. Unlike `next`, it never decreases. */
-  get toldIndex(): number {
-    return this.#toldIndex
+  get maxSentIndex(): number {
+    return this.#maxSentIndex
   }
 
   /**
@@ -125,7 +125,7 @@ export class Progress {
   /** Records an append that starts at `next`. `probe` then pauses; `replicate` advances `next` without waiting. */
   sentAppend(entryCount: number, bytes: number): void {
     this.poke = false
-    this.#toldIndex = Math.max(this.#toldIndex, this.#next - 1 + entryCount)
+    this.#maxSentIndex = Math.max(this.#maxSentIndex, this.#next - 1 + entryCount)
     if (this.#state === 'probe') this.#paused = true
     if (this.#state !== 'replicate' || entryCount === 0) return
     this.#next += entryCount
@@ -136,7 +136,7 @@ export class Progress {
   sentSnapshot(index: number): void {
     this.#state = 'snapshot'
     this.#snapshotIndex = index
-    this.#toldIndex = Math.max(this.#toldIndex, index)
+    this.#maxSentIndex = Math.max(this.#maxSentIndex, index)
     this.#clearInflight()
   }
 
@@ -201,7 +201,7 @@ export class Progress {
   /**
    * Handles a heartbeat reply. Allows one more append even if paused, so that a lost append cannot stall the follower.
    */
-  heartbeatAnswered(lastIndex: number): void {
+  onHeartbeatReply(lastIndex: number): void {
     this.#paused = false
     if (this.#state === 'replicate' && this.paused) {
       const oldest = this.#inflight.shift()

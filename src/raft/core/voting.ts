@@ -21,7 +21,7 @@ export function grantsVote(voter: Voter, message: MessageOf<'vote' | 'preVote'>)
 }
 
 /** Returns the reply to a message from an earlier term, or undefined if it needs none. */
-export function answerToPast({ type }: Message): MessageBody | undefined {
+export function replyToStaleTerm({ type }: Message): MessageBody | undefined {
   switch (type) {
     case 'append':
     case 'heartbeat':

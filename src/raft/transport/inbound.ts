@@ -40,7 +40,7 @@ export class Inbound {
   #hello: Hello | undefined
   #pieces: Pieces | undefined
   #cancelTimer: () => void = () => undefined
-  #answered = false
+  #hasResponded = false
   #closed = false
 
   constructor(env: Env, host: InboundHost, connection: PeerConnection, node: PeerNode) {
@@ -74,7 +74,7 @@ export class Inbound {
     this.#cancelTimer()
     this.#cancelTimer = this.#env.after(silenceMs, () => {
       // The sender is legitimately silent while it waits for us to process its snapshot.
-      if (this.#pieces?.isOwing === true && !this.#answered) this.#awaitMore()
+      if (this.#pieces?.isSenderWaiting === true && !this.#hasResponded) this.#awaitMore()
       else this.close(PeerClose.Silent, 'nothing was heard')
     })
   }
@@ -131,13 +131,13 @@ export class Inbound {
     })
     this.#pieces = pieces
     this.#host.onSnapshot(message, pieces).then(
-      () => this.#answer({}),
-      (error: unknown) => this.#answer({ error: asError(error).message }),
+      () => this.#respond({}),
+      (error: unknown) => this.#respond({ error: asError(error).message }),
     )
   }
 
-  #answer(result: { readonly error?: string }): void {
-    this.#answered = true
+  #respond(result: { readonly error?: string }): void {
+    this.#hasResponded = true
     if (!this.#closed) this.#connection.send(snapshotResultFrame(result), () => undefined)
   }
 }
@@ -149,7 +149,7 @@ class Pieces implements AsyncIterable<Uint8Array> {
   #isComplete = false
   #error: Error | undefined
   #consumedBytes = 0
-  #toldBytes = 0
+  #reportedBytes = 0
   #wake: () => void = () => undefined
 
   constructor(onConsumed: (bytes: number) => void) {
@@ -157,7 +157,7 @@ class Pieces implements AsyncIterable<Uint8Array> {
   }
 
   /** Whether the sender is waiting for us, because chunks are unconsumed or the snapshot is complete. */
-  get isOwing(): boolean {
+  get isSenderWaiting(): boolean {
     return this.#waiting.length > 0 || this.#isComplete
   }
 
@@ -194,8 +194,8 @@ class Pieces implements AsyncIterable<Uint8Array> {
 
   #consumed(bytes: number): void {
     this.#consumedBytes += bytes
-    if (this.#consumedBytes - this.#toldBytes < progressBytes && this.#waiting.length > 0) return
-    this.#toldBytes = this.#consumedBytes
+    if (this.#consumedBytes - this.#reportedBytes < progressBytes && this.#waiting.length > 0) return
+    this.#reportedBytes = this.#consumedBytes
     this.#onConsumed(this.#consumedBytes)
   }
 }

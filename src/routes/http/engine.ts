@@ -1,6 +1,6 @@
 import type { FastifyReply } from 'fastify'
 import type { EngineResponse, HostEngine, LatestResponse } from '../../worker/engine/interface.js'
-import { isPassing, SwarmError } from '../../model/errors.js'
+import { isTransient, SwarmError } from '../../model/errors.js'
 
 /** An engine's refusal, to be handed on with its own status. */
 export class EngineError extends Error {
@@ -28,7 +28,7 @@ export async function latestResponse(engine: HostEngine, path: string): Promise<
   try {
     return await engine.ask(path)
   } catch (error) {
-    if (isPassing(error)) return undefined
+    if (isTransient(error)) return undefined
     throw error
   }
 }

@@ -1,8 +1,8 @@
 import { Type } from 'typebox'
 import {
-  ipamConfigMembers,
+  ipamConfigFields,
   NetworkConfigReferenceSchema,
-  networkMembers,
+  networkFields,
   NetworkSpecSchema,
 } from '../../model/spec/index.js'
 import {
@@ -24,10 +24,10 @@ import { filtersArgument, idParams, operation } from './operation.js'
 export const NetworkIPAMConfigSchema = answer(
   'NetworkIPAMConfig',
   {
-    Subnet: optional(ipamConfigMembers.Subnet),
-    IPRange: optional(ipamConfigMembers.IPRange),
-    Gateway: optional(ipamConfigMembers.Gateway),
-    AuxiliaryAddresses: optional(ipamConfigMembers.AuxiliaryAddresses),
+    Subnet: optional(ipamConfigFields.Subnet),
+    IPRange: optional(ipamConfigFields.IPRange),
+    Gateway: optional(ipamConfigFields.Gateway),
+    AuxiliaryAddresses: optional(ipamConfigFields.AuxiliaryAddresses),
   },
   'A subnet of a network.',
 )
@@ -66,11 +66,11 @@ const summary = {
   EnableIPv4: flag('The network has IPv4 addresses.'),
   EnableIPv6: flag('The network has IPv6 addresses.'),
   IPAM: NetworkIPAMSchema,
-  Internal: networkMembers.Internal,
-  Attachable: networkMembers.Attachable,
-  Ingress: networkMembers.Ingress,
+  Internal: networkFields.Internal,
+  Attachable: networkFields.Attachable,
+  Ingress: networkFields.Ingress,
   ConfigFrom: NetworkConfigReferenceSchema,
-  ConfigOnly: networkMembers.ConfigOnly,
+  ConfigOnly: networkFields.ConfigOnly,
   Options: nullable(stringMap('Options of the network driver.')),
   Labels: nullable(stringMap('Labels of the network.')),
 }

@@ -2,9 +2,9 @@ import {
   DriverSchema,
   EndpointSpecSchema,
   GenericResourceSchema,
-  ipamConfigMembers,
+  ipamConfigFields,
   NetworkConfigReferenceSchema,
-  networkMembers,
+  networkFields,
   NodeDescriptionSchema,
   NodeSpecSchema,
   PortConfigSchema,
@@ -196,9 +196,9 @@ export const TaskStatusSchema = answer(
 )
 
 const ipamMembers = {
-  Subnet: optional(ipamConfigMembers.Subnet),
-  Range: optional(ipamConfigMembers.IPRange),
-  Gateway: optional(ipamConfigMembers.Gateway),
+  Subnet: optional(ipamConfigFields.Subnet),
+  Range: optional(ipamConfigFields.IPRange),
+  Gateway: optional(ipamConfigFields.Gateway),
 }
 
 export const SwarmIPAMConfigSchema = answer('SwarmIPAMConfig', ipamMembers, 'A subnet of a network.')
@@ -216,9 +216,9 @@ export const SwarmNetworkSpecSchema = answer(
     Labels: stringMap('Labels of the network.'),
     DriverConfiguration: DriverSchema,
     IPv6Enabled: optional(flag('The network has IPv6 addresses.')),
-    Internal: optional(networkMembers.Internal),
-    Attachable: optional(networkMembers.Attachable),
-    Ingress: optional(networkMembers.Ingress),
+    Internal: optional(networkFields.Internal),
+    Attachable: optional(networkFields.Attachable),
+    Ingress: optional(networkFields.Ingress),
     IPAMOptions: optional(SwarmIPAMOptionsSchema),
     ConfigFrom: optional(NetworkConfigReferenceSchema),
     Scope: text('Always `swarm`.'),

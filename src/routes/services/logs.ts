@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Env } from '../../env/env.js'
 import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError, errorText } from '../../model/errors.js'
-import type { LogOptions, LogSelector, TaskLogMessage, TaskPlace } from '../../model/logs.js'
+import type { LogOptions, LogSelector, TaskLogMessage, TaskLocation } from '../../model/logs.js'
 import type { Service, Task } from '../../model/objects.js'
 import type { View } from '../../store/store.js'
 import type { RouteContext, WithId } from '../context.js'
@@ -67,7 +67,7 @@ export async function streamLogs(
  * Notice for followers about a node that is away: a line on stderr of one of its tasks. The stock CLI ends its stream
  * at any other kind of frame, and at one without a task.
  */
-function absenceNotice(env: Env, view: View, place: TaskPlace): TaskLogMessage {
+function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessage {
   const name = view.nodes.get(place.nodeId)?.description?.Hostname ?? place.nodeId
   return {
     source: { ...place, stream: 'stderr', attrs: {} },

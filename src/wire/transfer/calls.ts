@@ -4,7 +4,7 @@ import { addAbortSignal, finished, type Duplex, type Readable } from 'node:strea
 import { Type, type Static, type TSchema } from 'typebox'
 import { anySignal } from '../../env/any-signal.js'
 import { asError } from '../../env/as-error.js'
-import { SwarmError, errorText, isPassing } from '../../model/errors.js'
+import { SwarmError, errorText, isTransient } from '../../model/errors.js'
 import { Shape } from '../../model/shape.js'
 import { cutText, plain, withoutFrames } from '../index.js'
 import { pump } from './pump.js'
@@ -82,7 +82,7 @@ export async function serveCall(handler: Handler, framed: Duplex): Promise<void>
     writeLine(tunnel, { result: response.result })
     output = response.output
   } catch (error) {
-    writeLine(tunnel, { error: errorText(error), isTemporary: isPassing(error) })
+    writeLine(tunnel, { error: errorText(error), isTemporary: isTransient(error) })
   }
   // A tunnel with unread input never closes.
   tunnel.resume()

@@ -5,7 +5,7 @@ import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { Executor } from '../executor/interface.js'
 import type { DataPathDescription } from '../../model/data-path.js'
-import { errorText, isPassing, SwarmError } from '../../model/errors.js'
+import { errorText, isTransient, SwarmError } from '../../model/errors.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { NodeFacts } from '../../model/node-facts.js'
 import type { NodeDescription } from '../../model/spec/index.js'
@@ -130,7 +130,7 @@ export class Agent {
       if ((await inTime(this.#env, engineTimeoutMs, started)) === true) return
       this.#awaits = 'the container engine is slow to answer'
     } catch (error) {
-      if (!isPassing(error)) throw error
+      if (!isTransient(error)) throw error
       // An engine that is only slow is there: Podman needs seconds for its first `/info`.
       if (mustBeThere && error.code !== 'DeadlineExceeded')
         throw new SwarmError('Unavailable', error.message, { cause: error })

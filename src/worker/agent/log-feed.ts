@@ -1,7 +1,7 @@
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 import { LogQueue, oldestOf } from '../../model/log-queue.js'
-import type { LogMessage, LogPosition, LogSource, TaskLogMessage, TaskPlace } from '../../model/logs.js'
+import type { LogMessage, LogPosition, LogSource, TaskLogMessage, TaskLocation } from '../../model/logs.js'
 import {
   encodeLogFrame,
   logMessageBytes,
@@ -14,7 +14,7 @@ const frameBytes = 32 * 1024
 const frameEveryMs = 10
 
 /** The log of one task, in the order of time. */
-export interface TaskLog extends TaskPlace {
+export interface TaskLog extends TaskLocation {
   readonly messages: AsyncIterable<readonly LogMessage[]>
 }
 
@@ -186,7 +186,7 @@ class TaskLogReader {
 }
 
 /** Says of messages whose they are; in few objects, since each costs its place in a frame. */
-function naming({ nodeId, serviceId, taskId }: TaskPlace): (message: LogMessage) => TaskLogMessage {
+function naming({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
   return ({ stream, attrs, timestampNs, data }) => {
     let source = sources[stream]

@@ -282,7 +282,7 @@ export class Harness {
 
   async setNodeState(id: string, state: Node['status']['state']): Promise<void> {
     await this.updateNode(id, { status: { state, message: '', addr: '10.0.0.1' } })
-    for (const task of this.store.view.tasks.by('node', id)) this.#think(task)
+    for (const task of this.store.view.tasks.by('node', id)) this.#planNextStep(task)
   }
 
   async removeNode(id: string): Promise<void> {
@@ -381,10 +381,10 @@ export class Harness {
         if (disruption !== undefined) this.violations.push(disruption)
         if (change.table !== 'tasks') continue
         this.#check(change.before, change.after)
-        if (store === this.store && change.after !== undefined) this.#think(change.after)
+        if (store === this.store && change.after !== undefined) this.#planNextStep(change.after)
       }
     })
-    for (const task of store.view.tasks.list()) this.#think(task)
+    for (const task of store.view.tasks.list()) this.#planNextStep(task)
   }
 
   #check(before: Task | undefined, after: Task | undefined): void {
@@ -406,7 +406,7 @@ export class Harness {
   }
 
   /** Schedules the next step that the fake allocator, scheduler or agent takes for a task. */
-  #think(task: Task): void {
+  #planNextStep(task: Task): void {
     if (this.#options.agents === false) return
     const next = this.#nextStep(task)
     if (next === undefined) return
@@ -421,7 +421,7 @@ export class Harness {
           const placed = next.state === TaskState.Assigned && now.nodeId === undefined
           const nodeId = placed ? this.#chooseNode(tx, now) : undefined
           if (placed && nodeId === undefined) {
-            this.env.after(500, () => this.#think(this.store.view.tasks.get(task.id) ?? task))
+            this.env.after(500, () => this.#planNextStep(this.store.view.tasks.get(task.id) ?? task))
             return
           }
           const { localMounts } =

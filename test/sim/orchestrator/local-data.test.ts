@@ -67,7 +67,7 @@ class World extends Harness {
   }
 
   /** Loads a node with other tasks, so that it is the scheduler's last choice for tasks without data. */
-  fleet(node: string): Promise<string> {
+  loadNode(node: string): Promise<string> {
     return this.deploy('crowd', { replicas: 3, sources: [], task: on(node) })
   }
 
@@ -113,7 +113,7 @@ async function database(options: Options = {}, clusterVersion = 2) {
   const world = await World.create(clusterVersion)
   const db = await world.deploy('db', options)
   const home = world.where(db)
-  await world.fleet(home)
+  await world.loadNode(home)
   return { world, db, home }
 }
 
@@ -171,7 +171,7 @@ test('replicas with one volume name spread, and each slot returns to its own cop
   const homes = world.where(db)
   const [first = '', second = ''] = homes.split(',')
   assert.equal(new Set(homes.split(',')).size, 3)
-  await world.fleet(second)
+  await world.loadNode(second)
   await world.update(db)
   assert.equal(world.where(db), homes)
   const scale = (Replicas: number) =>
@@ -337,7 +337,7 @@ test('a job that once ran without the data returns to the copy of the service', 
 
 test('the first replica takes over the data of a slot that the service no longer has', async () => {
   const world = await World.create()
-  await world.fleet('node002')
+  await world.loadNode('node002')
   await world.write(
     (tx) => void tx.update('localVolumes', ensureCopy(tx, data, 'node002').id, { users: ['db.3'] }),
   )

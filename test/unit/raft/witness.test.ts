@@ -203,7 +203,7 @@ test('a witness joins as a learner that does not block commits, and votes once i
   assert.deepEqual(net.texts('w'), [''])
 })
 
-test('a witness that needs compacted entries gets a snapshot without content', () => {
+test('a witness that needs compacted entries catches up through a snapshot', () => {
   const net = twoAndWitness()
   net.isolate('w')
   for (let i = 0; i < 20; i++) net.propose('a', `n${i}`)

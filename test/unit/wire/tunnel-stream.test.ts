@@ -31,8 +31,8 @@ test('each direction ends separately', async (context) => {
   assert.equal(await heard(far), 'a question')
   assert.equal(near.readableEnded, false)
   const closed = Promise.all([once(near, 'close'), once(far, 'close')])
-  far.end('an answer')
-  assert.equal(await heard(near), 'an answer')
+  far.end('a response')
+  assert.equal(await heard(near), 'a response')
   await closed
 })
 

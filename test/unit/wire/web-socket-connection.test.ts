@@ -39,7 +39,7 @@ test('the other side learns why a connection was closed', async (context) => {
   assert.deepEqual(await end, { code: 4410, reason: 'x'.repeat(123) })
   near.send('too late')
   assert.equal((await closed(near)).code, 4410)
-  assert.equal((await closed(near)).code, 4410, 'whoever asks later is told too')
+  assert.equal((await closed(near)).code, 4410, 'a later listener is called too')
 })
 
 test('a broken connection closes', async (context) => {

@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import { newId } from '../../../env/id.js'
 import { SwarmError, clusterError } from '../../../model/errors.js'
-import type { LogBatch, LogRequest, LogSelector, LogSource, TaskPlace } from '../../../model/logs.js'
+import type { LogBatch, LogRequest, LogSelector, LogSource, TaskLocation } from '../../../model/logs.js'
 import type { Task } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
 import type { Commit, View } from '../../../store/store.js'
@@ -126,7 +126,7 @@ export class LogBroker {
   }
 
   /** Whether the node may send logs for this task, which must be its own. The task may have just been removed. */
-  #isOf(nodeId: string, place: TaskPlace, subscription: LogSubscription): boolean {
+  #isOf(nodeId: string, place: TaskLocation, subscription: LogSubscription): boolean {
     if (place.nodeId !== nodeId) return false
     const task = this.#view.tasks.get(place.taskId)
     if (task === undefined) return subscription.knows(place.taskId)

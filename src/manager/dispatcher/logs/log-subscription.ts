@@ -6,7 +6,7 @@ import {
   type LogPosition,
   type LogRequest,
   type TaskLogMessage,
-  type TaskPlace,
+  type TaskLocation,
 } from '../../../model/logs.js'
 import type { Task } from '../../../model/objects.js'
 import { encodeLogStarts, logMessageBytes, type ManagerMessage } from '../../../wire/index.js'
@@ -55,7 +55,7 @@ export class LogSubscription {
   readonly #cursors: LogCursors
   readonly #reasons = new Set<string>()
   #positions = new Map<string, LogPosition>()
-  #absent: TaskPlace[] = []
+  #absent: TaskLocation[] = []
   #failure: Error | undefined
   #cancelled = false
   #asked = 0

@@ -53,7 +53,7 @@ class JobLoop implements Loop {
 
   async tick(signal: AbortSignal): Promise<void> {
     const work = new Work(this.#store, signal)
-    while (work.mayGoOn && this.#dirty.size > 0) {
+    while (work.canContinue && this.#dirty.size > 0) {
       await work.updateEach(this.#dirty, (tx, id) => this.#reconcile(tx, id))
     }
     await work.end()

@@ -15,7 +15,7 @@ import {
   isUnrecorded,
   nonLocalMounts,
   stickinessOf,
-  succeeds,
+  inheritsData,
 } from '../../../store/stickiness.js'
 import type { Tx } from '../../../store/transaction.js'
 import { isLostNode } from '../node.js'
@@ -67,7 +67,7 @@ function bind(tx: Tx, task: Task, volume: VolumeName, nodeId: string): void {
   if (former !== undefined)
     tx.update('localVolumes', former.id, { users: without(former.users), leftBy: including(former.leftBy) })
   const copy = ensureCopy(tx, volume, nodeId)
-  const others = copy.users.filter((other) => former !== undefined || !succeeds(tx, task, other))
+  const others = copy.users.filter((other) => former !== undefined || !inheritsData(tx, task, other))
   tx.update('localVolumes', copy.id, { users: including(others), leftBy: without(copy.leftBy) })
 }
 

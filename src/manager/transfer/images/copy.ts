@@ -4,7 +4,7 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { errorText } from '../../../model/errors.js'
 import type { Node } from '../../../model/objects.js'
-import { hostnameOf, setHolder, takesImageCalls } from '../../../store/local-images.js'
+import { hostnameOf, setHolder, acceptsImageCalls } from '../../../store/local-images.js'
 import type { Store } from '../../../store/store.js'
 import { invoke, relay, upload, type Callee } from '../../../wire/transfer/calls.js'
 import { imageCalls, type ImageSource } from '../../../wire/transfer/image-calls.js'
@@ -64,7 +64,7 @@ export class ImageCopy {
     const holders = (store.view.localImages.get(this.#digest)?.holders ?? [])
       .filter((id) => id !== this.#target.id)
       .flatMap((id) => store.view.nodes.get(id) ?? [])
-    const sources = holders.filter(takesImageCalls)
+    const sources = holders.filter(acceptsImageCalls)
     const reasons = holders
       .filter((node) => !sources.includes(node))
       .map((node) => `${hostnameOf(node)} has the image, but is ${node.status.state}`)

@@ -3,7 +3,7 @@ import { errorText } from '../../../model/errors.js'
 import { localDigestOfTask, usesLocalImage } from '../../../model/local-images.js'
 import type { Node } from '../../../model/objects.js'
 import { TaskState } from '../../../model/task-state.js'
-import { setHolder, takesImageCalls } from '../../../store/local-images.js'
+import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
 import type { Loop, LoopFactory } from '../../../store/loop.js'
 import type { Commit, Tx } from '../../../store/store.js'
 import { ImageCopy, type ImageContext } from './copy.js'
@@ -70,7 +70,7 @@ class ImageLoop implements Loop {
     for (const copy of this.#copies.values()) {
       // Aborts copies with an unavailable node, because a tunnel to a frozen or unplugged node does not fail by itself.
       const nodes = copy.nodeIds.map((id) => view.nodes.get(id))
-      if (nodes.some((node) => node === undefined || !takesImageCalls(node))) copy.abort()
+      if (nodes.some((node) => node === undefined || !acceptsImageCalls(node))) copy.abort()
     }
     if (view.localImages.size === 0) return
     this.#cancelTimer = env.after(tickEveryMs, this.#wake)

@@ -2,7 +2,7 @@ import { localDigestOf, localDigestOfTask } from '../../../model/local-images.js
 import type { LocalImage, Node, Task } from '../../../model/objects.js'
 import { hasPlatform } from '../../../model/platform.js'
 import { TaskState } from '../../../model/task-state.js'
-import { awaitedImage, takesImageCalls } from '../../../store/local-images.js'
+import { awaitedImage, acceptsImageCalls } from '../../../store/local-images.js'
 import type { View } from '../../../store/store.js'
 
 /** Two copies let an image survive the loss of any one node. */
@@ -54,7 +54,7 @@ export function desiredCopies(
   use: ImageUse,
   failuresOf: (digest: string, nodeId: string) => number,
 ): readonly DesiredCopy[] {
-  const nodes = view.nodes.unsorted().filter(takesImageCalls)
+  const nodes = view.nodes.unsorted().filter(acceptsImageCalls)
   const reachable = new Set(nodes.map(({ id }) => id))
   const services = [...use.serviceIds].flatMap((id) => view.services.get(id) ?? [])
   const forTasks = services

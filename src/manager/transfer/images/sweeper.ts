@@ -2,7 +2,7 @@ import { withAnySignal } from '../../../env/any-signal.js'
 import { withDeadline } from '../../../env/deadline.js'
 import { errorText } from '../../../model/errors.js'
 import type { Node } from '../../../model/objects.js'
-import { setHolder, takesImageCalls } from '../../../store/local-images.js'
+import { setHolder, acceptsImageCalls } from '../../../store/local-images.js'
 import { invoke } from '../../../wire/transfer/calls.js'
 import { calleeOf, callTimeoutMs, type ImageContext } from './copy.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
@@ -36,7 +36,7 @@ export class Sweeper {
     const nowMs = env.monotonicMs()
     for (const node of store.view.nodes.unsorted()) {
       const { id, role } = node
-      if (!takesImageCalls(node) || (!holders.has(id) && role !== 'manager')) {
+      if (!acceptsImageCalls(node) || (!holders.has(id) && role !== 'manager')) {
         this.#sweptAtMs.delete(id)
         continue
       }

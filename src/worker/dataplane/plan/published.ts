@@ -8,7 +8,7 @@ import type {
   ServiceNetworkOptions,
 } from '../../../model/data-path.js'
 import { parseIp, parseIpSubnet } from '../../../model/ip.js'
-import { placesOfPorts } from '../../../model/network-labels.js'
+import { publishAddrsOfPorts } from '../../../model/network-labels.js'
 import { byId, targetsOf, type Peers } from './balancing.js'
 import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
@@ -115,7 +115,7 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
 const servicePorts = remember((service: DataPathService, joined: string): readonly PublishedPort[] => {
   const targets = joined === '' ? [] : joined.split(' ')
   const { balancing, idleMs, publishAddr, ingress: mode } = service.options
-  const placesOf = placesOfPorts(publishAddr)
+  const placesOf = publishAddrsOfPorts(publishAddr)
   return (
     service.ports
       .filter(({ PublishMode }) => PublishMode !== 'host')

@@ -8,7 +8,7 @@ import type { ContainerCreateBody } from '../../engine/types.js'
 import { isListening, pathThrough } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 import { SerialQueue } from '../../../env/serial-queue.js'
-import { errorText, isPassing, SwarmError } from '../../../model/errors.js'
+import { errorText, isTransient, SwarmError } from '../../../model/errors.js'
 import { renewDeadMounts } from './dead-mounts.js'
 import { startRelay } from './relay.js'
 import {
@@ -119,7 +119,7 @@ export class SocketMounts {
       }
     } catch (error) {
       this.#mayHaveDeadMounts = true
-      const level = isPassing(error) ? 'debug' : 'warn'
+      const level = isTransient(error) ? 'debug' : 'warn'
       this.#env.log[level]({ err: errorText(error) }, "could not check the containers' API sockets; retrying")
     }
     this.#env.after(checkIntervalMs, () => void this.#supervise())

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { errorText, isPassing } from '../../../model/errors.js'
+import { errorText, isTransient } from '../../../model/errors.js'
 import { writeFully } from './format.js'
 import { temporaryFailure } from './limits.js'
 import { pack } from './pack.js'
@@ -33,5 +33,5 @@ try {
   else printSizes()
 } catch (error) {
   console.error(errorText(error))
-  process.exitCode = isPassing(error) ? temporaryFailure : 1
+  process.exitCode = isTransient(error) ? temporaryFailure : 1
 }
