@@ -7,14 +7,14 @@ import { unlockKeyBytes } from './unlock-key.js'
 export interface DataKey {
   /** 1 to 255. Each encrypted payload stores this ID, so that the old and the new key can coexist. */
   readonly id: number
-  /** 32 bytes. */
+  /** The AES-256 key, 32 bytes. */
   readonly key: Buffer
 }
 
 /** The contents of `swarm-node.key`. */
 export interface KeyFile {
   readonly key: KeyObject
-  /** Absent on workers. */
+  /** Absent on workers, which have no Raft data. */
   readonly dataKey?: DataKey
   /** Set during a key rotation. Encrypts new payloads, and replaces `dataKey` once nothing uses the old key. */
   readonly pendingDataKey?: DataKey

@@ -19,7 +19,7 @@ export function collectBuffers(streamedBytes: number): void {
   if (uncollectedBytes < collectEveryBytes) return
   uncollectedBytes = 0
   if (collect === undefined) {
-    // The flag takes effect only in new contexts.
+    // `--expose-gc` takes effect only in new contexts.
     setFlagsFromString('--expose-gc')
     collect = runInNewContext('gc') as NonNullable<typeof collect>
   }

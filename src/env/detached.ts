@@ -8,7 +8,7 @@ import type { Env } from './env.js'
 import { newId } from './id.js'
 
 export interface DetachedProgram {
-  /** Part of the name of its systemd scope. */
+  /** The program's name, used in its systemd scope and in errors. */
   readonly name: string
   readonly description: string
   /** The arguments for Node.js: the script's path, followed by its own arguments. */

@@ -71,13 +71,13 @@ function skipUnread(this: Duplex): void {
   if (this.listenerCount('data') === 0) this.resume()
 }
 
-/** The socket closes after an error, and its users notice that. */
+/** Socket errors can be ignored, because the socket then closes, which its users notice. */
 const ignoreError = () => undefined
 
 /** Destroys the socket and stops its HTTP parser, which would otherwise process thousands of buffered requests. */
 function cutOff(socket: Duplex): void {
   const stopParsing = 2
-  // Node.js has no public way to do this.
+  // Node.js has no public API to stop the parser.
   if ('parser' in socket) Object.assign(socket.parser ?? {}, { onIncoming: () => stopParsing })
   socket.destroy()
 }

@@ -58,7 +58,7 @@ export interface DataPathNetwork {
 
 /** A container in a network. */
 export interface DataPathEndpoint {
-  /** Task ID. */
+  /** The ID of the container's task. */
   readonly id: string
   readonly nodeId: string
   readonly serviceId?: string

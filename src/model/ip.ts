@@ -112,5 +112,5 @@ function longestZeroRun(groups: readonly string[]): { readonly start: number; re
   return best
 }
 
-/** `10.0.0.5` for `10.0.0.5/24`. */
+/** Strips the prefix length: `10.0.0.5/24` becomes `10.0.0.5`. */
 export const withoutPrefix = (cidr: string): string => cidr.split('/')[0] ?? ''

@@ -122,7 +122,7 @@ export function dataMountsOf(task: Task): readonly DataMount[] {
       .map((mount, at) => ({ ...mount, source: Mounts?.[at]?.Source ?? '' }))
       .filter(({ source }) => source !== '' && !source.includes(anyTaskId))
   } catch (error) {
-    // The node rejects such a task, and reports the template's error.
+    // An invalid template has no mounts. The node rejects the task later, and reports the error.
     if (error instanceof TemplateError) return none
     throw error
   }

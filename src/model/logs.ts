@@ -18,7 +18,6 @@ export function sinceNs({ sinceMs = 0 }: Pick<LogOptions, 'sinceMs'>): bigint {
 
 export interface LogMessage {
   readonly stream: 'stdout' | 'stderr'
-  /** Unix nanoseconds. */
   readonly timestampNs: bigint
   /** The attributes that the container's log options select. Several messages may share one object. */
   readonly attrs: Readonly<Record<string, string>>

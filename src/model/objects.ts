@@ -73,7 +73,7 @@ export interface Endpoint {
 
 export interface VirtualIP {
   readonly networkId: string
-  /** CIDR: `10.0.1.5/24`. Empty on networks without addresses, such as `host`. */
+  /** The address in CIDR notation (`10.0.1.5/24`). Empty on networks without addresses, such as `host`. */
   readonly addr: string
 }
 
@@ -413,7 +413,7 @@ export interface Deployment extends Meta {
   readonly number: number
   /** When this deployment took effect. */
   readonly setAtMs: number
-  /** The user who deployed it. Absent if the services were changed one by one. */
+  /** The user who deployed the stack. Absent if its services were changed one by one. */
   readonly author?: string
   readonly networks: readonly NetworkSpec[]
   /** These specs refer to networks, configs and secrets by name. */

@@ -12,7 +12,7 @@ export function byteText(bytes: number): string {
 }
 
 /**
- * Reads `1024`, `512m` or `1.5GiB` as bytes. Units are powers of 1024. Undefined if the text is not a size.
+ * Parses `1024`, `512m` or `1.5GiB` into bytes. Units are powers of 1024. Returns undefined for an invalid size.
  * Behaviour: docker/go-units, RAMInBytes.
  */
 export function parseBytes(text: string): number | undefined {

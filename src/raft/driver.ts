@@ -283,7 +283,7 @@ export class RaftDriver {
     }
   }
 
-  /** The transport could not deliver messages to `id`. */
+  /** Reports that the transport could not deliver messages to `id`. */
   reportUnreachable(id: MemberId): void {
     this.#core.reportUnreachable(id)
     this.#wake()

@@ -82,7 +82,7 @@ export class PendingReads {
     if (this.#leaderless >= this.#leaderlessTicks) this.#rejectUnsent()
   }
 
-  /** Repeats the request, because the leader may have lost it. */
+  /** Retries all pending requests, because the former leader will not respond to them. */
   onLeaderChange(): void {
     for (const [context, asked] of this.#asked) this.#askAgain(context, asked.waiters)
   }

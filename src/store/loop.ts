@@ -22,7 +22,7 @@ export interface Loop extends Completer {
    * write after `signal` has aborted.
    */
   tick(signal: AbortSignal): Promise<void>
-  /** Cancels timers. */
+  /** Cancels the loop's timers. */
   stop(): void
 }
 

@@ -51,7 +51,7 @@ export function jsonWeight(text: string, limit = maxJsonWeight): number {
         weight++
         break
       case 0x3a: {
-        // :
+        // A colon ends a field name.
         const names = open.pop()
         // A colon without a preceding string is invalid, so a parser would stop here.
         if (names === undefined || stringAt === stringEnd) return weight

@@ -163,7 +163,7 @@ export const managerMessageSchemas = {
   session: SessionSchema,
   heartbeat: Type.Object({ type: Type.Literal('heartbeat'), periodMs: Type.Number({ minimum: 1 }) }),
   assignments: AssignmentsSchema,
-  /** Sent once the statuses of that report are committed. */
+  /** Acknowledges a status report once its statuses are committed. */
   'status-ack': Type.Object({
     type: Type.Literal('status-ack'),
     report: Type.Integer(),
@@ -180,7 +180,7 @@ export const managerMessageSchemas = {
     subscriptionId: Type.String(),
     bytes: Type.Integer(),
   }),
-  /** Sent once the node's new state is committed. */
+  /** Acknowledges `stopping` once the node's new state is committed. */
   'stopping-ack': Type.Object({ type: Type.Literal('stopping-ack') }),
   tunnel: TunnelSchema,
   ...networkManagerSchemas,

@@ -34,7 +34,7 @@ class Checkpointer {
   #port: MessagePort | undefined
   #busy = false
   #cancelRest: () => void = () => undefined
-  /** Resolves when all threads that were told to stop have ended. */
+  /** Resolves when all stopping threads have exited. */
   #stopped: Promise<unknown> = Promise.resolve()
 
   constructor(path: string, onFailure: (error: unknown) => void) {

@@ -9,7 +9,7 @@ export type TokenKind =
   | 'declare'
   | 'dot'
   | 'end of text'
-  /** An error, always the last token. Its text is the reason. */
+  /** A syntax error, whose text is the reason. It is always the last token. */
   | 'error'
   | 'field'
   | 'identifier'

@@ -188,7 +188,7 @@ export class RaftCore {
     this.#leader.startTransfer(id)
   }
 
-  /** The transport lost messages for `id`. */
+  /** Reports that the transport has lost messages for `id`. */
   reportUnreachable(id: MemberId): void {
     this.#leader?.reportUnreachable(id)
   }

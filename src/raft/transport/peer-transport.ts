@@ -120,7 +120,7 @@ export class PeerTransport implements Transport {
     this.#endSnapshots()
   }
 
-  /** Ends all connections. */
+  /** Closes all connections. */
   stop(): void {
     this.#stopped = true
     for (const peer of this.#peers.values()) peer.stop()

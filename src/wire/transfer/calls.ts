@@ -84,7 +84,7 @@ export async function serveCall(handler: Handler, framed: Duplex): Promise<void>
   } catch (error) {
     writeLine(tunnel, { error: errorText(error), isTemporary: isTransient(error) })
   }
-  // A tunnel with unread input never closes.
+  // Discard the remaining input, because a tunnel with unread input never closes.
   tunnel.resume()
   if (output === undefined) tunnel.end()
   else
@@ -180,7 +180,7 @@ async function withTunnel<Args extends TSchema, Result extends TSchema, T>(
   try {
     signal.throwIfAborted()
     const framed = await peer.openTunnel()
-    // The next read reports the error.
+    // Ignore errors here, because the next read reports them.
     framed.on('error', () => undefined)
     await upgrade(framed, call.name, signal)
     tunnel = withoutFrames(framed)
@@ -259,7 +259,7 @@ function readLine(stream: Readable): Promise<unknown> {
       try {
         resolve(JSON.parse(Buffer.concat(chunks).toString()))
       } catch {
-        // The parser's message would quote the other node's bytes.
+        // Do not pass on the parser's error, which would quote untrusted bytes from the other node.
         resolve(undefined)
       }
     }

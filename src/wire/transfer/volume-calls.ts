@@ -12,7 +12,7 @@ const NodeVolumeSchema = Type.Object({
   name: Type.String(),
   driver: Type.String(),
   sizeBytes: Type.Optional(Bytes),
-  /** Names of the standalone containers that mount it, running or not. */
+  /** The names of the standalone containers that mount the volume, running or not. */
   containers: Type.Array(Type.String()),
 })
 export type NodeVolume = Static<typeof NodeVolumeSchema>
