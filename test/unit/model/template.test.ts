@@ -23,7 +23,7 @@ const recorded = JSON.parse(readFileSync('test/unit/model/go-templates/recorded.
 >
 
 test('11.4 templates are expanded and refused as in Go', () => {
-  const expand = (source: string) => {
+  const outcomeOf = (source: string) => {
     try {
       return expand(source)
     } catch (error) {
@@ -31,7 +31,7 @@ test('11.4 templates are expanded and refused as in Go', () => {
       return error.message
     }
   }
-  const responses = Object.keys(recorded).map((source) => [source, expand(source)])
+  const responses = Object.keys(recorded).map((source) => [source, outcomeOf(source)])
   assert.deepEqual(Object.fromEntries(responses), recorded)
 })
 
