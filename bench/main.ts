@@ -1,34 +1,65 @@
-// `npm run bench -- [OPTIONS]`: what `skep bench` measures, and what needs this source or a lab. See README.md.
-import { spawnSync } from 'node:child_process'
+// `npm run bench -- [OPTIONS]` runs the chosen suites and prints a row for each figure. See README.md.
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { reportOf, type Report } from '../src/cli/bench/report.js'
-import { below, formatRow, header, type Row } from '../src/cli/bench/table.js'
 import { silentLog } from '../src/env/log.js'
 import { systemEnv } from '../src/env/system.js'
 import { currentDockerUsr } from '../test/lib/current-docker.js'
 import { needs } from '../test/lib/needs.js'
-import { skepPath } from '../test/lib/programs.js'
+import { measureApi } from './api/suite.js'
 import { clusterFigures, idleFigures, type ClusterFigure } from './cluster-figures.js'
 import { hostFlags, measureHost } from './host/suite.js'
+import { reportOf } from './lib/report.js'
+import { below, formatRow, header, type Row } from './lib/table.js'
 import { measureLimits } from './limits.js'
 import { measureNetworkControl } from './network-control.js'
+import { measureSimulatedNodes } from './simulated-nodes.js'
+import { measureStart } from './start.js'
 import { measureThroughput } from './throughput.js'
+import { measureWorkers, workerRows } from './workers.js'
 
 const env = systemEnv(silentLog)
+const { values } = parseArgs({
+  options: {
+    // `cluster` comes last, because its large heap would slow down the clients of the other suites.
+    suite: { type: 'string', default: 'api,nodes,start,limits,cluster' },
+    'current-docker': { type: 'boolean', default: false },
+    'dockerd-usr': { type: 'string' },
+    workers: { type: 'string', default: '1000' },
+    output: { type: 'string' },
+    ...hostFlags,
+  },
+})
+const rows: Row[] = []
 
-/** Suites that `skep bench` does not have. */
-const ownSuites: Readonly<Record<string, (onRow: (row: Row) => void) => Promise<void>>> = {
-  cluster: (onRow) => measureFigures(clusterFigures, onRow),
-  idle: (onRow) => measureFigures(idleFigures, onRow),
-  limits: (onRow) => measureLimits(env, onRow),
-  network: async (onRow) => {
+const suites: Readonly<Record<string, () => Promise<void>>> = {
+  api: () => measureApi(values['current-docker'] ? currentDockerUsr() : values['dockerd-usr'], onRow),
+  nodes: async () => {
+    await measureSimulatedNodes(1, onRow)
+    await measureSimulatedNodes(3, onRow)
+  },
+  start: () => measureStart(onRow),
+  workers: async () => {
+    for (const row of workerRows(await measureWorkers(Number(values.workers)))) onRow(row)
+  },
+  limits: () => measureLimits(env, onRow),
+  cluster: () => measureFigures(clusterFigures),
+  idle: () => measureFigures(idleFigures),
+  network: async () => {
     for (const row of await measureNetworkControl(env)) onRow(row)
     await printThroughput()
   },
+  // This suite prints its own table.
+  host: async () => {
+    rows.push(...(await measureHost(values)))
+  },
 }
 
-async function measureFigures(figures: readonly ClusterFigure[], onRow: (row: Row) => void): Promise<void> {
+function onRow(row: Row): void {
+  rows.push(row)
+  console.error(formatRow(row))
+}
+
+async function measureFigures(figures: readonly ClusterFigure[]): Promise<void> {
   for (const { name, unit, goal, run } of figures) onRow(below(goal, name, unit, await run(env)))
 }
 
@@ -44,41 +75,13 @@ async function printThroughput(): Promise<void> {
   })
 }
 
-/** Prints its rows by itself. @throws {Error} when it fails. */
-function runSkepBench(suites: readonly string[], options: readonly string[]): Report {
-  const args = [skepPath, 'bench', '--format', 'json', '--suite', suites.join(), ...options]
-  const { status, stdout } = spawnSync(process.execPath, args, {
-    stdio: ['ignore', 'pipe', 'inherit'],
-    encoding: 'utf8',
-  })
-  if (status !== 0) throw new Error(`skep bench ended with ${status}`)
-  return JSON.parse(stdout) as Report
-}
-
-const { values } = parseArgs({
-  options: {
-    suite: { type: 'string', default: 'limits,api,nodes,start,cluster' },
-    'current-docker': { type: 'boolean', default: false },
-    output: { type: 'string' },
-    ...hostFlags,
-  },
+const chosen = values.suite.split(',').map((name) => {
+  const suite = suites[name]
+  if (suite === undefined) throw new Error(`unknown suite "${name}": use ${Object.keys(suites).join(', ')}`)
+  return suite
 })
-const hasHost = values.suite.split(',').includes('host')
-const suites = values.suite.split(',').filter((name) => name !== 'host')
-const ofSkep = suites.filter((name) => !Object.hasOwn(ownSuites, name))
-const options = values['current-docker'] ? ['--dockerd-usr', currentDockerUsr()] : []
-const { results } = ofSkep.length === 0 ? { results: [] } : runSkepBench(ofSkep, options)
-if (ofSkep.length === 0 && suites.length > 0) console.error(header())
-const rows: Row[] = []
-for (const name of suites) {
-  await ownSuites[name]?.((row) => {
-    rows.push(row)
-    console.error(formatRow(row))
-  })
-}
-if (hasHost) rows.push(...(await measureHost(values)))
+if (values.suite !== 'host') console.error(header())
+for (const suite of chosen) await suite()
 const report = reportOf(env, rows)
-if (values.output !== undefined) {
-  const all = { ...report, results: [...results, ...report.results] }
-  writeFileSync(values.output, `${JSON.stringify(all, undefined, 2)}\n`)
-}
+console.error(`\nreference work: ${report.referenceMs.toFixed(1)} ms; compare only runs with a similar value`)
+if (values.output !== undefined) writeFileSync(values.output, `${JSON.stringify(report, undefined, 2)}\n`)

@@ -13,7 +13,7 @@ import {
   type ManagerMessage,
 } from '../src/wire/index.js'
 import { storeOf } from './large-cluster.js'
-import { below, quantile, type Row } from '../src/cli/bench/table.js'
+import { below, quantile, type Row } from './lib/table.js'
 
 const nodeCount = 1000
 const networkCount = 1000

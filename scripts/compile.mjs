@@ -18,12 +18,12 @@ export async function bundleChanged(out) {
 }
 
 /**
- * Compiles each changed file of `src` and `test` into a module of its own, for tests.
+ * Compiles each changed file of `src`, `test` and `bench` into a module of its own, for tests.
  * @param {string} out
  * @returns {Promise<readonly string[]>} the compiled test files.
  */
 export async function compileChanged(out) {
-  const sources = ['src', 'test']
+  const sources = ['src', 'test', 'bench']
     .flatMap(withContents)
     .filter((path) => /\.(ts|json)$/.test(path) && !/\.d\.ts$|^test\/sdks\/typescript\//.test(path))
   const outputOf = (path) => join(out, path.replace(/\.ts$/, '.js'))

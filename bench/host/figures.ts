@@ -1,4 +1,4 @@
-import type { Row } from '../../src/cli/bench/table.js'
+import type { Row } from '../lib/table.js'
 import type { Contender } from './lab.js'
 
 interface Definition {

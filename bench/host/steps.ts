@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
-import { quantile } from '../../src/cli/bench/table.js'
+import { quantile } from '../lib/table.js'
 import { dnsPeer } from '../../test/lib/dns.js'
 import { eventually } from '../../test/lib/eventually.js'
 import { measureDns, resolveOwnService } from './dns.js'

@@ -1,4 +1,4 @@
-import type { Row } from '../../src/cli/bench/table.js'
+import type { Row } from '../lib/table.js'
 import type { EngineKind } from '../../test/lib/engine-command.js'
 import { findProgram, needs } from '../../test/lib/needs.js'
 import { formatHostRow, hostHeader, rowsOf, type Figures } from './figures.js'

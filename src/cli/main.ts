@@ -10,7 +10,6 @@ import { metadataCommand, pluginMetadata, readPluginCall } from './docker-plugin
 /** By name, in the order of the help. Loaded on first use, to keep a witness small. */
 const commands = new Map<string, () => Promise<Command>>([
   ['backup', async () => (await import('./recovery/backup.js')).backupCommand],
-  ['bench', async () => (await import('./bench/command.js')).benchCommand],
   ['completion', () => Promise.resolve(completionCommand)],
   ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
   ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],

@@ -109,7 +109,7 @@ test('no files or folders import each other in a cycle, not even for types', () 
 
 test('a function, class or constant is exported only if another file uses it', () => {
   const texts = new Map(
-    ['src', 'test', 'dashboard/src', 'scripts', 'packaging']
+    ['src', 'test', 'bench', 'dashboard/src', 'scripts', 'packaging']
       .flatMap((folder) => sources(join(root, folder)))
       .map((file) => [file, readFileSync(file, 'utf8')]),
   )

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
-import { HttpConnection } from '../../../src/cli/bench/http-connection.js'
-import { resultOf } from '../../../src/cli/bench/table.js'
+import { HttpConnection } from '../../../bench/lib/http-connection.js'
+import { resultOf } from '../../../bench/lib/table.js'
 
 /** A connection whose other side answers with the given pieces. */
 function answering(...pieces: readonly string[]) {

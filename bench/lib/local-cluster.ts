@@ -1,7 +1,8 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { skepPath, startSkepd } from './processes.js'
+import { skepPath } from '../../test/lib/programs.js'
+import { startSkepd } from './processes.js'
 import { Target } from './target.js'
 
 /** A manager of a cluster on this machine. */

@@ -1,10 +1,10 @@
 import { availableParallelism } from 'node:os'
-import type { Env } from '../../env/env.js'
-import { formatTime } from '../../model/time.js'
+import type { Env } from '../../src/env/env.js'
+import { formatTime } from '../../src/model/time.js'
 import { resultOf, type Result, type Row } from './table.js'
 
-/** What `--format json` prints. */
-export interface Report {
+/** The content of the `--output` file. */
+interface Report {
   /** RFC 3339. */
   readonly measuredAt: string
   /** Version of Node.js. */

@@ -1,4 +1,4 @@
-import type { Target } from './target.js'
+import type { Target } from '../lib/target.js'
 
 /** One rate of the table: more is better. */
 export interface ApiBenchmark {

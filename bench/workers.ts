@@ -3,9 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinFleet, startCluster, type LocalManager } from './local-cluster.js'
-import { killAll, residentBytes, until } from './processes.js'
-import type { Target } from './target.js'
+import { joinFleet, startCluster, type LocalManager } from './lib/local-cluster.js'
+import { killAll, residentBytes, until } from './lib/processes.js'
+import { below, type Row } from './lib/table.js'
+import type { Target } from './lib/target.js'
 
 /** What a crowd of workers costs the managers of a cluster, and what a leader that dies costs them. */
 export interface WorkerFigures {
@@ -42,20 +43,17 @@ const settleMs = 5000
 /**
  * Makes `workers` simulated workers join a cluster of three managers on this machine, gives each a task, and kills
  * the leader.
- * @param tell what happens, for who watches.
  * @throws {Error} when something takes minutes; where the machine has no `/proc`, memory is NaN.
  */
-export async function benchWorkers(workers: number, tell: (line: string) => void): Promise<WorkerFigures> {
+export async function measureWorkers(workers: number): Promise<WorkerFigures> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
   try {
     const managers = await startCluster(managerCount, folder, children)
     const [leader, ...others] = managers
-    tell(`${managerCount} managers; ${workers} workers join`)
     await delay(settleMs)
     const emptyBytes = managers.map(({ child }) => residentBytes(child))
     const joinMs = await joinFleet(leader.target, workers, children)
-    tell(`joined in ${seconds(joinMs)}; each gets a task`)
     const startMs = performance.now()
     await createService(leader.target, workers)
     await until('all tasks to run', async () => (await runningTasks(leader.target)).size === workers)
@@ -65,7 +63,6 @@ export async function benchWorkers(workers: number, tell: (line: string) => void
       ({ child }, index) => (residentBytes(child) - (emptyBytes[index] ?? NaN)) / workers,
     )
     const before = await runningTasks(leader.target)
-    tell('the leader is killed')
     const failover = await killLeader(leader, others, workers)
     const after = await runningTasks(failover.target)
     return {
@@ -85,18 +82,17 @@ export async function benchWorkers(workers: number, tell: (line: string) => void
   }
 }
 
-/** The figures as lines for people. */
-export function workerLines(figures: WorkerFigures): readonly string[] {
-  const row = (name: string, value: string) => `${name.padEnd(44)}${value.padStart(12)}`
+/** Converts the figures into rows of the benchmark's table. */
+export function workerRows(figures: WorkerFigures): readonly Row[] {
+  const row = (name: string, unit: string, skepd: number): Row => ({ name, unit, skepd, lessIsBetter: true })
   return [
-    row('workers on three managers', String(figures.workers)),
-    row('all join', seconds(figures.joinMs)),
-    row('a task on each runs', seconds(figures.tasksMs)),
-    row('memory per worker, leader', kilobytes(figures.leaderBytesPerWorker)),
-    row('memory per worker, each other manager', kilobytes(figures.otherManagerBytesPerWorker)),
-    row('leader killed: writable again', seconds(figures.writableMs)),
-    row('leader killed: all workers attached again', seconds(figures.reattachedMs)),
-    row('tasks that were disturbed', String(figures.disturbedTasks)),
+    row(`${figures.workers} workers join ${figures.managers} managers`, 'ms', figures.joinMs),
+    row('a task runs on each worker', 'ms', figures.tasksMs),
+    row('memory per worker, leader', 'kB', figures.leaderBytesPerWorker / 1000),
+    row('memory per worker, each other manager', 'kB', figures.otherManagerBytesPerWorker / 1000),
+    row('leader killed: writable again', 'ms', figures.writableMs),
+    row('leader killed: all workers attached again', 'ms', figures.reattachedMs),
+    below(0, 'leader killed: disturbed tasks', '', figures.disturbedTasks),
   ]
 }
 
@@ -134,12 +130,4 @@ async function killLeader(leader: LocalManager, others: readonly LocalManager[],
     return attached.length === workers
   })
   return { target, writableMs, reattachedMs: performance.now() - startMs }
-}
-
-function seconds(ms: number): string {
-  return `${(ms / 1000).toFixed(2)} s`
-}
-
-function kilobytes(bytes: number): string {
-  return `${(bytes / 1000).toFixed(1)} kB`
 }

@@ -2,10 +2,10 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { spec } from './measures.js'
-import { end, killAll, processorMs, startSkepd, until } from './processes.js'
-import { below, type Row } from './table.js'
-import { Target } from './target.js'
+import { spec } from './api/measures.js'
+import { end, killAll, processorMs, startSkepd, until } from './lib/processes.js'
+import { below, type Row } from './lib/table.js'
+import { Target } from './lib/target.js'
 
 const emptyStarts = 5
 const serviceCount = 10

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { joinFleet, startCluster, type LocalManager } from './local-cluster.js'
-import { killAll, until } from './processes.js'
-import { above, below, quantile, type Row } from './table.js'
-import type { Target } from './target.js'
+import { joinFleet, startCluster, type LocalManager } from './lib/local-cluster.js'
+import { killAll, until } from './lib/processes.js'
+import { above, below, quantile, type Row } from './lib/table.js'
+import type { Target } from './lib/target.js'
 
 const nodeCount = 100
 const taskCount = 10_000

@@ -2,13 +2,8 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
+import { skepdPath } from '../../test/lib/programs.js'
 import type { Target } from './target.js'
-
-/** Once bundled, the programs lie beside this file. */
-const pathOf = (program: string) => fileURLToPath(new URL(`./${program}.js`, import.meta.url))
-export const skepPath = pathOf('skep')
-const skepdPath = pathOf('skepd')
 
 const startTimeoutMs = 60_000
 const startPollMs = 10

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { asError } from '../../env/as-error.js'
+import { asError } from '../../src/env/as-error.js'
 
 export interface HttpResponse {
   readonly status: number

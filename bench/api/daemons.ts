@@ -2,8 +2,8 @@ import { spawnSync, type ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { killAll, residentBytes, startDaemon, startSkepd } from './processes.js'
-import { Target } from './target.js'
+import { killAll, residentBytes, startDaemon, startSkepd } from '../lib/processes.js'
+import { Target } from '../lib/target.js'
 
 /** A daemon that exists only for a measurement, and is the manager of an empty swarm. */
 export interface PrivateDaemon {

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { startPrivateDaemons } from './daemons.js'
 import { measures, warmUp } from './measures.js'
-import type { Row } from './table.js'
+import type { Row } from '../lib/table.js'
 
 /** When memory is measured, each after the one before. V8 returns unused memory only after a longer rest. */
 const rests = [
@@ -10,15 +10,11 @@ const rests = [
 ]
 
 /** The same calls to skepd and to dockerd, one after the other, so that neither works while the other is measured. */
-export async function measureApi(
-  dockerdUsr: string | undefined,
-  onRow: (row: Row) => void,
-  say: (line: string) => void,
-): Promise<void> {
+export async function measureApi(dockerdUsr: string | undefined, onRow: (row: Row) => void): Promise<void> {
   const { skepd, dockerds, without, stop } = await startPrivateDaemons(dockerdUsr)
   try {
     const names = dockerds.map(({ target }) => target.name).join(', ')
-    say(without === undefined ? `beside ${names}:` : `without dockerd: ${without}`)
+    console.error(without === undefined ? `beside ${names}:` : `without dockerd: ${without}`)
     for (const { target } of [skepd, ...dockerds]) await warmUp(target)
     for (const { name, unit, goal, run } of measures(() => performance.now())) {
       const figure = await run(skepd.target)
