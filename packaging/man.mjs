@@ -1,68 +1,108 @@
-// Turns what `--help` prints into a man page, so that each option is described in one place.
+// Creates the man pages from the declarations that also feed `--help`, so that each option is described once.
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
 
 /**
+ * @typedef {{ term: string, text: string }} Item
+ * @typedef {{ title?: string, usage: string, description: string, commands?: Item[], options: Item[] }} Topic
  * @typedef {object} Page
  * @property {string} name
  * @property {number} section
  * @property {string} summary
  * @property {string} version
  * @property {string} date as 2026-12-31
- * @property {readonly string[]} helps texts of `--help`. From the second on, each gets a section of its own.
+ * @property {readonly Topic[]} topics the program, then its subcommands, which each get a section
  * @property {string} more the last sections, in the format man(7)
  */
 
+const { loadProgram, fullName, helpPage } = await importDeclarations()
+
+/** @type {Topic} */
+export const skepdTopic = helpPage
+export const skepTopics = topicsOf(await loadProgram())
+
 /** @param {Page} page @returns {string} the page in the format man(7). */
-export function manPage({ name, section, summary, version, date, helps, more }) {
-  const [first = '', ...others] = helps
+export function manPage({ name, section, summary, version, date, topics: [program, ...commands], more }) {
   return [
     `.TH ${name.toUpperCase()} ${section} ${date} "Skep ${version}" "Skep"`,
+    // Hyphenation would split flags and paths.
+    '.nh',
+    '.ad l',
     '.SH NAME',
     `${name} \\- ${escaped(summary)}`,
     '.SH SYNOPSIS',
-    ...body(first, '.SH DESCRIPTION'),
-    ...others.flatMap((help) => [`.SH ${title(help)}`, ...body(help)]),
+    ...body(program, '.SH DESCRIPTION'),
+    ...commands.flatMap((topic) => [`.SH ${topic.title.toUpperCase()}`, ...body(topic, '.PP')]),
     more,
   ].join('\n')
 }
 
-/** The program and its command, which a help names first. @param {string} help */
-function title(help) {
-  return /^Usage: (\S+ \S+)/.exec(help)?.[1]?.toUpperCase() ?? ''
-}
-
-/**
- * @param {string} help
- * @param {string} heading between usage and text
- */
-function body(help, heading = '.PP') {
-  const [usage = '', ...rest] = help.trim().split('\n')
-  const blocks = rest
+/** Compiles the declarations and imports them. The file must be inside the project to find its packages. */
+async function importDeclarations() {
+  mkdirSync('dist', { recursive: true })
+  const folder = mkdtempSync(resolve('dist/man-'))
+  const outfile = `${folder}/declarations.js`
+  const contents = ['cli/program', 'cli/help', 'daemon/options']
+    .map((name) => `export * from './${name}.ts'`)
     .join('\n')
-    .trim()
-    .split(/\n{2,}/)
-  return [`.B ${escaped(usage.replace('Usage: ', ''))}`, heading, ...blocks.flatMap(block)]
+  try {
+    await build({
+      stdin: { contents, resolveDir: 'src' },
+      outfile,
+      bundle: true,
+      packages: 'external',
+      format: 'esm',
+      platform: 'node',
+    })
+    return await import(pathToFileURL(outfile).href)
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
+
+/** @param {import('commander').Command} command @returns {Topic[]} the command, and all commands below it. */
+function topicsOf(command) {
+  const help = command.createHelp()
+  const topic = {
+    title: fullName(command),
+    usage: help.commandUsage(command),
+    description: command.description(),
+    commands: command.commands.map((each) => ({ term: each.name(), text: each.summary() })),
+    options: [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)].map((option) => ({
+      term: help.optionTerm(option),
+      text: help.optionDescription(option),
+    })),
+  }
+  return [topic, ...command.commands.flatMap(topicsOf)]
 }
 
 /**
- * One paragraph, or a list of terms that two spaces separate from their text, with or without a title.
- * @param {string} text
+ * @param {Topic} topic
+ * @param {string} heading goes between the usage and the description
  */
-function block(text) {
-  const lines = text.split('\n')
-  const isList = lines.some((line) => term.test(line))
-  const [first = ''] = lines
-  if (!isList) return ['.PP', ...lines.map((line) => escaped(line.trim()))]
-  const titled = /^[A-Z]\w+:$/.test(first)
+function body({ usage, description, commands = [], options }, heading) {
   return [
-    titled ? `.SS ${first.slice(0, -1)}` : '.PP',
-    ...lines.slice(titled ? 1 : 0).flatMap((line) => {
-      const [, name, rest = ''] = term.exec(line) ?? []
-      return name === undefined ? [escaped(line.trim())] : ['.TP', `.B ${escaped(name)}`, escaped(rest)]
-    }),
+    `.B ${escaped(usage)}`,
+    heading,
+    ...description.split('\n').map(textLine),
+    ...list('Commands', commands),
+    ...list('Options', options),
   ]
 }
 
-const term = /^ *(\S.*?) {2,}(\S.*)$/
+/** An empty line starts a paragraph. An indented line, such as an example, stays a line of its own. @param {string} line */
+function textLine(line) {
+  if (line === '') return '.PP'
+  return line.startsWith(' ') ? `.in +4n\n.ti -2n\n${escaped(line.trim())}\n.in` : escaped(line)
+}
+
+/** @param {string} title @param {readonly Item[]} items */
+function list(title, items) {
+  const entries = items.flatMap(({ term, text }) => ['.TP', `.B ${escaped(term.trim())}`, escaped(text)])
+  return items.length === 0 ? [] : [`.SS ${title}`, ...entries]
+}
 
 /** @param {string} text */
 function escaped(text) {

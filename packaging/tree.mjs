@@ -13,7 +13,7 @@ import {
 import { dirname, join, relative } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { separatePackages } from '../scripts/bundle.mjs'
-import { manPage } from './man.mjs'
+import { manPage, skepdTopic, skepTopics } from './man.mjs'
 
 /**
  * The header that makes a program start with the package's own Node.js. The shell ignores what follows `#`, and Node.js
@@ -59,33 +59,30 @@ export function makeTree(root, { version, date, tarball, runtime }) {
   }
   link(join(usr, 'libexec/docker/cli-plugins/docker-skep'), programs.skep)
 
-  const skepSays = (...args) => execFileSync(programs.skep, args, { encoding: 'utf8' })
   const completions = {
     bash: 'bash-completion/completions/skep',
     zsh: 'zsh/site-functions/_skep',
     fish: 'fish/vendor_completions.d/skep.fish',
   }
   for (const [shell, path] of Object.entries(completions)) {
-    write(join(share, path), skepSays('completion', shell))
+    write(join(share, path), execFileSync(programs.skep, ['completion', shell]))
   }
   // Debian's zsh finds completions only in this folder.
   link(join(share, 'zsh/vendor-completions/_skep'), join(share, completions.zsh))
 
-  const overview = skepSays('help')
-  const commands = [...overview.matchAll(/^ {2}(\w+) {2,}/gm)].map(([, command]) => command)
   const pages = [
     {
       name: 'skep',
       section: 1,
       summary: 'see and manage a swarm of skepd',
-      helps: [overview, ...skepSays('help', ...commands).split(/\n+(?=Usage: )/)],
+      topics: skepTopics,
       more: '.SH SEE ALSO\n.BR skepd (8),\n.BR docker (1)\n',
     },
     {
       name: 'skepd',
       section: 8,
       summary: 'swarm mode for any container engine',
-      helps: [execFileSync(programs.skepd, ['--help'], { encoding: 'utf8' })],
+      topics: [skepdTopic],
       more: `.SH FILES
 .TP
 .I /etc/skep/skepd.json

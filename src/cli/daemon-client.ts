@@ -3,11 +3,6 @@ import { request as httpsRequest } from 'node:https'
 import type { Readable } from 'node:stream'
 import { findEndpoint, type DaemonEndpoint } from './endpoint.js'
 
-/** The flag with which a command names its daemon. */
-export const hostFlag = { host: { type: 'string', short: 'H' } } as const
-export const hostHelp =
-  '  -H, --host URL           The daemon, as in DOCKER_HOST (default: $DOCKER_HOST, or this machine’s)'
-
 /** What a daemon is sent: JSON, or a stream of some media type. */
 export type Body = { readonly json: unknown } | { readonly stream: Readable; readonly mediaType: string }
 

@@ -145,25 +145,26 @@ export function mergeOptions(flags: RawOptions, path: string, file: RawOptions):
   return { ...file, ...flags }
 }
 
+/** The content of `skepd --help` and of the man page. */
+export const helpPage = {
+  usage: 'skepd [OPTIONS]',
+  description: `Swarm mode for any container engine: serves the Docker Engine API.
+
+With --engine spawn, or when started as dockerd, skepd also accepts the other flags of dockerd and passes them on.`,
+  options: [
+    ...optionSpecs.map(({ short, flag, value, help }: OptionSpec) => ({
+      term: `${short === undefined ? '    ' : `-${short}, `}--${flag}${value === undefined ? '' : ` ${value}`}`,
+      text: help,
+    })),
+    { term: '-h, --help', text: 'Print this help' },
+    { term: '    --validate', text: 'Check flags and configuration file, and exit' },
+    { term: '-v, --version', text: 'Print the version' },
+  ],
+}
+
 export function usage(): string {
-  const lines = optionSpecs.map((spec: OptionSpec) => {
-    const short = spec.short === undefined ? '    ' : `-${spec.short}, `
-    const flag = `${short}--${spec.flag}${spec.value === undefined ? '' : ` ${spec.value}`}`
-    return `  ${flag.padEnd(44)}${spec.help}`
-  })
-  return [
-    'Usage: skepd [OPTIONS]',
-    '',
-    'Swarm mode for any container engine: serves the Docker Engine API.',
-    '',
-    'Options:',
-    ...lines,
-    `  ${'-h, --help'.padEnd(44)}Print this help`,
-    `  ${'    --validate'.padEnd(44)}Check flags and configuration file, and exit`,
-    `  ${'-v, --version'.padEnd(44)}Print the version`,
-    '',
-    'With --engine spawn, or when started as dockerd, skepd also accepts the other flags of dockerd and passes them on.',
-  ].join('\n')
+  const lines = helpPage.options.map(({ term, text }) => `  ${term.padEnd(44)}${text}`)
+  return [`Usage: ${helpPage.usage}`, '', helpPage.description, '', 'Options:', ...lines].join('\n')
 }
 
 function toNumber(spec: OptionSpec, value: string): number {

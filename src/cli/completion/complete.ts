@@ -1,99 +1,99 @@
-import type { Command } from '../command.js'
+import type { CommandUnknownOpts, Option } from 'commander'
+import { argumentValues } from '../help.js'
+import { kinds, liveNames, type Candidate, type Kind } from './live-names.js'
 
-/** One thing that may stand at the cursor. */
-export interface Candidate {
-  readonly value: string
-  readonly summary?: string
-}
-
-export interface Completion {
+interface Completion {
   readonly candidates: readonly Candidate[]
   /** The shell offers its files besides. */
   readonly files: boolean
 }
 
-/** Objects of the swarm that a word of a usage stands for. */
-export type Kind = 'KEY' | 'NETWORK' | 'SERVICE' | 'STACK' | 'TASK'
-export type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
-
-const kinds: readonly string[] = ['KEY', 'NETWORK', 'SERVICE', 'STACK', 'TASK'] satisfies readonly Kind[]
-const nothing: Completion = { candidates: [], files: false }
+type NamesOf = (kind: Kind) => Promise<readonly Candidate[]>
 
 /**
- * Lists what the user may be typing: the last of `words` is its beginning.
- * @param words after the program's name.
+ * Prints one line for each candidate, then a directive that says whether the shell also offers files. Docker's own
+ * completion expects the same format from its plugins.
+ * Source: spf13/cobra, ShellCompDirective.
+ */
+export async function printCompletion(program: CommandUnknownOpts, words: readonly string[]): Promise<void> {
+  const { candidates, files } = await complete(program, words, liveNames)
+  for (const { value, summary } of candidates) {
+    console.log(summary === undefined ? value : `${value}\t${summary}`)
+  }
+  // The value of `KEY=` follows without a space.
+  const isKey = candidates.length > 0 && candidates.every(({ value }) => value.endsWith('='))
+  console.log(files ? ':0' : isKey ? ':6' : ':4')
+}
+
+/**
+ * Lists the completions of the last word.
+ * @param words the command line after the program's name, up to the cursor.
  */
 export async function complete(
+  program: CommandUnknownOpts,
   words: readonly string[],
-  commands: readonly Command[],
   namesOf: NamesOf,
 ): Promise<Completion> {
-  const [name = '', ...args] = words
   const typed = words.at(-1) ?? ''
-  const found = await candidatesFor(name, args, commands, namesOf)
+  const found = await candidatesFor(program, words.slice(0, -1), typed.startsWith('-'), namesOf)
   return { ...found, candidates: found.candidates.filter(({ value }) => value.startsWith(typed)) }
 }
 
 function candidatesFor(
-  name: string,
-  args: readonly string[],
-  commands: readonly Command[],
+  program: CommandUnknownOpts,
+  before: readonly string[],
+  isFlag: boolean,
   namesOf: NamesOf,
 ): Completion | Promise<Completion> {
-  if (args.length === 0) {
-    return { candidates: commands.map(({ name: value, summary }) => ({ value, summary })), files: false }
+  let command = program
+  let position = 0
+  let needsValue: Option | undefined
+  for (const word of before) {
+    const subcommand = command.commands.find((each) => [each.name(), ...each.aliases()].includes(word))
+    if (needsValue !== undefined) needsValue = undefined
+    else if (word.startsWith('-'))
+      needsValue = optionsOf(command).find(
+        ({ required, short, long }) => required && [short, long].includes(word),
+      )
+    else if (subcommand === undefined) position++
+    else command = subcommand
   }
-  const command = commands.find((each) => each.name === name)
-  if (command === undefined) return nothing
-  const options = optionsOf(command.usage)
-  const typed = args.at(-1) ?? ''
-  const before = options.find(({ flags }) => flags.includes(args.at(-2) ?? ''))
-  if (before?.value !== undefined) return valuesOf(before.value, namesOf)
-  if (typed.startsWith('-')) {
-    const candidates = options.map(({ flags, summary }) => ({ value: flags.at(-1) ?? '', summary }))
+  if (needsValue !== undefined) return valuesOf(needsValue.flags.replace(/.*<|>/g, ''), namesOf)
+  if (isFlag) {
+    const candidates = optionsOf(command).map(({ long = '', description }) => ({
+      value: long,
+      summary: description,
+    }))
     return { candidates, files: false }
   }
-  const position = countArguments(args.slice(0, -1), options)
-  const argument = argumentsOf(command)[position]
-  return argument === undefined ? nothing : valuesOf(argument, namesOf)
+  const argument = command.registeredArguments[position]
+  if (argument !== undefined) return valuesOf(argumentValues(argument), namesOf)
+  const subcommands = position === 0 ? command.commands : []
+  return {
+    candidates: subcommands.map((each) => ({ value: each.name(), summary: each.summary() })),
+    files: false,
+  }
 }
 
-interface Option {
-  /** `-H`, `--host`: the long form comes last. */
-  readonly flags: readonly string[]
-  /** `URL`, `text|json`; undefined for a switch. */
-  readonly value: string | undefined
-  readonly summary: string
-}
-
-function optionsOf(usage: string): readonly Option[] {
-  return [...usage.matchAll(/^ +((?:-\w, )?--[\w-]+)(?: (\S+))? {2,}(.*)$/gm)].map(
-    ([, flags = '', value, summary = '']) => ({ flags: flags.split(', '), value, summary }),
-  )
+function optionsOf(command: CommandUnknownOpts): readonly Option[] {
+  const help = command.createHelp()
+  return [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)]
 }
 
 async function keysToSet(namesOf: NamesOf): Promise<readonly Candidate[]> {
   return (await namesOf('KEY')).map(({ value }) => ({ value: `${value}=` }))
 }
 
-/** The arguments that the first line of the usage names. */
-function argumentsOf({ name, usage }: Command): readonly string[] {
-  const [, text = ''] = new RegExp(`^Usage: skep ${name} (.*?) ?\\[OPTIONS\\]`).exec(usage) ?? []
-  return text.split(' ').map((word) => word.replace(/^\[(.*)\]$/, '$1'))
-}
-
-function countArguments(args: readonly string[], options: readonly Option[]): number {
-  const takesValue = (word = '') =>
-    options.some(({ flags, value }) => value !== undefined && flags.includes(word))
-  return args.filter((word, at) => !word.startsWith('-') && !takesValue(args[at - 1])).length
-}
-
-/** @param pattern `SERVICE|STACK`: names of the swarm; `text|json`: these words; `FILE`: a path; `KEY=VALUE`: `KEY=`. */
+/**
+ * Lists the values for a placeholder: names from the swarm for `SERVICE|STACK`, the words themselves for `text|json`,
+ * paths for `FILE` and `DIR`, and label keys for `KEY=VALUE`.
+ */
 async function valuesOf(pattern: string, namesOf: NamesOf): Promise<Completion> {
   if (pattern === 'FILE' || pattern === 'DIR') return { candidates: [], files: true }
   const found = await Promise.all(
     pattern.split('|').map((word): Promise<readonly Candidate[]> => {
-      if (kinds.includes(word)) return namesOf(word as Kind)
+      const kind = kinds.find((each) => each === word)
+      if (kind !== undefined) return namesOf(kind)
       if (word.startsWith('KEY=')) return keysToSet(namesOf)
       return Promise.resolve(/^[a-z]+$/.test(word) ? [{ value: word }] : [])
     }),

@@ -4,7 +4,16 @@ import { systemEnv } from '../../env/system.js'
 import { swarmSettingLabels } from '../../model/skep-labels.js'
 import { stackLabel } from '../../model/stack.js'
 import { DaemonClient } from '../daemon-client.js'
-import type { Candidate, Kind } from './complete.js'
+
+/** A word that the shell can insert at the cursor. */
+export interface Candidate {
+  readonly value: string
+  readonly summary?: string
+}
+
+/** Placeholders of arguments and option values whose names can be completed. */
+export const kinds = ['KEY', 'NETWORK', 'SERVICE', 'STACK', 'TASK'] as const
+export type Kind = (typeof kinds)[number]
 
 /** Longest wait after pressing Tab. */
 const waitTimeoutMs = 300

@@ -11,18 +11,13 @@ import type { Expected } from './progress.js'
 import { registryHeaders } from './registry-headers.js'
 import { hasChanges, planText, type DeployPlan } from './text.js'
 
-/** Flags of all commands that change a whole stack. */
-export const applyFlags = {
-  plan: { type: 'boolean', default: false },
-  'with-registry-auth': { type: 'boolean', default: false },
-  detach: { type: 'boolean', short: 'd', default: false },
-  timeout: { type: 'string', default: '10m' },
-} as const
+/** The default of `--timeout`. */
+export const defaultTimeout = '10m'
 
 export interface ApplyOptions {
   readonly plan: boolean
   readonly prune: boolean
-  readonly 'with-registry-auth': boolean
+  readonly withRegistryAuth: boolean
   readonly detach: boolean
   /** A Go duration. */
   readonly timeout: string
@@ -60,7 +55,7 @@ export async function applyStack(
   console.log(options.plan && options.format === 'json' ? JSON.stringify(plan, undefined, 2) : planText(plan))
   if (options.plan) return hasChanges(plan) ? exitCodes.changes : 0
 
-  const headers = options['with-registry-auth'] ? await registryHeaders(stack.services) : {}
+  const headers = options.withRegistryAuth ? await registryHeaders(stack.services) : {}
   const author = encodeURIComponent(`${userName()}@${hostname()}`)
   const apply = (basis: string) => post(`${path}?${prune}&basis=${basis}&author=${author}`, headers)
   const timeout = new DeployTimeout(clock, timeoutMs)

@@ -5,9 +5,9 @@ import { readIfThere } from './files.js'
 
 /** Flags of the command. */
 interface Source {
-  readonly 'compose-file'?: readonly string[] | undefined
-  readonly 'env-file'?: readonly string[] | undefined
-  readonly 'project-directory'?: string | undefined
+  readonly composeFile?: readonly string[] | undefined
+  readonly envFile?: readonly string[] | undefined
+  readonly projectDirectory?: string | undefined
   readonly profile?: readonly string[] | undefined
 }
 
@@ -20,9 +20,9 @@ export function readProject(name: string | undefined, source: Source): Project {
   const project = loadProject({
     ...locateProject({
       workingDirectory: process.cwd(),
-      files: source['compose-file'] ?? [],
-      envFiles: source['env-file'] ?? [],
-      directory: source['project-directory'],
+      files: source.composeFile ?? [],
+      envFiles: source.envFile ?? [],
+      directory: source.projectDirectory,
       environment: { ...process.env } as Environment,
       readFile: readIfThere,
     }),

@@ -1,18 +1,8 @@
+import { Command } from 'commander'
 import type { NodeSpec } from '../../model/spec/index.js'
-import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
+import { DaemonClient } from '../daemon-client.js'
 import type { Explanation } from '../explain/text.js'
-import { parseCommand } from '../flags.js'
-
-const usage = `Usage: skep drain NODE [OPTIONS]
-
-Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait because no other node
-can run them, and those that will move without their data.
-
-Options:
-      --dry-run            Only print what would happen
-${hostHelp}
-      --format text|json   Text for people, or a list with an entry for each task (default text)
-  -h, --help               Print this help`
+import { formatOption, hostOption } from '../flags.js'
 
 interface NodeResponse {
   readonly ID: string
@@ -33,33 +23,34 @@ interface Forecast {
   readonly reason: string
 }
 
-/** `skep drain`: Docker's node update has no way to return warnings. */
-export const drainCommand = {
-  name: 'drain',
-  summary: 'Drain a node, and name the tasks that will wait',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const flags = { ...hostFlag, 'dry-run': { type: 'boolean', default: false } } as const
-    const { values, positionals, format } = parseCommand(args, flags, { least: 1, most: 1 })
-    const [name = ''] = positionals
-    const api = new DaemonClient(values.host)
+/** This command exists because Docker's node update cannot return warnings. */
+export const drainCommand = new Command('drain')
+  .summary('Drain a node, and name the tasks that will wait')
+  .description(
+    `Drains a node, like 'docker node update --availability drain'. Names the tasks that will wait because no other node
+can run them, and those that will move without their data.`,
+  )
+  .argument('<NODE>')
+  .option('--dry-run', 'Only print what would happen')
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or a list with an entry for each task'))
+  .action(async (name, { dryRun, host, format }) => {
+    const api = new DaemonClient(host)
     const { ID, Version, Spec } = (await api.json(
       'GET',
       `/nodes/${encodeURIComponent(name)}`,
     )) as NodeResponse
     const forecasts = await forecastDrain(api, ID)
-    if (!values['dry-run'])
+    if (!dryRun)
       await api.json('POST', `/nodes/${ID}/update?version=${Version.Index}`, {
         json: { ...Spec, Availability: 'drain' },
       })
     const lines = forecasts.map(
       ({ taskName, outcome, reason }) => `${taskName} will ${outcome}${reason && `: ${reason}`}`,
     )
-    const result = values['dry-run'] ? 'Nothing was changed.' : `${name} is being drained.`
+    const result = dryRun ? 'Nothing was changed.' : `${name} is being drained.`
     console.log(format === 'json' ? JSON.stringify(forecasts, undefined, 2) : [...lines, result].join('\n'))
-    return 0
-  },
-}
+  })
 
 async function forecastDrain(api: DaemonClient, nodeId: string): Promise<readonly Forecast[]> {
   const filters = encodeURIComponent(JSON.stringify({ node: [nodeId] }))

@@ -1,16 +1,7 @@
-import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
-import { parseCommand } from '../flags.js'
+import { Command } from 'commander'
+import { DaemonClient, DaemonError } from '../daemon-client.js'
+import { formatOption, hostOption } from '../flags.js'
 import { explanationText, type Explanation } from './text.js'
-
-const usage = `Usage: skep explain TASK|SERVICE [OPTIONS]
-
-Says where a task runs, or why it does not, and what every node lacks for it. For a service, explains one task for
-each reason to wait. If no task waits, explains the newest one.
-
-Options:
-${hostHelp}
-      --format text|json   Text for people, or a list of what /skep/v1/tasks/ID/explain answers (default text)
-  -h, --help               Print this help`
 
 interface TaskOfService {
   readonly ID: string
@@ -19,15 +10,17 @@ interface TaskOfService {
   readonly Status: { readonly State: string; readonly Err?: string }
 }
 
-/** `skep explain`: why a task is where it is. */
-export const explainCommand = {
-  name: 'explain',
-  summary: 'Say why a task runs where it does, or does not run',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const { values, positionals, format } = parseCommand(args, hostFlag, { least: 1, most: 1 })
-    const [name = ''] = positionals
-    const api = new DaemonClient(values.host)
+export const explainCommand = new Command('explain')
+  .summary('Say why a task runs where it does, or does not run')
+  .description(
+    `Says where a task runs, or why it does not, and what every node lacks for it. For a service, explains one task for
+each reason to wait. If no task waits, explains the newest one.`,
+  )
+  .argument('<TASK|SERVICE>')
+  .addOption(hostOption())
+  .addOption(formatOption('Text for people, or a list of what /skep/v1/tasks/ID/explain answers'))
+  .action(async (name, { host, format }) => {
+    const api = new DaemonClient(host)
     const explanations = await Promise.all(
       (await tasksToExplain(api, name)).map(
         async (id) =>
@@ -36,9 +29,7 @@ export const explainCommand = {
     )
     if (format === 'json') console.log(JSON.stringify(explanations, undefined, 2))
     else console.log(explanations.map((explanation) => explanationText(explanation)).join('\n\n'))
-    return 0
-  },
-}
+  })
 
 interface NamedService {
   readonly ID: string

@@ -1,23 +1,6 @@
-import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
-import { parseCommand } from '../flags.js'
-
-const usage = `Usage: skep label [KEY=VALUE...] [OPTIONS]
-
-Sets labels of the swarm, or lists them if there are no arguments. All other settings of the swarm stay as they are.
-
-Skep reads these labels:
-  skep.allow               Options of 'docker run' that services may use: all, none, or a list such as devices,gpus
-  skep.brake.delay         How long tasks stay on their nodes after many nodes vanished at once, such as 5m
-  skep.placement.strategy  Default of all services: spread, binpack or random
-  skep.rebalance           Default of all services: auto or off
-  skep.sticky              Default of all services: prefer, require or off
-  skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off
-
-Options:
-      --rm KEY             Remove this label (may be repeated)
-${hostHelp}
-      --format text|json   KEY=VALUE lines, or a JSON object with all labels (default text)
-  -h, --help               Print this help`
+import { Command } from 'commander'
+import { DaemonClient } from '../daemon-client.js'
+import { formatOption, hostOption, repeated } from '../flags.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -26,27 +9,35 @@ interface Swarm {
   readonly Spec: { readonly Labels?: Labels | null }
 }
 
-/** `skep label`: settings of the swarm that Docker's CLI has no flags for. */
-export const labelCommand = {
-  name: 'label',
-  summary: 'Set, remove or list labels of the swarm',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const flags = { ...hostFlag, rm: { type: 'string', multiple: true, default: [] as string[] } } as const
-    const { values, positionals, format } = parseCommand(args, flags, { least: 0, most: Infinity })
-    const api = new DaemonClient(values.host)
+export const labelCommand = new Command('label')
+  .summary('Set, remove or list labels of the swarm')
+  .description(
+    `Sets labels of the swarm, or lists them if there are no arguments. All other settings of the swarm stay as they are.
+
+Skep reads these labels:
+  skep.allow               Options of 'docker run' that services may use: all, none, or a list such as devices,gpus
+  skep.brake.delay         How long tasks stay on their nodes after many nodes vanished at once, such as 5m
+  skep.placement.strategy  Default of all services: spread, binpack or random
+  skep.rebalance           Default of all services: auto or off
+  skep.sticky              Default of all services: prefer, require or off
+  skep.remote-access       Whether 'docker exec' on a manager reaches containers on other nodes: on or off`,
+  )
+  .argument('[KEY=VALUE...]')
+  .option('--rm <KEY>', 'Remove this label (may be repeated)', repeated, [])
+  .addOption(hostOption())
+  .addOption(formatOption('KEY=VALUE lines, or a JSON object with all labels'))
+  .action(async (added, { rm, host, format }) => {
+    const api = new DaemonClient(host)
     const { Spec, Version } = (await api.json('GET', '/swarm')) as Swarm
-    const labels = changedLabels(Spec.Labels ?? {}, positionals, values.rm)
-    if (positionals.length + values.rm.length > 0) {
+    const labels = changedLabels(Spec.Labels ?? {}, added, rm)
+    if (added.length + rm.length > 0) {
       // The daemon replaces the whole spec: a missing setting would be reset.
       const json = { ...Spec, Labels: labels }
       await api.json('POST', `/swarm/update?version=${Version.Index}`, { json })
     }
     if (format === 'json') console.log(JSON.stringify(labels, undefined, 2))
     else for (const [key, value] of Object.entries(labels)) console.log(`${key}=${value}`)
-    return 0
-  },
-}
+  })
 
 /**
  * @param added each `KEY=VALUE`.

@@ -2,44 +2,31 @@ import { randomBytes } from 'node:crypto'
 import { createReadStream, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { open, rm } from 'node:fs/promises'
 import { pipeline } from 'node:stream/promises'
+import { Command } from 'commander'
 import { formatUnlockKey, parseUnlockKey } from '../../ca/index.js'
 import { errorText } from '../../model/errors.js'
 import { readBackup, type BackupManifest } from '../../node/backup/format.js'
-import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
-import { parseFlags } from '../flags.js'
-
-const usage = `Usage: skep backup --output FILE [OPTIONS]
-
-Writes the swarm's data into one file: all objects, the root CA with its key, and the identity of this manager.
-The manager does not have to stop. The file is encrypted with the swarm's unlock key or, without autolock, with a
-new key. That key is printed, or written to --key-file.
-
-Options:
-  -o, --output FILE        New file for the backup
-      --key-file FILE      File with the key of the backup. If it does not exist, it is created
-      --stale              Continue without a leader. This manager may lack changes
-${hostHelp}
-      --format text|json   What to print (default: text)`
+import { DaemonClient } from '../daemon-client.js'
+import { formatOption, hostOption } from '../flags.js'
 
 const keyBytes = 32
 
-/** `skep backup`: one file with all that a swarm's manager has. */
-export const backupCommand = {
-  name: 'backup',
-  summary: 'Back up the swarm from a running manager',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const { values, format } = parseFlags(args, {
-      ...hostFlag,
-      output: { type: 'string', short: 'o' },
-      'key-file': { type: 'string' },
-      stale: { type: 'boolean', default: false },
-    })
-    const { output, 'key-file': keyFile } = values
-    if (output === undefined) throw new Error('--output is missing: name the file to write')
+export const backupCommand = new Command('backup')
+  .summary('Back up the swarm from a running manager')
+  .description(
+    `Writes the swarm's data into one file: all objects, the root CA with its key, and the identity of this manager.
+The manager does not have to stop. The file is encrypted with the swarm's unlock key or, without autolock, with a
+new key. That key is printed, or written to --key-file.`,
+  )
+  .requiredOption('-o, --output <FILE>', 'New file for the backup')
+  .option('--key-file <FILE>', 'File with the key of the backup. If it does not exist, it is created')
+  .option('--stale', 'Continue without a leader. This manager may lack changes', false)
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async ({ output, keyFile, stale, host, format }) => {
     if (existsSync(output)) throw new Error(`${output} exists already`)
     const key = backupKey(keyFile)
-    const response = await requestBackup(new DaemonClient(values.host), key, values.stale)
+    const response = await requestBackup(new DaemonClient(host), key, stale)
     const file = await open(output, 'wx', 0o600)
     try {
       await pipeline(response, file.createWriteStream({ flush: true }))
@@ -57,9 +44,7 @@ export const backupCommand = {
       await rm(output, { force: true })
       throw error
     }
-    return 0
-  },
-}
+  })
 
 async function requestBackup(daemon: DaemonClient, unlockKey: string, stale: boolean) {
   try {

@@ -1,45 +1,28 @@
+import { Command } from 'commander'
 import type { Recovered } from '../../node/recovery.js'
-import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
-import { parseFlags } from '../flags.js'
+import { DaemonClient } from '../daemon-client.js'
+import { formatOption, hostOption } from '../flags.js'
 
-const usage = `Usage: skep recover [OPTIONS]
-
-Makes this manager the only one of its swarm, when most managers are gone for good. Stop any other manager first.
+export const recoverCommand = new Command('recover')
+  .summary('Let one manager continue alone when most are lost')
+  .description(
+    `Makes this manager the only one of its swarm, when most managers are gone for good. Stop any other manager first.
 The root CA, join tokens, IDs and all objects stay. Changes that this manager never received are lost.
 
-Workers reconnect by themselves. Former managers that come back later join again.
-
-Options:
-      --advertise-addr ADDR  New address for other nodes (default: no change)
-      --listen-addr ADDR     New address and port for cluster traffic (default: no change)
-      --force                Continue even if the swarm has a leader
-${hostHelp}
-      --format text|json     What to print (default: text)`
-
-/** `skep recover`: a new cluster out of one survivor. */
-export const recoverCommand = {
-  name: 'recover',
-  summary: 'Let one manager continue alone when most are lost',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const { values, format } = parseFlags(args, {
-      ...hostFlag,
-      'advertise-addr': { type: 'string', default: '' },
-      'listen-addr': { type: 'string', default: '' },
-      force: { type: 'boolean', default: false },
-    })
-    const daemon = new DaemonClient(values.host)
+Workers reconnect by themselves. Former managers that come back later join again.`,
+  )
+  .option('--advertise-addr <ADDR>', 'New address for other nodes (default: no change)', '')
+  .option('--listen-addr <ADDR>', 'New address and port for cluster traffic (default: no change)', '')
+  .option('--force', 'Continue even if the swarm has a leader', false)
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async ({ advertiseAddr, listenAddr, force, host, format }) => {
+    const daemon = new DaemonClient(host)
     const recovered = (await daemon.json('POST', '/skep/v1/recover', {
-      json: {
-        advertiseAddr: values['advertise-addr'],
-        listenAddr: values['listen-addr'],
-        force: values.force,
-      },
+      json: { advertiseAddr, listenAddr, force },
     })) as Recovered
     console.log(format === 'json' ? JSON.stringify(recovered) : describe(recovered))
-    return 0
-  },
-}
+  })
 
 function describe(recovered: Recovered): string {
   const { nodeId, advertiseAddr, formerManagers, nodes, services, secrets, configs, networks } = recovered

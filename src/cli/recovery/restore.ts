@@ -1,44 +1,32 @@
 import { createReadStream } from 'node:fs'
+import { Command } from 'commander'
 import { parseKeyFile, parseUnlockKey } from '../../ca/index.js'
 import { collect, readBackup, type BackupManifest } from '../../node/backup/format.js'
-import { DaemonClient, hostFlag, hostHelp } from '../daemon-client.js'
-import { parseCommand } from '../flags.js'
+import { DaemonClient } from '../daemon-client.js'
+import { formatOption, hostOption } from '../flags.js'
 import { readKeyFile } from './backup.js'
 
-const usage = `Usage: skep restore FILE [OPTIONS]
-
-Makes this daemon the only manager of the swarm in the backup. The daemon must not be in a swarm. Stop the managers
-of the old swarm first, because workers could follow either.
-
-Options:
-      --key-file FILE        File with the key of the backup, or with the swarm's unlock key of that time
-      --advertise-addr ADDR  Address for other nodes (default: as in the backup)
-      --listen-addr ADDR     Address and port for cluster traffic (default: as in the backup, or any)
-${hostHelp}
-      --format text|json     What to print (default: text)`
-
-/** `skep restore`: a swarm out of a backup. */
-export const restoreCommand = {
-  name: 'restore',
-  summary: 'Restore a swarm from a backup',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const flags = {
-      ...hostFlag,
-      'key-file': { type: 'string' },
-      'advertise-addr': { type: 'string', default: '' },
-      'listen-addr': { type: 'string', default: '' },
-    } as const
-    const { values, positionals, format } = parseCommand(args, flags, { least: 1, most: 1 })
-    const [file = ''] = positionals
-    const keyFile = values['key-file']
+export const restoreCommand = new Command('restore')
+  .summary('Restore a swarm from a backup')
+  .description(
+    `Makes this daemon the only manager of the swarm in the backup. The daemon must not be in a swarm. Stop the managers
+of the old swarm first, because workers could follow either.`,
+  )
+  .argument('<FILE>')
+  .option('--key-file <FILE>', "File with the key of the backup, or with the swarm's unlock key of that time")
+  .option('--advertise-addr <ADDR>', 'Address for other nodes (default: as in the backup)', '')
+  .option(
+    '--listen-addr <ADDR>',
+    'Address and port for cluster traffic (default: as in the backup, or any)',
+    '',
+  )
+  .addOption(hostOption())
+  .addOption(formatOption('What to print'))
+  .action(async (file, { keyFile, advertiseAddr, listenAddr, host, format }) => {
     const key = keyFile === undefined ? undefined : readKeyFile(keyFile)
     await check(file, key)
-    const daemon = new DaemonClient(values.host)
-    const query = new URLSearchParams({
-      advertiseAddr: values['advertise-addr'],
-      listenAddr: values['listen-addr'],
-    })
+    const daemon = new DaemonClient(host)
+    const query = new URLSearchParams({ advertiseAddr, listenAddr })
     const stream = createReadStream(file)
     const manifest = (await daemon.json('POST', `/skep/v1/restore?${query.toString()}`, {
       stream,
@@ -53,9 +41,7 @@ export const restoreCommand = {
     console.log(
       format === 'json' ? JSON.stringify({ ...manifest, locked: isLocked }) : describe(manifest, isLocked),
     )
-    return 0
-  },
-}
+  })
 
 /**
  * Looks at the whole file before the daemon sees any of it.

@@ -1,139 +1,70 @@
-import { createInterface } from 'node:readline'
-import { pino } from 'pino'
-import { sleep, type Env } from '../../env/env.js'
-import { systemEnv } from '../../env/system.js'
-import { withSystemIo } from '../../env/system-io.js'
+import { readFileSync } from 'node:fs'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { errorText } from '../../model/errors.js'
-import { parseChaosLine, type Chaos, type ChaosStep } from './chaos.js'
-import { Fleet } from './fleet.js'
-import { parseSimOptions, usage, type SimOptions } from './options.js'
-import { seededRandomInt } from './seeded.js'
+import { defaultClusterPort, parseHostPort, type HostPort } from '../../node/addresses.js'
+import { formatOption, memorySize, nonEmpty, repeated, wholeNumber } from '../flags.js'
+import { parseChaos } from './chaos.js'
+import type { SimOptions } from './run.js'
 
-type SimEvent =
-  | { readonly event: 'joined'; readonly nodes: number; readonly durationMs: number }
-  | {
-      readonly event: 'chaos'
-      readonly atMs: number
-      readonly action: string
-      readonly nodes: readonly string[]
-    }
-  | { readonly event: 'left'; readonly nodes: number; readonly durationMs: number }
+export const simCommand = new Command('sim')
+  .summary('Run many worker nodes with simulated engines in one process')
+  .description(
+    `Runs N worker nodes (sim-1, sim-2, ...) with simulated engines in one process. Each has its own certificate
+and its own session with the managers. They leave the swarm on SIGINT or SIGTERM; a second signal ends the
+process at once.
 
-const progressEveryMs = 1000
-
-/** `skep sim`: many workers in one process, over real sessions. */
-export const simCommand = {
-  name: 'sim',
-  summary: 'Run many worker nodes with simulated engines in one process',
-  usage,
-  run: (args: readonly string[]): Promise<number> => runSim(parseSimOptions(args)),
-}
-
-async function runSim(options: SimOptions): Promise<number> {
-  const log = pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))
-  const randomInt = seededRandomInt(options.seed)
-  const env = withSystemIo(systemEnv(log))
-  const fleet = new Fleet(env, { ...options, randomInt })
-  const stopping = stopOnSignals()
-  const tell = (event: SimEvent) =>
-    console.log(options.format === 'json' ? JSON.stringify(event) : eventLine(event))
-  try {
-    await joinAll(env, fleet, options.names.length, stopping.signal, tell)
-    const startMs = env.monotonicMs()
-    const chaos =
-      options.chaos === 'stdin'
-        ? chaosOfStdin(options.names, stopping.signal)
-        : chaosAtItsTime(env, options.chaos, startMs, stopping.signal)
-    for await (const step of chaos) {
-      const nodes = await fleet.befall(step)
-      const atMs = Math.round(env.monotonicMs() - startMs)
-      tell({ event: 'chaos', atMs, action: step.action, nodes })
-    }
-    await stopping.promise
-  } catch (error) {
-    if (!stopping.signal.aborted) {
-      // Those that are in the swarm by now must not stay behind as dead nodes.
-      await fleet.leave()
-      throw error
-    }
-  }
-  const leaveMs = env.monotonicMs()
-  await fleet.leave()
-  tell({ event: 'left', nodes: fleet.size, durationMs: Math.round(env.monotonicMs() - leaveMs) })
-  return 0
-}
-
-async function* chaosAtItsTime(
-  env: Env,
-  plan: readonly ChaosStep[],
-  startMs: number,
-  signal: AbortSignal,
-): AsyncGenerator<Chaos> {
-  for (const step of plan) {
-    await sleep(env, Math.max(0, startMs + step.atMs - env.monotonicMs()), signal)
-    yield step
-  }
-}
-
-/** A line that cannot be used is told of, and skipped. */
-async function* chaosOfStdin(names: readonly string[], signal: AbortSignal): AsyncGenerator<Chaos> {
-  const lines = createInterface({ input: process.stdin, signal })
-  for await (const line of lines) {
-    try {
-      yield parseChaosLine(line, names)
-    } catch (error) {
-      process.stderr.write(`cannot use the line ${line}: ${errorText(error)}\n`)
-    }
-  }
-}
-
-async function joinAll(
-  env: Env,
-  fleet: Fleet,
-  nodes: number,
-  signal: AbortSignal,
-  tell: (event: SimEvent) => void,
-): Promise<void> {
-  const startMs = env.monotonicMs()
-  let joined = 0
-  let cancelProgress: () => void = () => undefined
-  const showProgress = () => {
-    process.stderr.write(`${joined} of ${nodes} nodes have joined\n`)
-    cancelProgress = env.after(progressEveryMs, showProgress)
-  }
-  cancelProgress = env.after(progressEveryMs, showProgress)
-  try {
-    await fleet.join(signal, () => joined++)
-  } finally {
-    cancelProgress()
-  }
-  tell({ event: 'joined', nodes, durationMs: Math.round(env.monotonicMs() - startMs) })
-}
-
-/** The first signal asks for an orderly end, a second one ends the process. */
-function stopOnSignals(): { readonly signal: AbortSignal; readonly promise: Promise<void> } {
-  const controller = new AbortController()
-  const promise = new Promise<void>((resolve) => {
-    controller.signal.addEventListener('abort', () => resolve(), { once: true })
+The file of --chaos is a JSON list of objects like this one:
+  {"atMs": N, "action": "crash" | "disconnect" | "return", "nodes": N | ["sim-1"]}
+With "--chaos -", the command reads such objects without atMs from stdin, one per line, and runs them at once.`,
+  )
+  .requiredOption('--nodes <N>', 'How many nodes', wholeNumber(1))
+  .requiredOption('--join-token <TOKEN>', 'Worker token: docker swarm join-token -q worker', nonEmpty)
+  .requiredOption(
+    '--manager <HOST:PORT>',
+    'Cluster port of a manager (port 2377 if none is given)',
+    managerAddress,
+  )
+  .option('--cpus <N>', 'CPUs that each node reports', cpuCount, 4)
+  .addOption(
+    new Option('--memory <BYTES>', 'Memory that each node reports, such as 512m or 8g')
+      .argParser(memorySize)
+      .default(memorySize('8g'), '8g'),
+  )
+  .option('--label <KEY=VALUE>', 'Engine label of each node (may be repeated)', addLabel, [])
+  .option('--seed <S>', 'Number that decides which nodes --chaos chooses', wholeNumber(0), 1)
+  .option('--chaos <FILE>', 'What happens to the nodes after all have joined')
+  .addOption(formatOption('How to print events, one per line'))
+  .option('-D, --debug', 'Log what the nodes do to stderr', false)
+  .action(async ({ nodes, joinToken, cpus, memory, label, chaos, ...rest }) => {
+    const names = Array.from({ length: nodes }, (_, index) => `sim-${index + 1}`)
+    const shape = { cpus, memoryBytes: memory, labels: label }
+    const { runSim } = await import('./run.js')
+    await runSim({ ...rest, names, token: joinToken, shape, chaos: readChaos(chaos, names) })
   })
-  const onSignal = () => {
-    if (controller.signal.aborted) process.exit(1)
-    controller.abort(new Error('a signal ends this'))
-  }
-  process.on('SIGINT', onSignal)
-  process.on('SIGTERM', onSignal)
-  return { signal: controller.signal, promise }
+
+function managerAddress(text: string): HostPort {
+  const address = parseHostPort(text, defaultClusterPort)
+  if (address === undefined || address.host === '') throw new InvalidArgumentError('It must be HOST:PORT.')
+  return address
 }
 
-function eventLine(event: SimEvent): string {
-  switch (event.event) {
-    case 'joined':
-      return `${event.nodes} nodes joined in ${(event.durationMs / 1000).toFixed(1)} s`
-    case 'chaos':
-      return `${event.atMs} ms: ${event.action} ${event.nodes.join(', ') || '(nobody)'}`
-    case 'left':
-      return `${event.nodes} nodes left in ${(event.durationMs / 1000).toFixed(1)} s. To remove them from the list of nodes:\n  docker node rm $(docker node ls -q --filter name=sim-)`
-    default:
-      return event satisfies never
+function cpuCount(text: string): number {
+  const cpus = Number(text)
+  if (!Number.isFinite(cpus) || cpus <= 0) throw new InvalidArgumentError('It must be a number above 0.')
+  return cpus
+}
+
+function addLabel(text: string, earlier: readonly string[]): readonly string[] {
+  if (!/^[^=]+=/.test(text)) throw new InvalidArgumentError('It must be KEY=VALUE.')
+  return repeated(text, earlier)
+}
+
+function readChaos(path: string | undefined, names: readonly string[]): SimOptions['chaos'] {
+  if (path === undefined) return []
+  if (path === '-') return 'stdin'
+  try {
+    return parseChaos(readFileSync(path, 'utf8'), names)
+  } catch (error) {
+    throw new Error(`cannot use the chaos file ${path}: ${errorText(error)}`, { cause: error })
   }
 }

@@ -1,17 +1,7 @@
+import { Argument, Command } from 'commander'
 import { dockerSocket, movedDockerSocket } from '../../model/docker-socket.js'
-import type { Command } from '../command.js'
-import { parseCommand } from '../flags.js'
+import { formatOption } from '../flags.js'
 import { isSocketOn, switchOff, switchOn } from './switch.js'
-
-const usage = `Usage: skep socket [on|off] [OPTIONS]
-
-With "on", skepd serves ${dockerSocket}, so that no user or program on this host needs a context.
-With "off", dockerd serves it again. Without either, prints the current state.
-A switch restarts dockerd, and with it all containers of this host. It needs root, systemd and Docker.
-
-Options:
-      --format text|json   Text for people, or JSON (default text)
-  -h, --help               Print this help`
 
 const stateTexts = {
   on: `The socket is on: skepd serves ${dockerSocket}, and dockerd listens on ${movedDockerSocket}.`,
@@ -20,16 +10,16 @@ const stateTexts = {
 
 const currentState = () => (isSocketOn() ? 'on' : 'off')
 
-/** `skep socket`: chooses which daemon serves Docker's usual socket. */
-export const socketCommand: Command = {
-  name: 'socket',
-  summary: `Let skepd serve ${dockerSocket}, or give it back`,
-  usage,
-  run: async (args) => {
-    const { positionals, format } = parseCommand(args, {}, { least: 0, most: 1 })
-    const [desired = currentState()] = positionals
-    if (desired !== 'on' && desired !== 'off')
-      throw new Error(`'${desired}' is not a command: see 'skep socket --help'`)
+export const socketCommand = new Command('socket')
+  .summary(`Let skepd serve ${dockerSocket}, or give it back`)
+  .description(
+    `With "on", skepd serves ${dockerSocket}, so that no user or program on this host needs a context.
+With "off", dockerd serves it again. Without either, prints the current state.
+A switch restarts dockerd, and with it all containers of this host. It needs root, systemd and Docker.`,
+  )
+  .addArgument(new Argument('[state]').choices(['on', 'off']))
+  .addOption(formatOption('Text for people, or JSON'))
+  .action(async (desired = currentState(), { format }) => {
     const changed = desired !== currentState()
     const warnings = changed ? await switchTo(desired) : []
     const state = currentState()
@@ -38,9 +28,8 @@ export const socketCommand: Command = {
       for (const warning of warnings) console.error(`WARNING: ${warning}`)
       console.log(stateTexts[state])
     }
-    return state === desired ? 0 : 1
-  },
-}
+    if (state !== desired) process.exitCode = 1
+  })
 
 function switchTo(state: 'on' | 'off'): Promise<readonly string[]> {
   if (process.getuid?.() !== 0)

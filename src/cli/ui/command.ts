@@ -1,48 +1,35 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { Command } from 'commander'
 import { limitRequests } from '../../env/http-limits.js'
 import { systemFiles } from '../../env/system-files.js'
 import { anonymousCounter } from '../../node/cluster-port/connection-limits.js'
-import { DaemonClient, DaemonError, hostFlag, hostHelp } from '../daemon-client.js'
+import { DaemonClient, DaemonError } from '../daemon-client.js'
 import { findEndpoint } from '../endpoint.js'
-import { parseCommand, wholeNumber } from '../flags.js'
+import { formatOption, hostOption, wholeNumber } from '../flags.js'
 import { DashboardFiles } from './dashboard-files.js'
 import { BrowserProxy, newSecret } from './browser-proxy.js'
 import { forwarder } from './forward.js'
 import { openBrowser } from './open-browser.js'
 
-const usage = `Usage: skep ui [OPTIONS]
-
-Opens the dashboard of a swarm in your browser. It works for every manager that the docker CLI can reach: by a unix
-socket, SSH or TLS. The command serves the dashboard on a local port that only your browser can use, until you end
-the command with Ctrl+C.
-
-Options:
-      --port N             Port on 127.0.0.1 (default: a free one)
-      --no-browser         Only print the address
-${hostHelp}
-      --format text|json   How the address is printed (default text)
-  -h, --help               Print this help`
-
 const notFound = 404
 const address = '127.0.0.1'
 
-/** `skep ui`: opens the dashboard, with the rights of the user who runs the command. */
-export const uiCommand = {
-  name: 'ui',
-  summary: 'Open the dashboard in your browser',
-  usage,
-  run: async (args: readonly string[]): Promise<number> => {
-    const flags = {
-      ...hostFlag,
-      port: { type: 'string', default: '0' },
-      'no-browser': { type: 'boolean', default: false },
-    } as const
-    const { values, format } = parseCommand(args, flags, { least: 0, most: 0 })
-    const port = wholeNumber('port', values.port, 0)
-    const endpoint = findEndpoint(values.host, process.env)
-    await mustHaveDashboard(values.host)
+export const uiCommand = new Command('ui')
+  .summary('Open the dashboard in your browser')
+  .description(
+    `Opens the dashboard of a swarm in your browser. It works for every manager that the docker CLI can reach: by a unix
+socket, SSH or TLS. The command serves the dashboard on a local port that only your browser can use, until you end
+the command with Ctrl+C.`,
+  )
+  .option('--port <N>', 'Port on 127.0.0.1 (default: a free one)', wholeNumber(0))
+  .option('--no-browser', 'Only print the address')
+  .addOption(hostOption())
+  .addOption(formatOption('How the address is printed'))
+  .action(async ({ port = 0, browser, host, format }) => {
+    const endpoint = findEndpoint(host, process.env)
+    await mustHaveDashboard(host)
     const code = newSecret()
     const daemon = forwarder(endpoint)
     let deleteCode: (() => void) | undefined
@@ -67,12 +54,11 @@ export const uiCommand = {
         ? JSON.stringify({ url })
         : `The dashboard of ${endpoint.url} is at\n\n  ${url}\n\nThe address works once. End with Ctrl+C.`,
     )
-    if (!values['no-browser']) deleteCode = openBrowser(url)
+    if (browser) deleteCode = openBrowser(url)
     await Promise.race(['SIGINT', 'SIGTERM', 'SIGHUP'].map((signal) => once(process, signal)))
     deleteCode?.()
     process.exit(0)
-  },
-}
+  })
 
 /** @throws {Error} when the daemon cannot be reached, or has no dashboard. */
 async function mustHaveDashboard(host: string | undefined): Promise<void> {

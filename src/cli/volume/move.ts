@@ -4,8 +4,7 @@ import { systemEnv } from '../../env/system.js'
 import { errorText } from '../../model/errors.js'
 import { hasEnded } from '../../model/volume-move.js'
 import type { VolumeMoveResponse } from '../../routes/schema/local-volumes.js'
-import { DaemonClient, DaemonError, hostFlag } from '../daemon-client.js'
-import { parseCommand } from '../flags.js'
+import { DaemonClient, DaemonError } from '../daemon-client.js'
 import { outcomeText, progressText } from './text.js'
 
 const env = systemEnv(silentLog)
@@ -15,19 +14,17 @@ const pollMs = 200
 const reconnectTimeoutMs = 60_000
 const startTimeoutMs = 60_000
 
-const flags = {
-  ...hostFlag,
-  from: { type: 'string', default: '' },
-  replace: { type: 'boolean', default: false },
-  detach: { type: 'boolean', short: 'd', default: false },
-  cancel: { type: 'boolean', default: false },
-} as const
+interface MoveOptions {
+  readonly host?: string
+  readonly from: string
+  readonly replace: boolean
+  readonly detach: boolean
+  readonly cancel: boolean
+  readonly format: 'text' | 'json'
+}
 
-/** `skep volume move`. The leader does the work, and this command only watches. */
-export async function move(args: readonly string[]): Promise<number> {
-  const least = args.includes('--cancel') ? 1 : 2
-  const { values, positionals, format } = parseCommand(args, flags, { least, most: 2 })
-  const [name = '', to = ''] = positionals
+/** Starts or cancels a move. The leader does the work, and this function only watches. @returns the exit code. */
+export async function move(name: string, to: string, { format, ...values }: MoveOptions): Promise<number> {
   const client = new DaemonClient(values.host)
   const query = new URLSearchParams({ name, to, from: values.from, replace: String(values.replace) })
   const path = values.cancel

@@ -3,9 +3,15 @@ import { pino } from 'pino'
 import { systemEnv } from '../../env/system.js'
 import { withSystemIo } from '../../env/system-io.js'
 import { WitnessRole } from '../../node/roles/witness.js'
-import { admit } from '../../node/roles/witness-admission.js'
+import { admit, type AdmissionOptions } from '../../node/roles/witness-admission.js'
 import { WitnessDirectory } from '../../node/roles/witness-directory.js'
-import type { WitnessOptions } from './options.js'
+
+interface WitnessOptions extends AdmissionOptions {
+  readonly dataRoot: string
+  readonly hostname: string
+  readonly format: 'text' | 'json'
+  readonly debug: boolean
+}
 
 /** Machine types as the kernel names them, and as engines report them. */
 const machines: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', arm: 'armv7l' }
@@ -18,7 +24,7 @@ interface WitnessEvent {
 }
 
 /** Runs a witness until a signal ends it. @throws {Error} when it cannot go on. */
-export async function runWitness(options: WitnessOptions): Promise<number> {
+export async function runWitness(options: WitnessOptions): Promise<void> {
   const env = withSystemIo(
     systemEnv(pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))),
   )
@@ -51,7 +57,6 @@ export async function runWitness(options: WitnessOptions): Promise<number> {
   await witness.stop()
   if (reason !== bySignal) throw reason
   tell('stopped', membership.state.advertiseAddr)
-  return 0
 }
 
 const bySignal = new Error('a signal ends this')

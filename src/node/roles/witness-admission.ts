@@ -8,7 +8,7 @@ import type { WitnessDirectory, WitnessState } from './witness-directory.js'
 
 /** The flags of `skep witness`. Token and manager are needed only at the first start. */
 export type AdmissionOptions = Readonly<
-  Record<'joinToken' | 'manager' | 'listenAddr' | 'advertiseAddr', string | undefined>
+  Partial<Record<'joinToken' | 'manager' | 'listenAddr' | 'advertiseAddr', string | undefined>>
 >
 
 type Admission = Pick<Membership<WitnessState>, 'keys' | 'state'>

@@ -1,14 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Command } from '../../../src/cli/command.js'
 import { complete } from '../../../src/cli/completion/complete.js'
 import { readPluginCall } from '../../../src/cli/docker-plugin.js'
-import { historyCommand } from '../../../src/cli/history/command.js'
-import { labelCommand } from '../../../src/cli/label/command.js'
-import { restoreCommand } from '../../../src/cli/recovery/restore.js'
-import { statusCommand } from '../../../src/cli/status/command.js'
+import { loadProgram } from '../../../src/cli/program.js'
 
-const commands: readonly Command[] = [historyCommand, labelCommand, restoreCommand, statusCommand]
+const program = await loadProgram()
 
 async function values(...words: readonly string[]): Promise<readonly string[]> {
   const names = {
@@ -18,14 +14,14 @@ async function values(...words: readonly string[]): Promise<readonly string[]> {
     STACK: ['shop'],
     TASK: ['t1'],
   }
-  const { candidates, files } = await complete(words, commands, (kind) =>
+  const { candidates, files } = await complete(program, words, (kind) =>
     Promise.resolve(names[kind].map((value) => ({ value }))),
   )
   return [...candidates.map(({ value }) => value), ...(files ? ['FILES'] : [])]
 }
 
-test('completion offers commands, then the words of their usage', async () => {
-  assert.deepEqual(await values(''), ['history', 'label', 'restore', 'status'])
+test('completion offers commands, then their arguments', async () => {
+  assert.deepEqual(await values('re'), ['rebalance', 'recover', 'restore'])
   assert.deepEqual(await values('st'), ['status'])
   assert.deepEqual(await values('status', ''), ['web', 'worker', 'shop'])
   assert.deepEqual(await values('status', 'w'), ['web', 'worker'])
@@ -33,6 +29,15 @@ test('completion offers commands, then the words of their usage', async () => {
   assert.deepEqual(await values('restore', ''), ['FILES'])
   assert.deepEqual(await values('nosuch', ''), [])
   assert.deepEqual(await values('label', ''), ['skep.allow='])
+  assert.deepEqual(await values('socket', ''), ['on', 'off'])
+  assert.deepEqual(await values('net', 'diff', ''), ['front'])
+})
+
+test('completion offers the subcommands of skep volume, each with its own flags and the common ones', async () => {
+  assert.deepEqual(await values('volume', ''), ['ls', 'move', 'forget'])
+  assert.deepEqual(await values('volume', '-H', 'ls', 'm'), ['move'])
+  assert.deepEqual(await values('volume', 'forget', '--'), ['--node', '--help', '--host', '--format'])
+  assert.deepEqual(await values('volume', 'list', '--format', ''), ['text', 'json'])
 })
 
 test('completion offers flags and their values', async () => {

@@ -12,6 +12,6 @@ test('skep label adds, replaces and removes labels, and keeps the others', () =>
 })
 
 test('the help of skep label names every label that Skep reads', () => {
-  const named = [...labelCommand.usage.matchAll(/^ {2}(skep\.\S+)/gm)].map(([, name]) => name)
+  const named = [...labelCommand.description().matchAll(/^ {2}(skep\.\S+)/gm)].map(([, name]) => name)
   assert.deepEqual(new Set(named), new Set(swarmSettingLabels))
 })

@@ -1,7 +1,4 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import {
   chooseNodes,
@@ -10,63 +7,24 @@ import {
   type ChaosStep,
   type NodePresence,
 } from '../../../src/cli/sim/chaos.js'
-import { parseSimOptions } from '../../../src/cli/sim/options.js'
+import { simCommand } from '../../../src/cli/sim/command.js'
 import { seededRandomInt } from '../../../src/cli/sim/seeded.js'
 
 const names = ['sim-1', 'sim-2', 'sim-3', 'sim-4', 'sim-5']
-const needed = ['--nodes', '3', '--join-token', 'SWMTKN-1-x', '--manager', '10.0.0.1']
 
-test('the flags of skep sim are read', () => {
-  assert.deepEqual(parseSimOptions(needed), {
-    names: ['sim-1', 'sim-2', 'sim-3'],
-    token: 'SWMTKN-1-x',
-    manager: { host: '10.0.0.1', port: 2377 },
-    shape: { cpus: 4, memoryBytes: 8 * 2 ** 30, labels: [] },
-    seed: 1,
-    chaos: [],
-    format: 'text',
-    debug: false,
-  })
-  const more = ['--cpus', '0.5', '--memory', '512MiB', '--label', 'a=b', '--label', 'c=d=e', '--seed', '9']
-  const options = parseSimOptions([...needed, ...more, '--format', 'json'])
-  assert.deepEqual(options.shape, { cpus: 0.5, memoryBytes: 512 * 2 ** 20, labels: ['a=b', 'c=d=e'] })
-  assert.equal(options.seed, 9)
-  assert.equal(options.format, 'json')
-})
-
-test('a wrong flag prints one clear line', () => {
-  const cases: readonly (readonly [args: readonly string[], text: RegExp])[] = [
-    [[], /^--nodes is needed/],
-    [['--nodes', '3', '--manager', 'x'], /^--join-token is needed/],
-    [['--nodes', '3', '--join-token', 'x'], /^--manager is needed/],
-    [[...needed, '--nodes', '0'], /^invalid --nodes "0": must be a whole number, at least 1$/],
-    [[...needed, '--nodes', '1.5'], /^invalid --nodes "1.5"/],
-    [[...needed, '--manager', 'host:x'], /^invalid --manager "host:x": must be HOST:PORT$/],
-    [[...needed, '--cpus', 'many'], /^invalid --cpus "many"/],
-    [[...needed, '--memory', '5q'], /^invalid --memory "5q"/],
-    [[...needed, '--label', 'zone'], /^invalid --label "zone": must be KEY=VALUE$/],
-    [[...needed, '--format', 'yaml'], /^invalid --format "yaml": must be text or json$/],
-    [[...needed, '--colour'], /^Unknown option '--colour'$/],
-    [[...needed, 'more'], /^Unexpected argument 'more'$/],
-    [[...needed, '--chaos', '/no/such/file'], /^cannot use the chaos file \/no\/such\/file: ENOENT/],
-  ]
-  for (const [args, text] of cases)
-    assert.throws(() => parseSimOptions(args), { message: text }, args.join(' '))
-})
-
-test('the steps of a chaos file are sorted by time', (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'skep-chaos-'))
-  t.after(() => rmSync(folder, { recursive: true }))
-  const path = join(folder, 'chaos.json')
-  writeFileSync(
-    path,
-    '[{"atMs":20,"action":"return","nodes":2},{"atMs":10,"action":"crash","nodes":["sim-3"]}]',
-  )
-  const options = parseSimOptions([...needed, '--chaos', path])
-  assert.deepEqual(options.chaos, [
+test('the steps of a chaos file are sorted by time', () => {
+  const text = '[{"atMs":20,"action":"return","nodes":2},{"atMs":10,"action":"crash","nodes":["sim-3"]}]'
+  assert.deepEqual(parseChaos(text, names), [
     { atMs: 10, action: 'crash', nodes: ['sim-3'] },
     { atMs: 20, action: 'return', nodes: 2 },
   ])
+})
+
+test('skep sim refuses a missing chaos file before any node joins', async () => {
+  const args = '--nodes 3 --join-token x --manager 127.0.0.1 --chaos /no/such/file'.split(' ')
+  await assert.rejects(simCommand.parseAsync(args, { from: 'user' }), {
+    message: /^cannot use the chaos file \/no\/such\/file: ENOENT/,
+  })
 })
 
 test('an error in a chaos file names the step', () => {
@@ -86,8 +44,6 @@ test('an error in a chaos file names the step', () => {
 })
 
 test('chaos steps from stdin have no time', () => {
-  const options = parseSimOptions([...needed, '--chaos', '-'])
-  assert.equal(options.chaos, 'stdin')
   assert.deepEqual(parseChaosLine('{"action":"crash","nodes":2}', names), { action: 'crash', nodes: 2 })
   for (const [line, text] of [
     ['crash', /^invalid JSON: /],

@@ -1,0 +1,45 @@
+import type { Argument, CommandUnknownOpts, HelpConfiguration, Option } from 'commander'
+
+/** Makes commander's help look like that of Docker's CLI. Completion and the man page use these terms, too. */
+export const helpStyle: HelpConfiguration = {
+  helpWidth: 120,
+  showGlobalOptions: true,
+  // `skep volume ls` accepts the options of `skep volume`, but no command accepts those of `skep`.
+  visibleGlobalOptions: ({ parent }) => (parent?.parent ? [...parent.options] : []),
+  commandUsage: (command) => {
+    const required = command.options.filter(({ mandatory }) => mandatory).map(optionTerm)
+    const operands = command.commands.length > 0 ? ['COMMAND'] : command.registeredArguments.map(argumentTerm)
+    return [
+      fullName(command),
+      ...operands,
+      ...required.map((term) => term.replace(/^-\w, /, '')),
+      '[OPTIONS]',
+    ].join(' ')
+  },
+  subcommandTerm: (command) => command.name(),
+  optionTerm,
+  styleOptionTerm: (term) => (term.startsWith('--') ? `    ${term}` : term),
+  optionDescription: ({ description, required, defaultValue, defaultValueDescription }) => {
+    const shown = defaultValueDescription ?? String(defaultValue ?? '')
+    return required && shown !== '' ? `${description} (default: ${shown})` : description
+  },
+}
+
+/** Returns the words that run a command, such as `skep volume ls`. */
+export function fullName(command: CommandUnknownOpts): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`
+}
+
+/** Returns what an argument accepts, such as `SERVICE|STACK` or `on|off`. */
+export function argumentValues(argument: Argument): string {
+  return argument.argChoices?.join('|') ?? argument.name()
+}
+
+function argumentTerm(argument: Argument): string {
+  const term = `${argumentValues(argument)}${argument.variadic ? '...' : ''}`
+  return argument.required ? term : `[${term}]`
+}
+
+function optionTerm({ flags }: Option): string {
+  return flags.replace(/[<>]/g, '')
+}

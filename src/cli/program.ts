@@ -1,0 +1,55 @@
+import { Command, type CommandUnknownOpts } from 'commander'
+import { packageVersion } from '../env/package-version.js'
+import { fullName, helpStyle } from './help.js'
+
+/** Loaders of the subcommands by name, in the order of the help. */
+const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
+  ['backup', async () => (await import('./recovery/backup.js')).backupCommand],
+  ['completion', async () => (await import('./completion/command.js')).completionCommand],
+  ['deploy', async () => (await import('./deploy/command.js')).deployCommand],
+  ['doctor', async () => (await import('./doctor/command.js')).doctorCommand],
+  ['explain', async () => (await import('./explain/command.js')).explainCommand],
+  ['history', async () => (await import('./history/command.js')).historyCommand],
+  ['label', async () => (await import('./label/command.js')).labelCommand],
+  ['net', async () => (await import('./net/command.js')).netCommand],
+  ['drain', async () => (await import('./drain/command.js')).drainCommand],
+  ['rebalance', async () => (await import('./rebalance/command.js')).rebalanceCommand],
+  ['recover', async () => (await import('./recovery/recover.js')).recoverCommand],
+  ['restore', async () => (await import('./recovery/restore.js')).restoreCommand],
+  ['sim', async () => (await import('./sim/command.js')).simCommand],
+  ['socket', async () => (await import('./socket/command.js')).socketCommand],
+  ['status', async () => (await import('./status/command.js')).statusCommand],
+  ['ui', async () => (await import('./ui/command.js')).uiCommand],
+  ['volume', async () => (await import('./volume/command.js')).volumeCommand],
+  ['witness', async () => (await import('./witness/command.js')).witnessCommand],
+])
+
+/**
+ * Builds the `skep` command. After a usage error, `--help` or `--version`, parsing throws a `CommanderError` with the
+ * exit code. A subcommand that ends with another code than 0 sets `process.exitCode`.
+ * @param name the first word of the command line. If it names a subcommand, only that one is loaded, which is faster
+ * and keeps a witness small.
+ */
+export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
+  const program = new Command('skep')
+    .description("Does what Docker's CLI has no command for. Use `docker` for everything else.")
+    .version(`skep version ${packageVersion()}`, '--version', 'Print the version')
+    .helpCommand('help [COMMAND]', 'Print the help of a command')
+    .addHelpText('after', '\nRun `skep COMMAND --help` for more.')
+    .enablePositionalOptions()
+  if (name === '--version') return configure(program)
+  const only = loaders.get(name)
+  const chosen = only === undefined ? [...loaders.values()] : [only]
+  for (const command of await Promise.all(chosen.map((load) => load()))) program.addCommand(command)
+  return configure(program)
+}
+
+/** Sets the style of help and errors for a command and all commands below it. */
+function configure(command: CommandUnknownOpts): CommandUnknownOpts {
+  command.commands.forEach(configure)
+  return command
+    .helpOption('-h, --help', 'Print this help')
+    .configureHelp(helpStyle)
+    .configureOutput({ outputError: (text, write) => write(text.replace(/^error/, fullName(command))) })
+    .exitOverride()
+}
