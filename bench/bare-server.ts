@@ -1,5 +1,5 @@
-// What skepd is built on, without skepd: HTTP on a UNIX socket, and one write to disk for each new object.
-// `bare-server.js --host unix://SOCKET --data-root FOLDER`, as skepd.
+// A minimal server on the same libraries as skepd: HTTP on a UNIX socket, and one disk write for each new object.
+// Usage: `bare-server.js --host unix://SOCKET --data-root FOLDER`.
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -16,7 +16,7 @@ const db = await DatabaseThread.open(join(values['data-root'], 'bare.db'), {
 const app = fastify()
 let lastId = 0
 app.get('/_ping', () => 'OK')
-/** As long as the JSON of ten small services. */
+/** This response has the size of the JSON of ten small services. */
 const services = Buffer.alloc(5000, ' ')
 app.get('/services', () => services)
 app.get('/tasks', () => [])

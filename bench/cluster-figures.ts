@@ -12,7 +12,7 @@ import type { Store } from '../src/store/store.js'
 import { encodeMessage, protocolVersion, type AgentMessage, type Connection } from '../src/wire/index.js'
 import { nodeCount, nodes, services, storeOf, taskCount, tasks, taskSpec } from './large-cluster.js'
 
-/** What a manager's parts cost in a large cluster. Less is better; there is nothing to compare with but the goal. */
+/** The cost of one part of a manager in a large cluster. Less is better, and the goal is the only comparison. */
 export interface ClusterFigure {
   readonly name: string
   readonly unit: string
@@ -35,7 +35,7 @@ export const clusterFigures: readonly ClusterFigure[] = [
   { name: 'longest stretch of an update, 10,000 tasks', unit: 'ms', goal: 10, run: updateStretchMs },
 ]
 
-/** These take a minute, because the first look at a large cluster has to be over. */
+/** These figures take a minute, because the control loops must first finish their initial pass over a large cluster. */
 export const idleFigures: readonly ClusterFigure[] = [
   { name: 'idle: loops', unit: '% CPU', goal: 2, run: (env) => idlePercent(env, false) },
   { name: 'idle: loops and heartbeats', unit: '% CPU', goal: 2, run: (env) => idlePercent(env, true) },
@@ -45,7 +45,7 @@ function best(rounds: number, measure: () => number): number {
   return Math.min(...Array.from({ length: rounds }, measure))
 }
 
-/** Time of the planner alone; what it decides is written elsewhere. */
+/** Measures the time that the scheduler's planner needs to place all tasks, without writing its decisions. */
 function decisionMs(env: Env): number {
   const planner = new Planner(new ClusterFacts(emptyTables()))
   for (const node of nodes()) planner.setNode(node)
@@ -60,8 +60,8 @@ function decisionMs(env: Env): number {
 }
 
 /**
- * The longest time for which nothing else of the process had its turn while a service of 10,000 tasks was
- * updated: the middle one of several updates, as the machine may do something else meanwhile.
+ * Measures the longest time that the event loop is blocked while a service of 10,000 tasks is updated. Returns the
+ * median of several updates, because other programs may disturb one.
  */
 async function updateStretchMs(env: Env): Promise<number> {
   const [service] = services(1, 10_000)
@@ -87,7 +87,7 @@ async function update(store: Store, id: string): Promise<void> {
   })
 }
 
-/** From the start of `work` until its effects have had a second. */
+/** Measures the longest gap between turns of the event loop, from the start of `work` until a second after its end. */
 async function longestStretchMs(env: Env, work: () => Promise<void>): Promise<number> {
   let longestMs = 0
   let lastMs = env.monotonicMs()
@@ -105,7 +105,7 @@ async function longestStretchMs(env: Env, work: () => Promise<void>): Promise<nu
   return longestMs
 }
 
-/** Share of one core that a steady cluster costs its leader; without TLS and network. */
+/** Measures the leader's CPU use in an idle cluster, in percent of one core. It excludes TLS and the network. */
 async function idlePercent(env: Env, withHeartbeats: boolean): Promise<number> {
   const running = services()
   const store = storeOf(env, { nodes: nodes(), services: running, tasks: tasks(running, 'running') })
@@ -119,7 +119,7 @@ async function idlePercent(env: Env, withHeartbeats: boolean): Promise<number> {
       await new Promise((resolve) => setImmediate(resolve))
     }
   }
-  // The first look at everything takes some seconds; what never becomes quiet is measured all the same.
+  // Wait for the loops' initial pass, which takes some seconds. If they never settle, measure anyway.
   let percent = 100
   for (let round = 0; round < settlingRounds && percent > quietPercent; round++)
     percent = await processorPercent(env, 1000)
@@ -136,7 +136,7 @@ async function processorPercent(env: Env, durationMs: number): Promise<number> {
   return (user + system) / 10 / (env.monotonicMs() - startMs)
 }
 
-/** The other end of a session: says hello, and beats when it is told to. */
+/** A fake worker's end of a session. It sends a hello, and then heartbeats at the period that the manager sets. */
 class QuietWorker implements Connection {
   readonly bufferedAmount = 0
   readonly #env: Env
@@ -152,7 +152,9 @@ class QuietWorker implements Connection {
     if (description !== undefined) this.#say({ type: 'hello', protocol: protocolVersion, description })
   }
 
-  /** Manager's messages start with their type; of all of them only these two say when to beat. */
+  /**
+   * Avoids parsing the manager's messages. Only two kinds set the heartbeat period, and both name it near their start.
+   */
   send(data: string | Uint8Array): void {
     const period = /"(?:heartbeatPeriodMs|periodMs)":(\d+)/.exec(String(data).slice(0, 300))?.[1]
     if (period === undefined) return
@@ -169,7 +171,7 @@ class QuietWorker implements Connection {
   }
 
   onClose(): void {
-    // It never closes by itself.
+    // This fake connection never closes by itself.
   }
 
   #say(message: AgentMessage): void {

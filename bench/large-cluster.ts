@@ -4,7 +4,7 @@ import { TaskState } from '../src/model/task-state.js'
 import type { Env } from '../src/env/env.js'
 import { Store } from '../src/store/store.js'
 
-/** The objects of a cluster that no machine here could run, as its store would hold them. */
+/** Builds the stored objects of a cluster that is too large to run on one machine. */
 
 export const nodeCount = 10_000
 export const taskCount = 100_000
@@ -35,7 +35,7 @@ export function nodes(): readonly Node[] {
   }))
 }
 
-/** Services with constraints and a spread preference. */
+/** Builds services that have constraints and a spread preference. */
 export function services(count = serviceCount, replicas = tasksPerService): readonly Service[] {
   return Array.from({ length: count }, (_, index) => ({
     ...meta,
@@ -63,7 +63,7 @@ export function taskSpec(service: number, image: string): TaskSpec {
   }
 }
 
-/** Their tasks: pending, or running and spread over all nodes. */
+/** Builds the tasks of the services. They are either pending, or running and spread over the nodes that fit. */
 export function tasks(of: readonly Service[], state: 'pending' | 'running'): readonly Task[] {
   return of.flatMap((service, at) =>
     Array.from({ length: service.spec.Mode?.Replicated?.Replicas ?? 0 }, (_, index) => ({
@@ -87,14 +87,14 @@ export function tasks(of: readonly Service[], state: 'pending' | 'running'): rea
   )
 }
 
-/** Nodes whose disk is none that the constraint wants are left out. */
+/** Maps an index to a node with `disk=ssd`, which the services' constraint requires. */
 function fittingNode(index: number): string {
   const fitting = Math.floor((nodeCount * 2) / 3)
   const at = index % fitting
   return numbered('node', Math.floor(at / 2) * 3 + 1 + (at % 2))
 }
 
-/** A store that holds them; its log takes everything in the next turn. */
+/** Creates a store with these objects. Its fake log commits each proposal in the next turn of the event loop. */
 export function storeOf(
   env: Env,
   objects: {

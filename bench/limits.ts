@@ -19,8 +19,8 @@ const joinCount = 500
 const joinsAtOnce = 16
 
 /**
- * What Node.js, Fastify, SQLite and OpenSSL can do on this machine without any of our work. skepd cannot be faster, so
- * these figures show which goals are possible here.
+ * Measures what Node.js, Fastify, SQLite and OpenSSL can do on this machine without skepd's own work. skepd cannot be
+ * faster, so these figures show which goals are possible here.
  */
 export async function measureLimits(env: Env, onRow: (row: Row) => void): Promise<void> {
   await measureApi(env, onRow)
@@ -49,12 +49,12 @@ async function measureApi(env: Env, onRow: (row: Row) => void): Promise<void> {
   }
 }
 
-/** Both handshakes of a joining node, without and with a certificate, if all processors did nothing else. */
+/** Estimates the highest possible rate of joins if all processors did only the two TLS handshakes of each join. */
 async function joinsPerSecond(env: Env): Promise<number> {
   const root = newRoot(env)
   const server = createServer(serverTlsOptions(newNode(env, root)), (socket) => {
     socket.pipe(socket)
-    // The client has its answer.
+    // Ignore the reset that follows when the client has read its response and disconnects.
     socket.on('error', () => undefined)
   })
   server.listen(0, '127.0.0.1')

@@ -18,9 +18,9 @@ import { below, quantile, type Row } from './lib/table.js'
 const nodeCount = 1000
 const networkCount = 1000
 const tasksPerNetwork = 10
-/** Services that publish a port. */
+/** The number of services that publish a port. */
 const publishedCount = 100
-/** Containers that begin to serve, one after the other. */
+/** The number of containers that start serving during the measurement, one after the other. */
 const changeCount = 500
 const changeEveryMs = 20
 const pollMs = 50
@@ -29,7 +29,10 @@ const waitMs = 120_000
 const meta = { version: 1, createdAtMs: 0, updatedAtMs: 0 }
 const ingressId = 'ingress'
 
-/** How long containers take from RUNNING to the tables of every node that needs them, and what that costs. */
+/**
+ * Measures how long it takes until a RUNNING container is in the network tables of every node that needs it. Also
+ * measures the traffic and memory for that.
+ */
 export async function measureNetworkControl(env: Env): Promise<readonly Row[]> {
   const store = clusterStore(env)
   const before = memoryBytes()
@@ -72,13 +75,13 @@ async function serve(store: Store, { id, networks }: Task, watch: Watch): Promis
   watch.begin(id, peers)
 }
 
-/** Sees when each node has what it needs. */
+/** Records when all nodes that need a container have received it. */
 class Watch {
-  /** Sent to all nodes. */
+  /** The total size of the network tables that were sent to all nodes. */
   bytes = 0
-  /** Nodes that have a complete set. */
+  /** The number of nodes that have received their complete tables. */
   greeted = 0
-  /** How long it took until all nodes knew of a container, for each that they know. */
+  /** For each container, how long it took until all nodes that need it knew it. */
   readonly delaysMs: number[] = []
   readonly #env: Env
   readonly #waiting = new Map<string, { readonly sinceMs: number; readonly nodeIds: Set<string> }>()
@@ -87,7 +90,7 @@ class Watch {
     this.#env = env
   }
 
-  /** In the turn of the commit. */
+  /** Starts the clock for a task. Call it in the same turn of the event loop as the commit. */
   begin(taskId: string, nodeIds: Set<string>): void {
     this.#waiting.set(taskId, { sinceMs: this.#env.monotonicMs(), nodeIds })
   }
@@ -99,17 +102,20 @@ class Watch {
     this.delaysMs.push(this.#env.monotonicMs() - waiting.sinceMs)
   }
 
-  /** @throws {Error} when it takes minutes. */
-  async until(isSo: () => boolean): Promise<void> {
+  /**
+   * Polls until a condition is true.
+   * @throws {Error} after `waitMs`.
+   */
+  async until(condition: () => boolean): Promise<void> {
     const endMs = this.#env.monotonicMs() + waitMs
-    while (!isSo()) {
+    while (!condition()) {
       if (this.#env.monotonicMs() > endMs) throw new Error('the nodes were not told of all containers')
       await sleep(this.#env, pollMs)
     }
   }
 }
 
-/** A node's end of its session, which has its tables in force at once. */
+/** A fake agent's end of a session. It acknowledges network tables at once. */
 class Agent implements Connection {
   readonly bufferedAmount = 0
   readonly #env: Env
@@ -147,7 +153,7 @@ class Agent implements Connection {
   }
 
   onClose(): void {
-    // It never breaks.
+    // This fake connection never closes by itself.
   }
 
   #beat(): void {
@@ -205,7 +211,10 @@ function clusterStore(env: Env): Store {
   return storeOf(env, { nodes, networks, services, tasks })
 }
 
-/** Memory in use after garbage collection, which Node.js runs on demand only with a flag. The flag also works late. */
+/**
+ * Returns the heap size after a garbage collection. `gc()` needs the flag `--expose-gc`, which can also be set at run
+ * time.
+ */
 function memoryBytes(): number {
   setFlagsFromString('--expose-gc')
   runInNewContext('gc()')

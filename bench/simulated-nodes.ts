@@ -12,19 +12,24 @@ const nodeCount = 100
 const taskCount = 10_000
 const maxStartMs = 120_000
 const burstCount = 5000
-/** Bursts that are measured: each is over before one client has written a hundred times. */
+/**
+ * The number of measured bursts. One is not enough for a p99, because it ends before a client has written a hundred
+ * times.
+ */
 const bursts = 4
-/** V8 compiles what runs often, and a manager runs for weeks. */
+/**
+ * These rounds are not measured, because V8 optimizes only code that has run often, and a real manager runs for weeks.
+ */
 const warmUpRounds = 2
 const rounds = 3
-/** Enough for the process of the new nodes to get warm. */
+/** The number of nodes that join. It is large enough for V8 to warm up in their process. */
 const joiningCount = 300
-/** Between two looks at a service that starts. */
+/** The limits of the interval at which a starting service is polled. */
 const [minPollMs, maxPollMs] = [10, 250]
 
 const goals = { 1: { tasksPerS: 8000, joinsPerS: 200 }, 3: { tasksPerS: 4000, joinsPerS: 100 } } as const
 
-/** How fast tasks reach RUNNING and nodes join, with `count` managers and simulated nodes on this machine. */
+/** Measures how fast tasks reach RUNNING and how fast nodes join, with `count` managers and simulated nodes. */
 export async function measureSimulatedNodes(count: 1 | 3, onRow: (row: Row) => void): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
@@ -85,7 +90,7 @@ async function measureBurst(
   ]
 }
 
-/** Resolves when all tasks of a new service run. @returns how long that took, in ms. */
+/** Creates a service, and returns the time in ms until all its tasks run. */
 async function runTasks(target: Target, replicas: number): Promise<number> {
   const startMs = performance.now()
   await target.call('POST', '/services/create', {
@@ -100,7 +105,7 @@ async function runTasks(target: Target, replicas: number): Promise<number> {
     const tookMs = performance.now() - startMs
     if (running === replicas) return tookMs
     if (tookMs > maxStartMs) throw new Error(`only ${running} of ${replicas} tasks run`)
-    // The manager counts all tasks for each answer, so that most questions come towards the end.
+    // Poll rarely at first and more often towards the end, because the manager counts all tasks for each request.
     const leftMs = running === 0 ? 0 : (tookMs * (replicas - running)) / running
     await delay(Math.min(Math.max(leftMs / 2, minPollMs), maxPollMs))
   }

@@ -11,7 +11,7 @@ const emptyStarts = 5
 const serviceCount = 10
 const tasksPerService = 10_000
 
-/** How long skepd takes until it answers, in processor time, which other programs hardly change. */
+/** Measures the time until skepd responds after its start. It uses CPU time, which other programs hardly affect. */
 export async function measureStart(onRow: (row: Row) => void): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
   const children: ChildProcess[] = []
@@ -50,7 +50,7 @@ export async function measureStart(onRow: (row: Row) => void): Promise<void> {
   }
 }
 
-/** Tasks that fit on no node, so that only the manager has to do with them. */
+/** Creates a swarm with many tasks. They fit on no node, so only the manager handles them. */
 async function fill(target: Target): Promise<void> {
   await target.call('POST', '/swarm/init', { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' })
   for (let number = 1; number <= serviceCount; number++) {

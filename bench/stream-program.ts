@@ -1,7 +1,7 @@
 import { connect, createServer } from 'node:net'
 
-// `stream-program sink PORT` reads all that comes. `stream-program source ADDRESS PORT MS` writes for so long and prints
-// Gbit/s as the sink has taken it.
+// `stream-program sink PORT` reads and discards all data. `stream-program source ADDRESS PORT MS` writes for MS
+// milliseconds, and prints the throughput in Gbit/s.
 const [role, ...args] = process.argv.slice(2)
 const bytes = 1 << 20
 

@@ -8,19 +8,19 @@ import type { Machine } from '../test/lib/machine.js'
 const program = fileURLToPath(new URL('stream-program.js', import.meta.url))
 const port = 5001
 const streamMs = 1500
-/** The best stream counts: the others were disturbed. */
+/** Only the fastest of these rounds counts, because other programs slow down the rest. */
 const rounds = 3
 
-/** A way between two containers, and one TCP stream on it. */
+/** The throughput of one TCP stream on a path between two containers. */
 export interface PathFigure {
   readonly path: string
   readonly gbitPerSecond: number
-  /** To the plain way between the same two places. */
+  /** The throughput relative to the plain path between the same hosts: the host network, or the engine's bridge. */
   readonly ratio: number
 }
 
-/** A network namespace: a machine's own, or that of a container on it. */
-interface Place {
+/** The network namespace of a machine, or of a container on it. */
+interface Namespace {
   readonly machine: Pick<Machine, 'exec' | 'spawn'>
   readonly enter: readonly string[]
 }
@@ -29,8 +29,8 @@ const betweenHosts = 'host to host'
 const onBridge = "container to container, a bridge of the engine's"
 
 /**
- * Measures how fast containers on two hosts reach each other, with real engines. Both hosts are on this machine, so only
- * the ratios mean something.
+ * Measures the throughput between containers on two hosts with real engines. Both hosts share this machine, so only the
+ * ratios are meaningful.
  */
 export async function measureThroughput(onFigure: (figure: PathFigure) => void): Promise<void> {
   const hosts = await Hosts.create([{ engine: 'docker' }, { engine: 'docker' }])
@@ -60,7 +60,7 @@ async function measureAll(
   const { docker } = cluster.node(1)
   const sleep = 'busybox sleep 1000000'
   await docker.ok('network create --driver overlay --attachable plain')
-  /** @returns the container of the service's only task. */
+  /** Creates a service on a node, and returns the container of its only task. */
   const service = async (name: string, node: number, flags = '') => {
     const where = `--network plain --constraint node.hostname==node-${node}`
     await docker.ok(`service create --detach --no-resolve-image --name ${name} ${where} ${flags}${sleep}`)
@@ -75,24 +75,29 @@ async function measureAll(
   }
   const [left, right] = [await bridged('left'), await bridged('right')]
 
-  const own = (machine: Place['machine']): Place => ({ machine, enter: [] })
-  const places = [own(far), await placeOf(far, sink), await placeOf(near, beside), await placeOf(near, right)]
-  await Promise.all(places.map(serve))
+  const own = (machine: Namespace['machine']): Namespace => ({ machine, enter: [] })
+  const sinks = [
+    own(far),
+    await namespaceOf(far, sink),
+    await namespaceOf(near, beside),
+    await namespaceOf(near, right),
+  ]
+  await Promise.all(sinks.map(serve))
 
   const outside = own(hosts.outside)
-  const task = await placeOf(near, source)
-  const ways: readonly [path: string, from: Place, address: string, base: string][] = [
+  const task = await namespaceOf(near, source)
+  const ways: readonly [path: string, from: Namespace, address: string, base: string][] = [
     [betweenHosts, own(near), far.address, betweenHosts],
     ['task to task', task, await addressIn(far, sink, 'plain'), betweenHosts],
     ['task to the service’s virtual IP', task, await virtualIp(cluster, 'sink'), betweenHosts],
     ['published port, task on this node', outside, far.address, betweenHosts],
     ['published port, task on another node', outside, near.address, betweenHosts],
-    [onBridge, await placeOf(near, left), await addressIn(near, right, 'local'), onBridge],
+    [onBridge, await namespaceOf(near, left), await addressIn(near, right, 'local'), onBridge],
     ['task to task on one host', task, await addressIn(near, beside, 'plain'), onBridge],
   ]
   const figures = new Map<string, number>()
   for (const [path, from, address, base] of ways) {
-    // A published port answers once its node knows that the task listens.
+    // A published port accepts connections only after its node has learned that the task listens.
     await eventually(`an answer: ${path}`, async () => (await stream(from, address, 1)) !== undefined)
     let best = 0
     for (let round = 0; round < rounds; round++) {
@@ -103,7 +108,7 @@ async function measureAll(
   }
 }
 
-/** Container ID of a service's only task. */
+/** Waits until a service's only task runs, and returns its container ID. */
 function taskOf(host: Host, service: string): Promise<string> {
   const filter = `label=com.docker.swarm.service.name=${service}`
   return eventually(`service ${service} to run`, async () => {
@@ -112,7 +117,7 @@ function taskOf(host: Host, service: string): Promise<string> {
   })
 }
 
-async function placeOf(host: Host, container: string): Promise<Place> {
+async function namespaceOf(host: Host, container: string): Promise<Namespace> {
   const pid = (await host.docker.ok(`inspect --format {{.State.Pid}} ${container}`)).trim()
   return { machine: host, enter: ['nsenter', '--target', pid, '--net'] }
 }
@@ -134,8 +139,8 @@ async function virtualIp(cluster: TestCluster, service: string): Promise<string>
   return own?.Addr.split('/')[0] ?? ''
 }
 
-/** Takes all that is sent to the port there, until the machine ends. */
-async function serve({ machine, enter }: Place): Promise<void> {
+/** Starts a server in the namespace that discards all data. It runs until the machine stops. */
+async function serve({ machine, enter }: Namespace): Promise<void> {
   const [command, ...args] = [...enter, process.execPath, program, 'sink', String(port)]
   const server = machine.spawn('sink', command, args)
   await eventually('a sink to listen', () => {
@@ -144,8 +149,12 @@ async function serve({ machine, enter }: Place): Promise<void> {
   })
 }
 
-/** @returns Gbit/s of one TCP stream; undefined when there is no connection. */
-async function stream({ machine, enter }: Place, address: string, ms: number): Promise<number | undefined> {
+/** Measures one TCP stream in Gbit/s. Returns undefined if it cannot connect. */
+async function stream(
+  { machine, enter }: Namespace,
+  address: string,
+  ms: number,
+): Promise<number | undefined> {
   const line = [...enter, process.execPath, program, 'source', address, String(port), String(ms)]
   const [command = '', ...args] = line
   try {

@@ -8,21 +8,21 @@ import { killAll, residentBytes, until } from './lib/processes.js'
 import { below, type Row } from './lib/table.js'
 import type { Target } from './lib/target.js'
 
-/** What a crowd of workers costs the managers of a cluster, and what a leader that dies costs them. */
+/** The cost of many workers for a cluster's managers, and the time to recover from the leader's death. */
 export interface WorkerFigures {
   readonly workers: number
   readonly managers: number
-  /** From the first request for a certificate to the last session. */
+  /** The time from the first certificate request until the last worker had a session. */
   readonly joinMs: number
-  /** Until each worker ran its task. */
+  /** The time from creating a service until a task ran on each worker. */
   readonly tasksMs: number
-  /** Resident memory that came with the workers and their tasks, per worker. */
+  /** The growth of a manager's resident memory for each worker and its task. */
   readonly leaderBytesPerWorker: number
   readonly otherManagerBytesPerWorker: number
-  /** From `kill -9` of the leader to the first answer to a write, and until all workers had a session again. */
+  /** The times from `kill -9` of the leader until a write succeeded, and until all workers had a session again. */
   readonly writableMs: number
   readonly reattachedMs: number
-  /** Tasks that are not the same as before the leader died, or not RUNNING since before. */
+  /** The number of tasks that stopped or restarted after the leader died. */
   readonly disturbedTasks: number
 }
 
@@ -37,13 +37,13 @@ interface TaskJson {
 }
 
 const managerCount = 3
-/** Time to collect the garbage of starts and joins before memory is measured. */
+/** A pause before memory is measured, so that the managers can collect the garbage of starts and joins. */
 const settleMs = 5000
 
 /**
- * Makes `workers` simulated workers join a cluster of three managers on this machine, gives each a task, and kills
- * the leader.
- * @throws {Error} when something takes minutes; where the machine has no `/proc`, memory is NaN.
+ * Joins simulated workers to a cluster of three managers on this machine, gives each a task, and kills the leader. The
+ * memory figures are NaN without `/proc`.
+ * @throws {Error} if a step takes minutes.
  */
 export async function measureWorkers(workers: number): Promise<WorkerFigures> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
@@ -107,7 +107,7 @@ function createService(target: Target, replicas: number): Promise<void> {
   })
 }
 
-/** When each task that runs began to, by ID. */
+/** Returns the time at which each running task started, keyed by task ID. */
 async function runningTasks(target: Target): Promise<ReadonlyMap<string, string>> {
   const tasks = (await target.json('GET', '/tasks')) as readonly TaskJson[]
   const running = tasks.filter(({ Status }) => Status.State === 'running')

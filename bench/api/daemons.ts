@@ -5,24 +5,25 @@ import { join } from 'node:path'
 import { killAll, residentBytes, startDaemon, startSkepd } from '../lib/processes.js'
 import { Target } from '../lib/target.js'
 
-/** A daemon that exists only for a measurement, and is the manager of an empty swarm. */
+/** A daemon that the benchmark starts for one measurement. It manages an empty swarm. */
 export interface PrivateDaemon {
   readonly target: Target
-  /** Resident memory. NaN without `/proc`. */
+  /** Returns the daemon's resident memory, or NaN on systems without `/proc`. */
   readonly memoryBytes: () => number
 }
 
 export interface PrivateDaemons {
   readonly skepd: PrivateDaemon
   readonly dockerds: readonly PrivateDaemon[]
-  /** Why there is no dockerd. */
+  /** The reason why no dockerd could be started, if there is none. */
   readonly without: string | undefined
   readonly stop: () => Promise<void>
 }
 
 /**
- * @param dockerdUsr the `/usr` of another dockerd, which runs beside the machine's.
- * @throws {Error} with the daemon's last words when one does not come up.
+ * Starts a skepd and, if possible, the machine's dockerd. Each manages its own swarm.
+ * @param dockerdUsr the `/usr` tree of a second dockerd to start.
+ * @throws {Error} with the end of a daemon's log if it fails to start.
  */
 export async function startPrivateDaemons(dockerdUsr?: string): Promise<PrivateDaemons> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-bench-'))
@@ -57,7 +58,7 @@ export async function startPrivateDaemons(dockerdUsr?: string): Promise<PrivateD
       const usrs = dockerdUsr === undefined ? ['/usr'] : ['/usr', dockerdUsr]
       for (const usr of usrs) {
         const name = `dockerd ${versionOf(usr)}`
-        // Its default port is free in its own network namespace.
+        // dockerd can use the default port, because it has its own network namespace.
         const daemon = await start(name, 2377, (target, socket) =>
           startDaemon(target, dockerdCommand(join(folder, `data ${name}`), socket, usr), children),
         )
@@ -77,13 +78,16 @@ function whyNoDockerd(): string | undefined {
   return missing.length === 0 ? undefined : `${missing.join(', ')} not found`
 }
 
-/** Such as `20.10.24`. */
+/** Returns the version of the dockerd in a `/usr` tree, such as `20.10.24`. */
 function versionOf(usr: string): string {
   const { stdout } = spawnSync(join(usr, 'sbin/dockerd'), ['--version'], { encoding: 'utf8' })
   return /\d+(?:\.\d+)+/.exec(stdout)?.[0] ?? `in ${usr}`
 }
 
-/** A dockerd in namespaces of its own, where it may make bridges and firewall rules as it likes. */
+/**
+ * Returns the command that runs dockerd in its own namespaces, so that its bridges and firewall rules do not touch the
+ * host.
+ */
 function dockerdCommand(folder: string, socket: string, usr: string): readonly string[] {
   const at = (name: string) => join(folder, name)
   const isolate = 'unshare --net --mount --pid --fork --kill-child --mount-proc'

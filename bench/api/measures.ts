@@ -1,10 +1,10 @@
 import type { Target } from '../lib/target.js'
 
-/** One rate of the table: more is better. */
+/** A benchmark of one API request. It measures a rate, so more is better. */
 export interface ApiBenchmark {
   readonly name: string
   readonly unit: string
-  /** How many times dockerd's figure skepd should reach. */
+  /** The rate that skepd should reach, as a multiple of dockerd's rate. */
   readonly goal: number
   readonly run: (target: Target) => Promise<number>
 }
@@ -12,7 +12,7 @@ export interface ApiBenchmark {
 /** Keeps tasks from running anywhere, so that no container start is measured. */
 const nowhere = { Constraints: ['node.labels.skep-bench==nowhere'] }
 
-/** A service whose tasks fit on no node. */
+/** Returns the spec of a service whose tasks fit on no node. */
 export function spec(name: string, replicas: number) {
   return {
     Name: name,
@@ -22,10 +22,10 @@ export function spec(name: string, replicas: number) {
 }
 
 const manyClients = 64
-/** Enough for a daemon never to wait for a client. */
+/** This many parallel clients keep a daemon busy all the time. */
 const listClients = 4
 
-/** Does `count` calls by `clients` callers, each waiting for its answers. */
+/** Sends `count` requests from `clients` parallel clients. Each client waits for a response before its next request. */
 async function inParallel(count: number, clients: number, call: (index: number) => Promise<unknown>) {
   let next = 0
   const caller = async () => {
@@ -49,10 +49,7 @@ async function countTasks(target: Target): Promise<number> {
   return ((await target.json('GET', '/tasks')) as unknown[]).length
 }
 
-/**
- * Lets a daemon reach the speed that it has for all of its life but the first seconds: V8 compiles what runs
- * often. Leaves nothing behind.
- */
+/** Warms up a daemon, because V8 optimizes only code that has run often. Removes all services that it creates. */
 export async function warmUp(target: Target): Promise<void> {
   await createServices(target, 'few', 10, 1)
   await inParallel(10_000, listClients, () => target.call('GET', '/services'))
@@ -69,8 +66,8 @@ export async function warmUp(target: Target): Promise<void> {
 }
 
 /**
- * The measures, in this order: later ones build on the services of earlier ones. A target must be a manager of an empty
- * swarm.
+ * Returns the API benchmarks. They must run in this order, because later ones use the services of earlier ones. The
+ * target must start as the manager of an empty swarm.
  */
 export function measures(clockMs: () => number): readonly ApiBenchmark[] {
   const rate = async (count: number, work: () => Promise<unknown>) => {

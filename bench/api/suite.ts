@@ -3,13 +3,16 @@ import { startPrivateDaemons } from './daemons.js'
 import { measures, warmUp } from './measures.js'
 import type { Row } from '../lib/table.js'
 
-/** When memory is measured, each after the one before. V8 returns unused memory only after a longer rest. */
+/** Memory is measured after each of these pauses. V8 releases unused memory only after a long idle time. */
 const rests = [
   { name: 'memory, 1000 services and 10,000 tasks', waitMs: 10_000 },
   { name: 'memory of the same, a minute later', waitMs: 60_000 },
 ]
 
-/** The same calls to skepd and to dockerd, one after the other, so that neither works while the other is measured. */
+/**
+ * Measures the same requests on skepd and dockerd. The daemons take turns, so that neither disturbs the other's
+ * measurement.
+ */
 export async function measureApi(dockerdUsr: string | undefined, onRow: (row: Row) => void): Promise<void> {
   const { skepd, dockerds, without, stop } = await startPrivateDaemons(dockerdUsr)
   try {

@@ -1,6 +1,10 @@
 import { request } from '../../test/lib/http-client.js'
 
-/** One call of Docker's API. @returns the response's JSON, if it has a body. @throws {Error} for a status of 300 or more. */
+/**
+ * Sends one request to Docker's API.
+ * @returns the response's JSON, if it has a body.
+ * @throws {Error} for a status of 300 or more.
+ */
 export type Api = (method: string, path: string, body?: object) => Promise<unknown>
 
 export function apiAt(socketPath: string): Api {

@@ -8,7 +8,10 @@ const seconds = 2
 
 const inNetworkOf = ({ pid }: Container) => ['--target', String(pid), '--net']
 
-/** @throws {Error} unless the container's resolver knows its service. */
+/**
+ * Resolves a container's own service name from inside its network namespace.
+ * @throws {Error} if the name does not resolve.
+ */
 export async function resolveOwnService(host: Host, container: Container): Promise<void> {
   const lookup = ['busybox', 'nslookup', '-type=a', '-timeout=1', `${container.service}.`, resolver]
   const output = await host.exec('nsenter', ...inNetworkOf(container), ...lookup)
@@ -16,7 +19,7 @@ export async function resolveOwnService(host: Host, container: Container): Promi
 }
 
 /**
- * Asks a container's resolver for the names in turn with `dnsperf`: first one query at a time, then 20.
+ * Measures a container's resolver with `dnsperf`: the latency with one query at a time, and the rate with 20.
  * @throws {Error} if a response is not NOERROR.
  */
 export async function measureDns(
@@ -32,7 +35,7 @@ export async function measureDns(
     if (!/Response codes: +NOERROR \d+ \(100/.test(output)) throw new Error(`a query failed: ${output}`)
     return Number(figure.exec(output)?.[1])
   }
-  // V8 compiles only code that runs often.
+  // Warm up the DNS server, because V8 optimizes only code that has run often.
   await dnsperf(20, /$/)
   return {
     latencyMicroseconds: 1e6 * (await dnsperf(1, /Average Latency \(s\): +([\d.]+)/)),

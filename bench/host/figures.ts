@@ -5,9 +5,12 @@ interface Definition {
   readonly name: string
   readonly unit: string
   readonly moreIsBetter?: true
-  /** It means nothing for the other contenders. */
+  /** The figure applies only to Skep, not to Docker's swarm or `docker run`. */
   readonly isSkepOnly?: true
-  /** Skep's goal, from the figures of Docker's swarm and of `docker run`. They are NaN if they were not measured. */
+  /**
+   * Computes Skep's goal from the figures of Docker's swarm and of `docker run`. They are NaN if they were not
+   * measured.
+   */
   readonly goal?: (swarm: number, run: number) => number
 }
 
@@ -52,7 +55,10 @@ const definitions = {
 
 export type Figures = Partial<Record<keyof typeof definitions, number>>
 
-/** One row for each figure that a contender has. @param engine the version of Docker. */
+/**
+ * Returns a row for each figure that was measured for at least one contender.
+ * @param engine the version of Docker.
+ */
 export function rowsOf(engine: string, measured: Readonly<Record<Contender, Figures>>): readonly Row[] {
   return (Object.keys(definitions) as (keyof Figures)[]).flatMap((key) => {
     const { name, unit, moreIsBetter, isSkepOnly, goal }: Definition = definitions[key]

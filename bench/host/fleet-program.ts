@@ -1,4 +1,4 @@
-// `node fleet-program.js COUNT MANAGER TOKEN`: joins simulated workers that real nodes take for real ones.
+// `node fleet-program.js COUNT MANAGER TOKEN` joins simulated workers that real nodes treat as real peers.
 import { Fleet } from '../../src/cli/sim/fleet.js'
 import { silentLog } from '../../src/env/log.js'
 import { systemEnv } from '../../src/env/system.js'

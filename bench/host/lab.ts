@@ -18,19 +18,19 @@ export type Contender = (typeof contenders)[number]
 
 export interface Container {
   readonly service: string
-  /** As the host numbers it. */
+  /** The container's PID in the host's PID namespace. */
   readonly pid: number
 }
 
 export const outsideAddress = '10.201.0.254'
 const pollMs = 5
 
-/** One host with a real engine, and one contender on it. */
+/** One host with a real engine, which runs one of Skep, Docker's swarm mode and `docker run`. */
 export class Lab {
   readonly #hosts: Hosts
   readonly #engine: Api
   #skepd: Skepd | undefined
-  /** Only for a worker. It runs on another machine. */
+  /** The manager on another machine. Set only if the host is a worker. */
   #manager: Skepd | undefined
   #workloads: Workloads
 
@@ -68,7 +68,6 @@ export class Lab {
     return this.#workloads
   }
 
-  /** The API of the swarm's manager. */
   get manager(): Api {
     const skepd = this.#manager ?? this.#skepd
     return skepd === undefined ? this.#engine : apiAt(skepd.socketPath)
@@ -79,8 +78,8 @@ export class Lab {
   }
 
   /**
-   * The time in ms from the start of `work` until the engine has reported `count` such events, and `isDone` agrees.
-   * Polling begins only after the events, so that it takes no time from the daemons.
+   * Measures the time in ms from the start of `work` until the engine has reported `count` events and `isDone` returns
+   * true. Polling begins only after the events, so that it does not slow down the daemons.
    */
   async time(
     work: () => Promise<unknown>,
@@ -107,7 +106,7 @@ export class Lab {
     }
   }
 
-  /** Those that run. */
+  /** Lists the benchmark's running containers. */
   async containers(): Promise<readonly Container[]> {
     const listed = (await this.#engine('GET', `/containers/json?${filters({ label: ['service'] })}`)) as {
       Id: string
@@ -121,7 +120,10 @@ export class Lab {
     )
   }
 
-  /** Cuts the power and boots. @returns what starts the daemons. */
+  /**
+   * Simulates a power loss and boots the host again.
+   * @returns a function that starts the daemons.
+   */
   async reboot(): Promise<() => Promise<unknown>> {
     await this.host.reboot()
     return () => Promise.all([this.host.startEngine(), this.#skepd?.restart('SIGKILL')])
@@ -132,7 +134,7 @@ export class Lab {
     await host.startEngine()
     if (contender === 'run') return
     if (contender !== 'swarm') {
-      // The benchmark's own process would share the pages of Node.js, and so lower Skep's PSS.
+      // Run a copy of Node.js. Otherwise skepd would share its pages with the benchmark, which would lower Skep's PSS.
       const node = join(host.dir, 'node')
       copyFileSync(process.execPath, node)
       const wrap = (_node: string, ...args: string[]) => host.wrap(node, ...args)

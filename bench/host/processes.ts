@@ -7,11 +7,11 @@ import type { Host } from '../../test/lib/host.js'
 
 const ticksPerSecond = 100
 
-/** The programs of each group of processes. */
+/** Each group of processes, with a pattern for the names of its executables. */
 const groups = { skep: /^node$/, daemons: /^(node|dockerd|containerd)$/, all: /./ }
 type Group = keyof typeof groups
 
-/** Adds up a figure of a file in `/proc/PID`. */
+/** Sums a figure from one file in `/proc/PID` over all processes of a group. */
 function sumOf(host: Host, group: Group, file: string, figureOf: (text: string) => number): number {
   const proc = host.path('/proc')
   let sum = 0
@@ -20,13 +20,13 @@ function sumOf(host: Host, group: Group, file: string, figureOf: (text: string) 
       if (groups[group].test(basename(readlinkSync(`${proc}/${pid}/exe`))))
         sum += figureOf(readFileSync(`${proc}/${pid}/${file}`, 'utf8'))
     } catch {
-      // The process has ended. Its parent gets its CPU time.
+      // The process has exited. Its CPU time now counts for its parent.
     }
   }
   return sum
 }
 
-/** CPU time of the processes, and of their children that have ended. */
+/** Returns the CPU time of a group's processes, including their children that have exited. */
 export function cpuMs(host: Host, group: Group = 'all'): number {
   const ticks = sumOf(host, group, 'stat', (text) => {
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
@@ -35,7 +35,10 @@ export function cpuMs(host: Host, group: Group = 'all'): number {
   return (ticks * 1000) / ticksPerSecond
 }
 
-/** @returns the result of `work`, and Skep's share in percent of the CPU time that the host used meanwhile. */
+/**
+ * Runs `work`.
+ * @returns its result, and Skep's share of the host's CPU time during that time, in percent.
+ */
 export async function withSkepShare<T>(host: Host, work: () => Promise<T>): Promise<readonly [T, number]> {
   const [skepMs, allMs] = [cpuMs(host, 'skep'), cpuMs(host)]
   const result = await work()
@@ -46,7 +49,7 @@ export interface IdleUse {
   readonly percentOfCore: number
   /** The part of `percentOfCore` that Skep's processes use. */
   readonly skepPercentOfCore: number
-  /** Processes and threads. */
+  /** The number of new processes and threads per minute. */
   readonly startedPerMinute: number
 }
 
@@ -57,12 +60,15 @@ export async function measureIdle(host: Host, durationMs: number): Promise<IdleU
   return {
     percentOfCore: (100 * (cpuMs(host) - allMs)) / durationMs,
     skepPercentOfCore: (100 * (cpuMs(host, 'skep') - skepMs)) / durationMs,
-    // The second `cat` takes a PID, too.
+    // Subtract one for the PID of the second `cat`.
     startedPerMinute: (((await lastPid()) - firstPid - 1) * 60_000) / durationMs,
   }
 }
 
-/** Proportional set size in MB. `Pss_Anon` leaves out the pages of programs, which the kernel can drop. */
+/**
+ * Returns the proportional set size of a group in MB. `Pss_Anon` excludes the pages of executables, which the kernel
+ * can drop.
+ */
 export function memoryMb(host: Host, group: Group, field: 'Pss' | 'Pss_Anon' = 'Pss'): number {
   const pattern = new RegExp(`^${field}: +(\\d+)`, 'm')
   return sumOf(host, group, 'smaps_rollup', (text) => Number(pattern.exec(text)?.[1] ?? 0)) / 1024

@@ -16,7 +16,7 @@ export interface StepOptions {
 
 const replicas = 31
 const networks = 30
-/** Daemons finish their work, and the kernel frees the namespaces of removed containers. */
+/** A pause that lets the daemons finish their work, and the kernel free the namespaces of removed containers. */
 export const restMs = 1000
 
 export const median = (figures: readonly number[]): number =>
@@ -25,7 +25,10 @@ export const median = (figures: readonly number[]): number =>
     0.5,
   )
 
-/** Starts `count` more containers. @returns the time in ms until the API reports `total` as running. */
+/**
+ * Runs `work`, which must start `count` more containers.
+ * @returns the time in ms until the API reports `total` containers as running.
+ */
 export function timeStarts(
   lab: Lab,
   work: () => Promise<unknown>,
@@ -113,7 +116,7 @@ async function measureResolver(lab: Lab): Promise<Figures> {
   const [container] = await lab.containers()
   if (container === undefined) throw new Error('no container runs')
   const own = await measureDns(lab.host, container, [container.service])
-  // The host's name server.
+  // Start an upstream DNS server on the host.
   await dnsPeer(lab.host).call('serve', '127.0.0.1', '192.0.2.1')
   // No name repeats within a run, so neither a cache nor merged queries could help.
   const names = Array.from({ length: 200_000 }, (_, index) => `www.site-${index}.example`)
@@ -126,7 +129,7 @@ async function measureResolver(lab: Lab): Promise<Figures> {
   }
 }
 
-/** From the start of the daemons until every container runs and resolves its service. */
+/** Measures the time from the start of the daemons until every container runs and resolves its service. */
 async function measureReboot(lab: Lab): Promise<number> {
   const startDaemons = await lab.reboot()
   const startMs = performance.now()

@@ -9,7 +9,7 @@ import { measureEngineGrowth, measureWorkerGrowth, measureWorkerMemory } from '.
 const engines: Readonly<Record<string, EngineKind>> = { '20.10': 'docker', '28.5': 'docker-current' }
 const allSteps = [...stepNames, 'worker', 'growth']
 
-/** For `parseArgs`. */
+/** The flags of the suite `host`, in the format of `parseArgs`. */
 export const hostFlags = {
   engines: { type: 'string', default: Object.keys(engines).join() },
   contenders: { type: 'string', default: contenders.join() },
@@ -21,7 +21,8 @@ export const hostFlags = {
 type HostFlags = Readonly<Record<keyof typeof hostFlags, string>>
 
 /**
- * The suite `host`: real containers under Skep, Docker's swarm mode and `docker run`. Prints its rows.
+ * Runs the suite `host` and prints its rows. It compares real containers under Skep, Docker's swarm mode and `docker
+ * run`.
  * @throws {Error} for an unknown name in a flag, or if the machine lacks a program.
  */
 export async function measureHost(flags: HostFlags): Promise<readonly Row[]> {
@@ -38,7 +39,7 @@ export async function measureHost(flags: HostFlags): Promise<readonly Row[]> {
   console.error(hostHeader)
   for (const [version, engine] of Object.entries(engines).filter(([name]) => versions.includes(name))) {
     const runs: Record<Contender, Figures[]> = { skep: [], swarm: [], run: [] }
-    // Contenders take turns, because the speed of a machine changes.
+    // The contenders take turns, because the machine's speed varies over time.
     for (let round = 0; round < Number(flags.rounds); round++)
       for (const contender of stepNames.some((name) => steps.has(name)) ? chosenContenders : [])
         runs[contender].push(await Lab.use(engine, contender, (lab) => measureSteps(lab, { steps, idleMs })))

@@ -6,7 +6,7 @@ import { outsideAddress, type Lab } from './lab.js'
 import { cpuMs, measureIdle, memoryMb } from './processes.js'
 import { median, restMs, timeStarts } from './steps.js'
 
-/** Figures of a host that is a worker of Skep, and of a large host. */
+/** Measures a worker's memory, and how the cost of a task grows with the size of its host. */
 
 const fleetProgram = fileURLToPath(new URL('fleet-program.js', import.meta.url))
 const large = { nodes: 1000, networks: 100, replicas: 2, portsPerService: 2 }
@@ -18,9 +18,9 @@ export async function measureWorkerMemory(lab: Lab, idleMs: number): Promise<Fig
   return { workerMemory: memoryMb(lab.host, 'skep'), workerAnonymous: memoryMb(lab.host, 'skep', 'Pss_Anon') }
 }
 
-/** Compares one more task on an empty host and on a large one, in a large swarm. */
+/** Compares the cost of starting one more task on an empty host with that on a large host in a large swarm. */
 export async function measureWorkerGrowth(lab: Lab, idleMs: number): Promise<Figures> {
-  // The default subnet is too small for so many services and tasks.
+  // Replace the ingress network, because its default subnet is too small for this many services and tasks.
   await lab.manager('DELETE', '/networks/ingress')
   const IPAM = { Config: [{ Subnet: '10.99.0.0/20' }] }
   await lab.manager('POST', '/networks/create', { Name: 'ingress', Driver: 'overlay', Ingress: true, IPAM })
@@ -33,7 +33,10 @@ export async function measureWorkerGrowth(lab: Lab, idleMs: number): Promise<Fig
   return { ...figures, largeRepair: await measureRepair(lab) }
 }
 
-/** The same with plain containers: the growth that the engine and the kernel cause on their own. */
+/**
+ * Compares an empty and a large host with plain containers. This shows the growth that the engine and the kernel cause
+ * without Skep.
+ */
 export async function measureEngineGrowth(lab: Lab, idleMs: number): Promise<Figures> {
   return measureLargeHost(lab, await measureEmptyHost(lab), idleMs)
 }
@@ -71,12 +74,12 @@ async function measureLargeHost(lab: Lab, empty: TaskCost, idleMs: number): Prom
   }
 }
 
-/** Medians. CPU times include the work after the start. */
+/** The median cost of starting one task. The CPU times include the work shortly after the start. */
 interface TaskCost {
   readonly tookMs: number
-  /** Of all processes of the host. */
+  /** The CPU time of all processes on the host. */
   readonly cpuMs: number
-  /** Of Skep's processes, and of the programs that they run. */
+  /** The CPU time of Skep's processes and of the programs that they run. */
   readonly skepCpuMs: number
 }
 
@@ -95,7 +98,7 @@ async function measureOneMoreTask(lab: Lab): Promise<TaskCost> {
   return { tookMs: medianOf('tookMs'), cpuMs: medianOf('cpuMs'), skepCpuMs: medianOf('skepCpuMs') }
 }
 
-/** The time in ms until Skep's table is back after someone has deleted it. */
+/** Deletes Skep's nftables table, and measures the time in ms until Skep has restored it. */
 async function measureRepair({ host }: Lab): Promise<number> {
   await host.exec('nft', 'delete', 'table', 'inet', 'skep')
   const startMs = performance.now()

@@ -1,24 +1,27 @@
 import { filters, type Api } from './api.js'
 
-/** The same containers, as a swarm's services or without any orchestrator. Calls may return before the containers run. */
+/**
+ * Runs the benchmark's containers, either as swarm services or without an orchestrator. Methods may return before the
+ * containers run.
+ */
 export interface Workloads {
   /**
    * Creates a service, and a network of the same name.
-   * @param ports of the host, which lead to a web server.
+   * @param ports host ports to publish. If there are any, the containers run a web server.
    */
   create(name: string, ports?: readonly number[]): Promise<void>
   scale(name: string, replicas: number): Promise<void>
   /** Replaces the containers one at a time. */
   update(name: string): Promise<void>
-  /** Leaves the network. */
+  /** Removes the service's containers, but not its network. */
   remove(name: string): Promise<void>
-  /** The number of containers that the API reports as running. */
+  /** Counts the containers that the API reports as running. */
   countRunning(name?: string): Promise<number>
 }
 
 const image = 'busybox:latest'
 const commandFor = (ports: readonly number[]) => (ports.length === 0 ? ['sleep', '1000000'] : ['httpd', '-f'])
-/** As the first process of a container, `sleep` ignores SIGTERM. */
+/** Stop with SIGKILL, because `sleep` ignores SIGTERM when it is the first process of a container. */
 const stopSignal = 'SIGKILL'
 
 let subnets = 0
@@ -32,7 +35,7 @@ export class Services implements Workloads {
   readonly #api: Api
   readonly #hostname: string
 
-  /** @param hostname of the node that runs all tasks. */
+  /** @param hostname the node that runs all tasks. */
   constructor(api: Api, hostname: string) {
     this.#api = api
     this.#hostname = hostname
@@ -53,7 +56,7 @@ export class Services implements Workloads {
         Networks: [{ Target: name }],
         Placement: { Constraints: [`node.hostname==${this.#hostname}`] },
       },
-      // Docker's virtual IPs need IPVS, which some kernels lack.
+      // Prefer `dnsrr`, because Docker's virtual IPs need IPVS, which some kernels lack.
       EndpointSpec: ports.length === 0 ? { Mode: 'dnsrr' } : { Ports },
     })
   }
@@ -88,12 +91,14 @@ export class Services implements Workloads {
   }
 }
 
-/** The calls of `docker run --detach`, in bridge networks. */
+/** Runs plain containers in bridge networks, with the same requests as `docker run --detach`. */
 export class PlainContainers implements Workloads {
   readonly #api: Api
-  /** IDs by service. */
+  /** The container IDs of each service. */
   readonly #containers = new Map<string, readonly string[]>()
-  /** By service. Only one container can have a port of the host, so the first one gets them all. */
+  /**
+   * The published ports of each service. Only one container can bind a host port, so the first container gets them all.
+   */
   readonly #ports = new Map<string, readonly number[]>()
 
   constructor(api: Api) {

@@ -4,14 +4,17 @@ import { asError } from '../../src/env/as-error.js'
 export interface HttpResponse {
   readonly status: number
   readonly bodyBytes: number
-  /** Empty for what went well and was not asked for: a list of megabytes is counted, not copied. */
+  /**
+   * Empty for a successful response unless the caller asked for the body. Large lists are then only counted, not
+   * copied.
+   */
   readonly body: Buffer
 }
 
 type Expectation =
   | { readonly kind: 'head' }
   | { readonly kind: 'body'; left: number }
-  /** The line with a chunk's length; the empty line behind a chunk comes first. */
+  /** The line with a chunk's length. The line break that ends the previous chunk comes before it. */
   | { readonly kind: 'chunk size' }
   | { readonly kind: 'chunk'; left: number }
   | { readonly kind: 'end of chunks' }
@@ -26,9 +29,8 @@ const lineEnd = Buffer.from('\r\n')
 const headEnd = Buffer.from('\r\n\r\n')
 
 /**
- * HTTP/1.1 over one connection, one call at a time, with as little work as possible: what the client of a
- * measurement costs is missing to the daemon beside it. Node's own client takes as long for a call as a
- * daemon for its answer.
+ * A minimal HTTP/1.1 client that sends one request at a time over one connection. It shares the CPU with the measured
+ * daemon, and Node's own client needs as much time for a request as the daemon does.
  */
 export class HttpConnection {
   readonly #stream: Duplex
@@ -46,7 +48,10 @@ export class HttpConnection {
     stream.on('close', () => this.#fail(new Error('the daemon closed the connection')))
   }
 
-  /** @param request the whole of it. @throws {Error} as a rejection, when the connection breaks. */
+  /**
+   * Sends a request. Rejects if the connection breaks.
+   * @param request the complete text of the request, with headers and body.
+   */
   call(request: string, keepBody: boolean): Promise<HttpResponse> {
     return new Promise((resolve, reject) => {
       if (this.#call !== undefined) throw new Error('a connection makes one call at a time')
@@ -73,7 +78,10 @@ export class HttpConnection {
     }
   }
 
-  /** @returns whether there may be more to do with what is here already. */
+  /**
+   * Parses the next part of the response.
+   * @returns true if the buffered bytes may allow another step.
+   */
   #step(): boolean {
     const expected = this.#expected
     switch (expected.kind) {
@@ -109,7 +117,7 @@ export class HttpConnection {
     this.#status = Number(/^HTTP\/1\.1 (\d{3})/.exec(head)?.[1])
     const length = /\r\ncontent-length: *(\d+)/i.exec(head)?.[1]
     if (/\r\ntransfer-encoding: *chunked/i.test(head)) this.#expected = { kind: 'chunk size' }
-    else if (length === undefined) throw new Error(`an answer without a length: ${head}`)
+    else if (length === undefined) throw new Error(`a response without a length: ${head}`)
     else this.#expected = { kind: 'body', left: Number(length) }
     return true
   }
@@ -125,7 +133,7 @@ export class HttpConnection {
     return true
   }
 
-  /** Takes up to `most` bytes of the body. @returns how many. */
+  /** Consumes up to `most` bytes of the body, and returns their number. */
   #take(most: number): number {
     const bytes = Math.min(most, this.#unread.length)
     if (this.#call?.keepBody === true || this.#status >= 300) this.#body.push(this.#unread.subarray(0, bytes))

@@ -9,11 +9,11 @@ import { Target } from './target.js'
 export interface LocalManager {
   readonly target: Target
   readonly child: ChildProcess
-  /** The latest term of raft that it has told of: each election begins one. */
+  /** Returns the latest Raft term in the manager's log. Each election starts a new term. */
   readonly term: () => number
 }
 
-/** Managers on loopback addresses of their own; the first one leads. */
+/** Starts a cluster of managers, each on its own loopback address. The first one is the leader. */
 export async function startCluster(
   count: number,
   folder: string,
@@ -67,20 +67,20 @@ async function joinToken(target: Target, role: 'Manager' | 'Worker'): Promise<st
 }
 
 /**
- * Simulated workers join, all in one process.
- * @returns how long that took, in ms.
- * @throws {Error} with the last words of the process when it ends before.
+ * Starts `skep sim`, and waits until its workers have joined.
+ * @returns how long the joins took, in ms.
+ * @throws {Error} with the end of the process's log if it exits early.
  */
 export async function joinFleet(target: Target, workers: number, children: ChildProcess[]): Promise<number> {
   const where = ['--manager', await clusterAddr(target), '--join-token', await joinToken(target, 'Worker')]
   const args = [skepPath, 'sim', '--nodes', String(workers), ...where, '--format', 'json']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
   children.push(child)
-  let words = ''
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (words = (words + text).slice(-2000)))
+  let logTail = ''
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (logTail = (logTail + text).slice(-2000)))
   for await (const line of createInterface({ input: child.stdout })) {
     const event = JSON.parse(line) as { readonly event: string; readonly durationMs: number }
     if (event.event === 'joined') return event.durationMs
   }
-  throw new Error(`the simulated nodes did not join:\n${words}`)
+  throw new Error(`the simulated nodes did not join:\n${logTail}`)
 }

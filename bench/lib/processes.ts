@@ -8,15 +8,21 @@ import type { Target } from './target.js'
 const startTimeoutMs = 60_000
 const startPollMs = 10
 const waitMs = 180_000
-/** The kernel counts processor time in hundredths of a second, whatever its own clock is. */
+/** The kernel reports CPU time in hundredths of a second, regardless of its internal tick rate. */
 const msPerTick = 10
 
-/** A skepd that is in no swarm. @throws {Error} with its last words when it does not come up. */
+/**
+ * Starts a skepd and waits until it responds.
+ * @throws {Error} with the end of its log if it fails to start.
+ */
 export function startSkepd(target: Target, flags: string, children: ChildProcess[]): Promise<ChildProcess> {
   return startDaemon(target, [process.execPath, skepdPath, ...flags.split(' ')], children)
 }
 
-/** Resolves when the daemon answers. @throws {Error} with its last words when it does not. */
+/**
+ * Starts a daemon and waits until it responds.
+ * @throws {Error} with the end of its log if it fails to start.
+ */
 export async function startDaemon(
   target: Target,
   [command = '', ...args]: readonly string[],
@@ -24,8 +30,8 @@ export async function startDaemon(
 ): Promise<ChildProcess> {
   const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   children.push(child)
-  let words = ''
-  child.stderr.setEncoding('utf8').on('data', (text: string) => (words = (words + text).slice(-2000)))
+  let logTail = ''
+  child.stderr.setEncoding('utf8').on('data', (text: string) => (logTail = (logTail + text).slice(-2000)))
   const deadlineMs = performance.now() + startTimeoutMs
   for (;;) {
     try {
@@ -34,14 +40,17 @@ export async function startDaemon(
     } catch (error) {
       if (child.exitCode !== null || performance.now() > deadlineMs) {
         child.kill('SIGKILL')
-        throw new Error(`${target.name} did not come up:\n${words}`, { cause: error })
+        throw new Error(`${target.name} did not come up:\n${logTail}`, { cause: error })
       }
       await delay(startPollMs)
     }
   }
 }
 
-/** The latest first. Nothing of them should stay, and `unshare` obeys no other signal. */
+/**
+ * Kills the processes, newest first. It uses SIGKILL, because their data is not needed and `unshare` ignores other
+ * signals.
+ */
 export async function killAll(children: readonly ChildProcess[]): Promise<void> {
   for (const child of children.toReversed()) await end(child, 'SIGKILL')
 }
@@ -53,13 +62,16 @@ export async function end(child: ChildProcess, signal: 'SIGTERM' | 'SIGKILL'): P
   await gone
 }
 
-/** Asks until it is so; a call that fails is repeated. @throws {Error} after three minutes. */
-export async function until(what: string, isSo: () => Promise<boolean>, pollMs = 100): Promise<void> {
+/**
+ * Polls until a condition is true, and retries if the check throws.
+ * @throws {Error} after three minutes.
+ */
+export async function until(what: string, condition: () => Promise<boolean>, pollMs = 100): Promise<void> {
   const endMs = performance.now() + waitMs
   let last: unknown
   while (performance.now() < endMs) {
     try {
-      if (await isSo()) return
+      if (await condition()) return
     } catch (error) {
       last = error
     }
@@ -68,7 +80,10 @@ export async function until(what: string, isSo: () => Promise<boolean>, pollMs =
   throw new Error(`waited three minutes in vain for ${what}`, { cause: last })
 }
 
-/** Resident memory. Of a daemon that was started through other programs: of the largest of them. NaN without `/proc`. */
+/**
+ * Returns the resident memory of a process or of its largest descendant, because a daemon may run below wrapper
+ * programs. Returns NaN without `/proc`.
+ */
 export function residentBytes({ pid = 0 }: Pick<ChildProcess, 'pid'>): number {
   try {
     const [, kibibytes] = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8')) ?? []
@@ -82,10 +97,10 @@ export function residentBytes({ pid = 0 }: Pick<ChildProcess, 'pid'>): number {
   }
 }
 
-/** Processor time since the process began, in ms. NaN without `/proc`. */
+/** Returns the CPU time that a process has used, in ms, or NaN without `/proc`. */
 export function processorMs({ pid = 0 }: Pick<ChildProcess, 'pid'>): number {
   try {
-    // The name before them may hold spaces and brackets.
+    // Skip the process's name first, because it may contain spaces and parentheses.
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? []
     return (Number(fields[11]) + Number(fields[12])) * msPerTick
   } catch {

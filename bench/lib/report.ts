@@ -5,19 +5,19 @@ import { resultOf, type Result, type Row } from './table.js'
 
 /** The content of the `--output` file. */
 interface Report {
-  /** RFC 3339. */
+  /** The time of the run, in RFC 3339 format. */
   readonly measuredAt: string
   /** Version of Node.js. */
   readonly node: string
   readonly processors: number
-  /** Time for a fixed piece of work. Compare two reports only if it is about the same in both. */
+  /** The time of a fixed workload, which shows the machine's speed. Compare only reports with a similar value. */
   readonly referenceMs: number
   readonly results: readonly Result[]
 }
 
 const referenceRounds = 10
 
-/** Objects, strings and a map, as in most of the daemon. */
+/** Times a fixed workload of objects, strings and a map, which resembles the daemon's work. */
 function referenceMs(env: Env): number {
   const startMs = env.monotonicMs()
   const objects = new Map<number, object>()

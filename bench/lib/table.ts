@@ -1,15 +1,15 @@
 const nameWidth = 50
 
-/** One measured figure of skepd, and the same of each dockerd that ran beside it. */
+/** One figure of skepd, with the same figure of each dockerd that was measured. */
 export interface Row {
   readonly name: string
   readonly unit: string
-  /** Default: more is better. */
+  /** If absent, more is better. */
   readonly lessIsBetter?: true
-  /** Goal for skepd: a figure, or a multiple of the first dockerd's. */
+  /** skepd's goal: an absolute figure, or a multiple of the first dockerd's figure. */
   readonly goal?: { readonly figure: number } | { readonly timesDockerd: number }
   readonly skepd: number
-  /** By the daemon's name. */
+  /** The figure of each dockerd, keyed by the daemon's name. */
   readonly dockerd?: Readonly<Record<string, number>>
 }
 
@@ -23,18 +23,21 @@ export function above(goal: number, name: string, unit: string, skepd: number): 
   return { name, unit, goal: { figure: goal }, skepd }
 }
 
-/** @param sorted in ascending order. */
+/**
+ * Returns a quantile, such as the median for `share` 0.5.
+ * @param sorted values in ascending order.
+ */
 export function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.floor((sorted.length - 1) * share)] ?? NaN
 }
 
-/** A row with its ratios. In each of them, more is better. */
+/** A row with its ratios to the goal and to dockerd. A higher ratio is always better for skepd. */
 export interface Result {
   readonly name: string
   readonly unit: string
   readonly skepd: number
   readonly goal: number | undefined
-  /** 1 or more: the goal is met. */
+  /** The ratio to the goal. The goal is met at 1 or more. */
   readonly timesGoal: number | undefined
   readonly dockerd: Readonly<Record<string, { readonly figure: number; readonly times: number }>>
 }
@@ -66,7 +69,7 @@ function goalBeside(
   return less ? figure / timesDockerd : figure * timesDockerd
 }
 
-/** Nothing where nothing is wanted is just right. */
+/** Divides, but treats 0 / 0 as 1, so that a figure of 0 meets a goal of 0. */
 function ratio(part: number, whole: number): number {
   return part === whole ? 1 : part / whole
 }

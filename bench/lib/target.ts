@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { HttpConnection } from './http-connection.js'
 
-/** A daemon to be measured, over its unix socket or TCP address. */
+/** A client for a daemon under measurement, over its unix socket or TCP address. */
 export class Target {
   readonly name: string
   readonly #host: string
@@ -14,14 +14,17 @@ export class Target {
   }
 
   /**
-   * One call, read to its end, on a connection that no other call uses meanwhile.
-   * @throws {Error} on any answer that is not 2xx.
+   * Sends a request on an idle connection, and discards the response's body.
+   * @throws {Error} if the status is not 2xx.
    */
   async call(method: string, path: string, body?: unknown): Promise<void> {
     await this.#call(method, path, body, false)
   }
 
-  /** @throws {Error} as `call`. */
+  /**
+   * Sends a request, and returns the parsed JSON response.
+   * @throws {Error} if the status is not 2xx.
+   */
   async json(method: string, path: string): Promise<unknown> {
     return JSON.parse((await this.#call(method, path, undefined, true)).toString()) as unknown
   }
@@ -38,7 +41,7 @@ export class Target {
     throw new Error(`${this.name}: ${method} ${path}: ${response.status} ${response.body.toString().trim()}`)
   }
 
-  /** Daemons close what is idle for long. */
+  /** Takes an open connection from the pool. Daemons close connections that have been idle for long. */
   #takeIdle(): HttpConnection | undefined {
     let connection = this.#idle.pop()
     while (connection?.isOpen === false) connection = this.#idle.pop()

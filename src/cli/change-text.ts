@@ -1,6 +1,6 @@
 import { table } from './table.js'
 
-/** What `/skep/v1/services/{id}/history` answers. */
+/** The response of `/skep/v1/services/{id}/history`. */
 export interface History {
   readonly serviceName: string
   readonly revisions: readonly {
@@ -8,7 +8,7 @@ export interface History {
     readonly current: boolean
     readonly setAt: string
     readonly cause?: string
-    /** Null for the oldest one that is kept. */
+    /** Null for the oldest stored revision, which has nothing to compare with. */
     readonly changes: readonly FieldChange[] | null
   }[]
 }
@@ -21,7 +21,7 @@ export interface FieldChange {
 
 const longestValue = 60
 
-/** A history for people: a line for each change. */
+/** Formats a service's history as a table, with a line for each change. */
 export function historyText({ revisions }: History): string {
   const rows = revisions.flatMap(({ revision, current, setAt, cause, changes }) => {
     const [first = '', ...more] = changes === null ? [''] : changes.map(changeText)
@@ -31,25 +31,25 @@ export function historyText({ revisions }: History): string {
   return table([['REVISION', 'SINCE', 'CAUSE', 'CHANGES'], ...rows]).join('\n')
 }
 
-/** `Image: nginx:1.27 -> nginx:1.28`. */
+/** Formats the change of one field, such as `Image: nginx:1.27 -> nginx:1.28`. */
 export function changeText({ path, before, after }: FieldChange): string {
-  // Only labels are in several places of a spec.
-  const member = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
-  const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(member) ? ' ' : ', ')
-  if (before === undefined) return `${member}: + ${textOf(after)}`
-  if (after === undefined) return `${member}: - ${textOf(before)}`
-  if (member === 'Image') return `${member}: ${imageChangeText(itemText(before), itemText(after))}`
-  return `${member}: ${textOf(before)} -> ${textOf(after)}`
+  // Shorten the path. Container labels keep their prefix, because a spec has labels in several places.
+  const field = path.replace(/^TaskTemplate\.(?:ContainerSpec\.(?!Labels))?/, '')
+  const textOf = (value: unknown) => valueText(value, /^(?:Args|Command)$/.test(field) ? ' ' : ', ')
+  if (before === undefined) return `${field}: + ${textOf(after)}`
+  if (after === undefined) return `${field}: - ${textOf(before)}`
+  if (field === 'Image') return `${field}: ${imageChangeText(itemText(before), itemText(after))}`
+  return `${field}: ${textOf(before)} -> ${textOf(after)}`
 }
 
-/** Shows the beginning of the digests, and only if nothing else differs. */
+/** Formats a change of the image. Shortened digests appear only if the tag is unchanged. */
 function imageChangeText(before: string, after: string): string {
   const [oldTag, newTag] = [before, after].map((image) => image.split('@')[0])
   const short = (image: string) => image.replace(/(@\w+:\w{12})\w+$/, '$1')
   return oldTag === newTag ? `${short(before)} -> ${short(after)}` : `${oldTag} -> ${newTag}`
 }
 
-/** Without fractions of a second. */
+/** Removes the fractions of a second from a timestamp. */
 export function timeText(time: string): string {
   return time.replace(/\.\d+/, '')
 }
@@ -59,7 +59,7 @@ function valueText(value: unknown, separator: string): string {
   return text.length <= longestValue ? text : `${text.slice(0, longestValue)}…`
 }
 
-/** Configs, secrets, ports, mounts and platforms are known by few of their members. */
+/** Formats one value. Configs, secrets, ports, mounts and platforms show only the fields that identify them. */
 function itemText(item: unknown): string {
   if (typeof item === 'string') return item
   const known = (item ?? {}) as Readonly<Record<string, string | number | undefined>>

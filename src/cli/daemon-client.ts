@@ -3,10 +3,10 @@ import { request as httpsRequest } from 'node:https'
 import type { Readable } from 'node:stream'
 import { findEndpoint, type DaemonEndpoint } from './endpoint.js'
 
-/** What a daemon is sent: JSON, or a stream of some media type. */
+/** The body of a request: JSON, or a stream with its media type. */
 export type Body = { readonly json: unknown } | { readonly stream: Readable; readonly mediaType: string }
 
-/** A daemon's refusal. */
+/** An error response of the daemon, with its HTTP status. */
 export class DaemonError extends Error {
   override readonly name = 'DaemonError'
   readonly status: number
@@ -17,21 +17,21 @@ export class DaemonError extends Error {
   }
 }
 
-/** The API of one daemon, found as the docker CLI finds it. */
+/** An HTTP client for one daemon. It finds the daemon in the same way as the docker CLI. */
 export class DaemonClient {
   readonly #endpoint: DaemonEndpoint
 
   /**
-   * @param url `unix:///path`, `tcp://address:port` or `ssh://user@host`; absent: see `findEndpoint`.
-   * @throws {Error} as `findEndpoint`.
+   * @param url `unix:///path`, `tcp://address:port` or `ssh://user@host`. If undefined, `findEndpoint` chooses one.
+   * @throws {Error} for an invalid URL, an unknown context, or unreadable TLS files.
    */
   constructor(url: string | undefined, environment: NodeJS.ProcessEnv = process.env) {
     this.#endpoint = findEndpoint(url, environment)
   }
 
   /**
-   * One call; the body of the answer is still to be read.
-   * @throws {DaemonError} with the daemon's message for any answer that is not 2xx.
+   * Sends a request, and returns the response with its body still unread.
+   * @throws {DaemonError} with the daemon's message if the status is not 2xx.
    */
   async open(
     method: string,
@@ -52,7 +52,7 @@ export class DaemonClient {
           method,
           path,
           signal,
-          // Without an agent, since Node.js ignores `createConnection` beside one.
+          // Node.js ignores `createConnection` if `agent` is set, so set it only for other connections.
           ...(options.createConnection === undefined && { agent: false }),
           headers: {
             ...headers,
@@ -79,7 +79,10 @@ export class DaemonClient {
     throw new DaemonError(status, message)
   }
 
-  /** One call with a JSON answer; undefined where the answer is empty. */
+  /**
+   * Sends a request, and returns the parsed JSON response, or undefined if the body is empty.
+   * @throws {DaemonError} if the status is not 2xx.
+   */
   async json(
     method: string,
     path: string,
@@ -92,7 +95,7 @@ export class DaemonClient {
   }
 }
 
-/** The whole body of an answer. */
+/** Reads the whole body of a response. */
 export async function readAll(response: IncomingMessage): Promise<Buffer> {
   const pieces: Buffer[] = []
   for await (const piece of response as AsyncIterable<Buffer>) pieces.push(piece)
@@ -104,7 +107,7 @@ function messageOf(text: string): string {
     const { message } = JSON.parse(text) as { readonly message?: unknown }
     if (typeof message === 'string') return message
   } catch {
-    // Not the daemon's own words, then: a proxy's, for one.
+    // The body is not JSON, for example because it comes from a proxy.
   }
   return text.trim()
 }

@@ -13,11 +13,14 @@ export function pluginMetadata(version: string): string {
 export interface PluginCall {
   /** The arguments after `docker skep`. */
   readonly args: readonly string[]
-  /** Docker's own flags about the daemon, as environment variables. */
+  /** Docker's own flags that select the daemon, converted to environment variables. */
   readonly environment: Readonly<Record<string, string>>
 }
 
-/** docker's flags with a value, before the plugin's name. */
+/**
+ * Docker's global flags that take a value, each with its environment variable. An empty name means that the flag is
+ * ignored.
+ */
 const valueFlags: Readonly<Record<string, string>> = {
   '-H': 'DOCKER_HOST',
   '--host': 'DOCKER_HOST',
@@ -32,8 +35,8 @@ const valueFlags: Readonly<Record<string, string>> = {
 }
 
 /**
- * Reads the command line of a plugin: docker passes on its own, as the user typed it.
- * @param args `--context prod skep status web`, or for completion `__complete skep status ""`.
+ * Parses the command line of a plugin. Docker passes its own arguments exactly as the user typed them.
+ * @param args such as `--context prod skep status web`, or `__complete skep status ""` for completion.
  */
 export function readPluginCall(args: readonly string[]): PluginCall {
   const environment: Record<string, string> = {}
@@ -45,7 +48,7 @@ export function readPluginCall(args: readonly string[]): PluginCall {
     if (name === undefined) continue
     const value = inline ?? rest.shift() ?? ''
     if (name !== '') environment[name] = value
-    // The context of the command line counts for more than the environment's host.
+    // `--context` takes precedence over DOCKER_HOST.
     if (name === 'DOCKER_CONTEXT') environment['DOCKER_HOST'] = ''
   }
   return { args: isCompletion ? ['__complete', ...rest] : rest, environment }

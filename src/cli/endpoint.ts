@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { dockerSocket, movedDockerSocket } from '../model/docker-socket.js'
 import { Duplex } from 'node:stream'
 
-/** How to reach a daemon. */
+/** The address and TLS files of a daemon. */
 export interface DaemonEndpoint {
-  /** As users write it, for errors. */
+  /** The address as users write it, for error messages. */
   readonly url: string
   readonly options: RequestOptions
   readonly tls: TlsFiles | undefined
@@ -24,9 +24,9 @@ interface TlsFiles {
 type Environment = Readonly<Record<string, string | undefined>>
 
 /**
- * Finds the daemon as the docker CLI does: the flag, DOCKER_HOST, DOCKER_CONTEXT, the context of `docker context use`.
- * Without any of them it is this machine's skepd, which may have taken dockerd's socket.
- * @throws {Error} for other kinds of URL, an unknown context, and TLS files that cannot be read.
+ * Finds the daemon as the docker CLI does. It uses the first of: the flag, DOCKER_HOST, DOCKER_CONTEXT, and the context
+ * from `docker context use`. The default is this machine's skepd, which may be serving dockerd's socket.
+ * @throws {Error} for an unsupported URL, an unknown context, or unreadable TLS files.
  * Behaviour: docker/cli cli/command/cli.go, resolveContextName.
  */
 export function findEndpoint(flag: string | undefined, environment: Environment): DaemonEndpoint {
@@ -37,7 +37,7 @@ export function findEndpoint(flag: string | undefined, environment: Environment)
   return endpointOfContext(context, configFolder(environment))
 }
 
-/** The environment in which the docker CLI reaches the daemon that `findEndpoint` finds. */
+/** Returns environment variables that point the docker CLI at the same daemon as `findEndpoint`. */
 export function dockerEnvironment(flag: string | undefined, environment: Environment): Environment {
   const usesContext =
     (flag ?? environment['DOCKER_HOST'] ?? '') === '' && contextName(environment) !== 'default'
@@ -67,7 +67,7 @@ function parseUrl(url: string): URL {
   throw new Error(`invalid host "${url}": must be unix:///path, tcp://address:port or ssh://user@host`)
 }
 
-/** A connection by the stdin and stdout of a command. Its errors go to the terminal, and so do questions for passwords. */
+/** Connects through the stdin and stdout of a command. The command's errors and password prompts go to the terminal. */
 function connectBy(command: string, args: readonly string[]): Duplex {
   const child = spawn(command, args, { stdio: ['pipe', 'pipe', 'inherit'] })
   const connection = Duplex.from({ readable: child.stdout, writable: child.stdin })
@@ -90,7 +90,10 @@ interface ContextMetadata {
   readonly Endpoints?: { readonly docker?: { readonly Host?: string } }
 }
 
-/** Layout: docker/cli cli/context/store. */
+/**
+ * Reads a context from the Docker CLI's context store.
+ * Source: docker/cli cli/context/store.
+ */
 function endpointOfContext(name: string, folder: string): DaemonEndpoint {
   const id = createHash('sha256').update(name).digest('hex')
   const metadata = join(folder, 'contexts/meta', id, 'meta.json')
@@ -107,7 +110,7 @@ export function configFolder(environment: Environment): string {
   return environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker')
 }
 
-/** As the docker CLI: DOCKER_TLS_VERIFY and DOCKER_CERT_PATH. */
+/** Reads the TLS files in DOCKER_CERT_PATH if DOCKER_TLS_VERIFY is set, as the docker CLI does. */
 function tlsOfEnvironment(environment: Environment): TlsFiles | undefined {
   if ((environment['DOCKER_TLS_VERIFY'] ?? '') === '') return undefined
   return readTls(environment['DOCKER_CERT_PATH'] ?? join(homedir(), '.docker'))
@@ -118,7 +121,10 @@ function readTls(folder: string): TlsFiles {
   return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') }
 }
 
-/** This machine's daemon: the user's own skepd, that of root, or one in dockerd's place. */
+/**
+ * Returns the socket of this machine's daemon: the user's own skepd, root's skepd, or a skepd that serves dockerd's
+ * socket.
+ */
 export function usualSocket(
   environment: Environment,
   isRoot = process.getuid?.() === 0,
@@ -128,7 +134,8 @@ export function usualSocket(
   const dataHome = environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share')
   const socketOfRoot = '/var/lib/skep/skepd.sock'
   const own = isRoot ? socketOfRoot : join(dataHome, 'skep/skepd.sock')
-  // After `skep socket on`, members of the group `docker` need not be in the group `skep`.
+  // After `skep socket on`, prefer Docker's socket, because a user in the group `docker` may not be in the group
+  // `skep`.
   const takenOver = exists(movedDockerSocket) && mayUse(dockerSocket) ? [dockerSocket] : []
   return [own, ...takenOver, socketOfRoot, dockerSocket].find(exists) ?? own
 }

@@ -18,7 +18,10 @@ export function repeated(text: string, earlier: readonly string[] = []): readonl
   return [...earlier, text]
 }
 
-/** @throws {InvalidArgumentError} if the value is empty, as from an unset shell variable. */
+/**
+ * Refuses an empty value, which usually comes from an unset shell variable.
+ * @throws {InvalidArgumentError}
+ */
 export function nonEmpty(text: string): string {
   if (text === '') throw new InvalidArgumentError('It must not be empty.')
   return text

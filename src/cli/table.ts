@@ -1,6 +1,6 @@
 const gap = '   '
 
-/** Lines of columns as wide as their widest cell, without blanks at the end. */
+/** Aligns rows in columns, each as wide as its widest cell. The lines have no trailing spaces. */
 export function table(rows: readonly (readonly string[])[]): readonly string[] {
   const widths: number[] = []
   for (const row of rows) {

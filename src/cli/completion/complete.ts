@@ -4,7 +4,7 @@ import { kinds, liveNames, type Candidate, type Kind } from './live-names.js'
 
 interface Completion {
   readonly candidates: readonly Candidate[]
-  /** The shell offers its files besides. */
+  /** True if the shell should also offer file names. */
   readonly files: boolean
 }
 
@@ -20,7 +20,7 @@ export async function printCompletion(program: CommandUnknownOpts, words: readon
   for (const { value, summary } of candidates) {
     console.log(summary === undefined ? value : `${value}\t${summary}`)
   }
-  // The value of `KEY=` follows without a space.
+  // The shell must add no space after `KEY=`, because the value follows.
   const isKey = candidates.length > 0 && candidates.every(({ value }) => value.endsWith('='))
   console.log(files ? ':0' : isKey ? ':6' : ':4')
 }

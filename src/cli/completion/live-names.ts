@@ -15,7 +15,7 @@ export interface Candidate {
 export const kinds = ['KEY', 'NETWORK', 'SERVICE', 'STACK', 'TASK'] as const
 export type Kind = (typeof kinds)[number]
 
-/** Longest wait after pressing Tab. */
+/** How long completion waits for the daemon after the user presses Tab. */
 const waitTimeoutMs = 300
 
 interface Named {
@@ -35,7 +35,10 @@ interface TaskResponse {
   readonly Status: { readonly State: string }
 }
 
-/** Names of the swarm's objects. None when the daemon does not answer in time, or is no manager: nobody reads errors here. */
+/**
+ * Fetches the names of the swarm's objects. Returns none if the daemon is too slow or is not a manager, because
+ * completion cannot show errors.
+ */
 export async function liveNames(kind: Kind): Promise<readonly Candidate[]> {
   return (
     (await inTime(

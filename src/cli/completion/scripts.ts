@@ -1,4 +1,4 @@
-/** Scripts that make a shell ask `skep __complete`, by the name of the shell. */
+/** The completion script for each shell. Each script gets its candidates from `skep __complete`. */
 export const scripts: Readonly<Record<string, string>> = {
   bash: `_skep() {
   local IFS=$'\\n' line reply=()

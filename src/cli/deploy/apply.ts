@@ -19,19 +19,22 @@ export interface ApplyOptions {
   readonly prune: boolean
   readonly withRegistryAuth: boolean
   readonly detach: boolean
-  /** A Go duration. */
+  /** A duration in Go's syntax, such as `10m`. */
   readonly timeout: string
   readonly format: 'text' | 'json'
-  /** Sentences about mounts, which the plan shows before those of the daemon. */
+  /** Notes about mounts. The plan shows them before the daemon's own notes. */
   readonly notes?: readonly string[]
 }
 
 const exitCodes = { converged: 0, failed: 2, late: 3, changes: 10 } as const
-/** A connection to a host that has died reports no error. */
+/** Requests need a timeout, because a connection to a dead host reports no error. */
 const responseTimeoutMs = 120_000
 const clock = { nowMs: () => performance.now(), sleep: (ms: number) => wait(ms) }
 
-/** Shows what a deployment changes, does it, and waits until every service is where it should be. @returns the exit code. */
+/**
+ * Prints the plan of a deployment, applies it, and waits until all services have converged.
+ * @returns the exit code.
+ */
 export async function applyStack(
   api: DaemonClient,
   name: string,
@@ -73,7 +76,7 @@ export async function applyStack(
     if (outcome === 'converged' && options.prune) await removeLeftNetworks(api, changes)
     return exitCodes[outcome]
   } catch (error) {
-    // Exit code 1 promises that nothing has changed.
+    // A thrown error leads to exit code 1, which promises that nothing has changed.
     if (changes === undefined && !(error instanceof OutOfTime)) throw error
     const stored = changes === undefined ? 'may have been stored' : 'was stored'
     console.error(`stack ${name} ${stored}, but its state is unknown: ${errorText(error)}`)
@@ -95,7 +98,7 @@ export function expectedServices(
   }))
 }
 
-/** Old tasks used these networks until the update replaced them. */
+/** Removes the pruned networks that had to stay until the update had replaced the tasks that used them. */
 async function removeLeftNetworks(api: DaemonClient, changes: DeployPlan['changes']): Promise<void> {
   for (const { kind, name, action } of changes) {
     if (kind !== 'network' || action !== 'leave') continue

@@ -14,7 +14,7 @@ interface ListedTask {
   readonly Status: { readonly ContainerStatus?: { readonly ContainerID?: string } }
 }
 
-/** The services that a stack has now. */
+/** Fetches the deployed services of a stack, each with the node of its newest container. */
 export async function deployedServices(
   api: DaemonClient,
   stack: string,
@@ -41,7 +41,7 @@ export async function deployedServices(
   }))
 }
 
-/** This machine's files, and what the swarm knows of them. */
+/** Provides the facts for placing bind mounts: this machine's files, and whether the manager has the same files. */
 export function bindFacts(api: DaemonClient, services: readonly DeployedService[]): BindFacts {
   return {
     read: readPath,
@@ -50,7 +50,8 @@ export function bindFacts(api: DaemonClient, services: readonly DeployedService[
       const query = new URLSearchParams({ path, identity: (await fileIdentity(path)) ?? '' })
       return (await api.json('GET', `/skep/v1/path?${query.toString()}`)) as Awaited<ReturnType<ComparePath>>
     },
-    // `docker stack deploy` accepts mounts that no node has.
+    // Skips services that never started and that Skep did not deploy, because `docker stack deploy` accepts mounts that
+    // no node has.
     deployed: services.filter(
       ({ spec, nodeId }) => nodeId !== undefined || spec.Labels?.[directoryLabel] !== undefined,
     ),

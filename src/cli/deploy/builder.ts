@@ -11,16 +11,16 @@ export class Builder {
   readonly #images: ManagerImages
   readonly #positions: Positions
   readonly #environment: NodeJS.ProcessEnv
-  /** The ID that each tag had before its build. */
+  /** The image ID that each tag pointed to before the build. */
   readonly #formerIds = new Map<string, string | undefined>()
 
-  /** @param environment leads the docker CLI to the engine of `images`. */
+  /** @param environment variables that point the docker CLI at the engine of `images`. */
   constructor(images: ManagerImages, positions: Positions, environment: NodeJS.ProcessEnv) {
     this.#images = images
     this.#positions = positions
     this.#environment = {
       ...environment,
-      // Another builder would keep the image in its own cache.
+      // Use the default builder, because another one would keep the image in its own cache.
       BUILDX_BUILDER: undefined,
       // An attestation contains the time, so each build would get another digest.
       BUILDX_NO_DEFAULT_ATTESTATIONS: '1',
@@ -28,8 +28,8 @@ export class Builder {
   }
 
   /**
-   * Leaves out the builds that a pull replaces, as `pull_policy` says.
-   * @param running images that services run without a registry.
+   * Pulls the images that `pull_policy` allows to pull, and returns the builds that are still needed.
+   * @param running the images that deployed services run without a registry.
    */
   async withoutPulled(
     builds: readonly ImageBuild[],
@@ -54,8 +54,8 @@ export class Builder {
   }
 
   /**
-   * Runs the builds in their order. Their progress goes to standard error.
-   * @throws {ComposeError} if one fails, or before the first one if a tool is missing.
+   * Runs the builds in order, and prints their progress to standard error.
+   * @throws {ComposeError} if a build fails, or before the first build if a tool is missing.
    */
   async build(builds: readonly ImageBuild[]): Promise<void> {
     this.#checkTools(builds)
@@ -75,7 +75,9 @@ export class Builder {
     }
   }
 
-  /** Takes back the tags of all builds, so that each names the same image as before. Prints the tags that stay. */
+  /**
+   * Points the tags of all builds at their previous images again. Prints a warning for each tag that it cannot restore.
+   */
   async restoreTags(): Promise<void> {
     for (const [tag, id] of this.#formerIds) {
       // An error here must not hide why the deployment has failed.
@@ -104,7 +106,7 @@ export class Builder {
   }
 }
 
-/** Whether the engine's image comes from a build there, by Skep or by others. A pull must not replace it. */
+/** True if the image was built on this engine, by Skep or another tool. A pull must not replace such an image. */
 function isBuilt(image: ManagerImage | undefined): boolean {
   if (image === undefined) return false
   return image.Config?.Labels?.[builtImageLabel] === 'true' || (image.RepoDigests ?? []).length === 0

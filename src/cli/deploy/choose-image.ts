@@ -8,9 +8,9 @@ export interface RegistryPlatform {
   readonly os: string
 }
 
-/** The facts that decide which image a tag stands for. */
+/** The facts that decide which image a tag resolves to. */
 export interface ImageFacts {
-  /** The registry's answer. `isRefusal`: it was reached, and lacks the tag or hides it from this user. */
+  /** The registry's response. `isRefusal` is true if the registry was reachable, but lacks the tag or denies access. */
   readonly registry:
     | { readonly digest: string; readonly platforms: readonly RegistryPlatform[] }
     | { readonly failure: string; readonly isRefusal: boolean }
@@ -20,14 +20,14 @@ export interface ImageFacts {
 
 export interface ImageChoice {
   readonly spec: ServiceSpec
-  /** A sentence for the user. */
+  /** A warning to print for the user. */
   readonly warning?: string
 }
 
 /**
- * Decides which image a tag stands for: the registry's, else one that was built or loaded on the manager. A
- * registry's image limits the service to its platforms, unless the spec names one.
- * @param deployed the service as it is now.
+ * Resolves a service's tag to the registry's image, or else to an image that was built or loaded on the manager. A
+ * registry's image limits the service to the image's platforms, unless the spec names a platform.
+ * @param deployed the service's current spec, if it exists.
  */
 export function chooseImage(
   spec: ServiceSpec,
@@ -52,7 +52,7 @@ export function chooseImage(
   const former = deployed !== undefined && isSameTag(imageOf(deployed), tag) ? deployed : undefined
   const wasLocal = usesLocalImage(former?.Labels)
   const isOwn = local !== undefined && !wasPulled(tag, local)
-  // A registry that is away, or a login that has expired, must not restart tasks.
+  // An unreachable registry or an expired login must not restart tasks.
   const hasNoRegistry = registry.isRefusal && !imageOf(former).includes('@')
   if (wasLocal ? local !== undefined : isOwn && (former === undefined || hasNoRegistry)) {
     const warning = `${spec.Name} uses ${tag} from the manager's engine: ${registry.failure}`
@@ -84,13 +84,19 @@ function toPlatform({ architecture, os }: RegistryPlatform): Platform {
   return { ...(architecture !== 'arm' && { Architecture: architecture }), OS: os }
 }
 
-/** The platforms that stay while the registry is away. Those of an image without a digest came from the file. */
+/**
+ * Returns the deployed platforms to keep while the registry is unreachable. An image without a digest keeps none,
+ * because its platforms came from the Compose file.
+ */
 function keptPlatforms(spec: ServiceSpec, deployed: ServiceSpec | undefined): readonly Platform[] {
   if (spec.TaskTemplate?.Placement?.Platforms !== undefined || !imageOf(deployed).includes('@')) return []
   return deployed?.TaskTemplate?.Placement?.Platforms ?? []
 }
 
-/** The containerd image store lists a digest for every image: its ID. That proves no pull. */
+/**
+ * True if the image was pulled from the tag's repository. A digest that equals the image's ID does not count, because
+ * the containerd image store lists one for every image.
+ */
 function wasPulled(tag: string, { Id, RepoDigests }: NonNullable<ImageFacts['local']>): boolean {
   const desired = parseImageReference(tag)
   return (RepoDigests ?? []).some((text) => {
@@ -99,19 +105,19 @@ function wasPulled(tag: string, { Id, RepoDigests }: NonNullable<ImageFacts['loc
   })
 }
 
-/** The image that a spec names. Empty without a spec. */
+/** Returns the image of a service spec, or an empty string. */
 export function imageOf(spec: ServiceSpec | undefined): string {
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? ''
 }
 
-/** The spec's own platform wins over `Platforms`. */
+/** Sets the image and its platforms. Platforms that the spec already names take precedence. */
 function withImage(spec: ServiceSpec, Image: string, Platforms: readonly Platform[]): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   const placement = Platforms.length > 0 && { Placement: { Platforms, ...task.Placement } }
   return { ...spec, TaskTemplate: { ...task, ...placement, ContainerSpec: { ...task.ContainerSpec, Image } } }
 }
 
-/** Makes the service take its image from the manager's engine. */
+/** Labels the service so that nodes get its image from the manager's engine. */
 export function asLocal(spec: ServiceSpec): ServiceSpec {
   return { ...spec, Labels: { ...spec.Labels, [imageSourceLabel]: 'local' } }
 }

@@ -8,13 +8,16 @@ export interface StackCalls {
   readonly apply: (basis: string) => Promise<Pick<DeployPlan, 'changes'>>
 }
 
-/** A server error that comes so often, while the swarm answers other requests, is a refusal. */
+/**
+ * How often to try to apply a plan. If a server error repeats this often while other requests succeed, it counts as a
+ * refusal.
+ */
 const attempts = 3
 
 /**
- * Applies a plan. If the answer is lost, a new plan shows whether the swarm has stored the stack.
- * @returns what the deployment did. Undefined if the stack is neither as it was nor as planned.
- * @throws {OutOfTime} if that is still unknown when the time is over. After any other error, nothing has changed.
+ * Applies a plan. If the response is lost, a new plan shows whether the swarm has stored the stack.
+ * @returns the changes, or undefined if the stack is neither unchanged nor as planned.
+ * @throws {OutOfTime} if the outcome is still unknown at the timeout. After any other error, nothing has changed.
  */
 export async function commit(
   calls: StackCalls,
@@ -25,7 +28,8 @@ export async function commit(
     try {
       return (await calls.apply(plan.basis)).changes
     } catch (error) {
-      // An earlier attempt may have arrived late, and then makes this one a conflict.
+      // A retry can fail with a conflict because an earlier attempt arrived late. So only the first attempt's refusal
+      // is final.
       if (attempt === 1 && !isInterruption(error)) throw error
       console.error(`! ${errorText(error)}; checking whether the stack was stored`)
       const now = await timeout.ask(calls.plan).catch(undefinedIfRefused)

@@ -12,21 +12,21 @@ import { DaemonError, type DaemonClient } from '../daemon-client.js'
 type Desired = NonNullable<Mount['VolumeOptions']>
 type Texts = Readonly<Record<string, string>>
 
-/** One node's copy of a volume. Only the manager that receives the deployment shows its options and labels. */
+/** One node's copy of a volume. Options and labels are known only for the manager that receives the deployment. */
 export interface VolumeCopy {
   readonly driver: string
-  /** It is an ordinary folder of the engine. False if that is unknown. */
+  /** True if the volume is known to be an ordinary folder of the engine. */
   readonly isPlain: boolean
   readonly options?: Texts
   readonly labels?: Texts
 }
 
 /**
- * Compares a stack's volumes with those that exist, because an engine never changes a volume. The swarm itself refuses
- * new options for a volume that a service mounts.
- * @param nodeId the manager behind `api`.
- * @returns sentences for the user about settings that have no effect, or may have none.
- * @throws {ComposeError} if a node has a volume with another driver or other options.
+ * Compares a stack's volumes with the existing ones, because an engine never changes a volume. The swarm itself refuses
+ * new options for a volume that a service already mounts.
+ * @param nodeId the manager that `api` is connected to.
+ * @returns warnings about settings that have no effect, or may have none.
+ * @throws {ComposeError} if a node has the volume with another driver or other options.
  */
 export async function checkExistingVolumes(
   api: Pick<DaemonClient, 'json'>,
@@ -42,10 +42,10 @@ export async function checkExistingVolumes(
     const mounted = declarationsOf(specs.deployed, name)
     if (mounted.length > 0) {
       if (!mounted.some(({ Labels }) => isDeepStrictEqual(Labels, desired.Labels)))
-        warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${cure(name)}`)
+        warnings.push(`volume ${name} keeps its labels on the nodes that have it. ${fixHint(name)}`)
       continue
     }
-    // Nodes measure their volumes for this list, so only a volume that is new to the stack causes the request.
+    // Listing volumes makes all nodes measure them, so fetch the list only if the stack has a new volume.
     found ??= await findCopies(api, nodeId)
     if (desired.DriverConfig !== undefined && found.unasked.length > 0)
       warnings.push(`volume ${name} may exist with other driver_opts: ${found.unasked.join('; ')}`)
@@ -54,44 +54,47 @@ export async function checkExistingVolumes(
       own.flatMap((copy) => (compareVolume(desired, copy) === verdict ? copy.hostname : [])).join(', ')
     if (hosts('conflict') !== '') {
       // The options may hold a password, so the text does not show them.
-      const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${cure(name)}`
+      const text = `volume ${name} exists on ${hosts('conflict')} with another driver or other driver_opts. To use it as it is, set external: true. ${fixHint(name)}`
       throw new ComposeError(text, ['volumes', key], positions.at(['volumes', key]))
     }
     for (const kept of ['driver and driver_opts', 'labels'] as const) {
       if (hosts(kept) === '') continue
       warnings.push(
-        `volume ${name} exists on ${hosts(kept)} and keeps the ${kept} that it has there. ${cure(name)}`,
+        `volume ${name} exists on ${hosts(kept)} and keeps the ${kept} that it has there. ${fixHint(name)}`,
       )
     }
   }
   return warnings
 }
 
-function cure(name: string): string {
+function fixHint(name: string): string {
   return `To apply the file's settings, give it a new \`name\`, or delete it with 'docker volume rm ${name}' on each node that has it`
 }
 
-/** A certain conflict, or the settings that may differ from the file. */
+/**
+ * How an existing volume compares with the Compose file: it conflicts, the named settings may differ, or it is the
+ * same.
+ */
 type Verdict = 'conflict' | 'driver and driver_opts' | 'labels' | 'same'
 
-/** Judges whether an existing volume is what a mount would create. */
+/** Checks whether an existing volume matches the one that a mount would create. */
 export function compareVolume({ DriverConfig: config, Labels = {} }: Desired, copy: VolumeCopy): Verdict {
   const { [stackLabel]: stack, ...labels } = Labels
   const desired = { Driver: driverName(config?.Name), Options: config?.Options ?? {} }
   const isSame = hasSameSettings(desired, copy)
   if (isSame === undefined) return 'driver and driver_opts'
-  // As in Compose, a file that says nothing about a volume may use one that somebody has prepared.
+  // As in Compose, a volume that is declared without settings may use an existing volume that someone else created.
   if (!isSame)
     return isPlain(desired) && copy.labels?.[stackLabel] !== stack ? 'driver and driver_opts' : 'conflict'
   return Object.entries(labels).every(([name, value]) => copy.labels?.[name] === value) ? 'same' : 'labels'
 }
 
-/** Undefined if that is unknown. */
+/** Compares the driver and its options. Returns undefined if the copy's options are unknown. */
 function hasSameSettings(desired: { Driver: string; Options: Texts }, copy: VolumeCopy): boolean | undefined {
   if (driverName(copy.driver) !== desired.Driver) return false
   if (copy.isPlain && Object.keys(desired.Options).length === 0) return true
   if (copy.options === undefined) return copy.isPlain && !isPlain(desired) ? false : undefined
-  // Podman adds keys in capitals.
+  // Ignore the upper-case options that Podman adds.
   const options = Object.entries(copy.options).filter(([key]) => key in desired.Options || /[a-z]/.test(key))
   if (isDeepStrictEqual(Object.fromEntries(options), { ...desired.Options })) return true
   // An engine does not know the options of a plugin's volume that another node has created.
@@ -102,7 +105,7 @@ function driverName(name: string | undefined): string {
   return (name || 'local').replace(/:latest$/, '')
 }
 
-/** External volumes have no label of the stack. */
+/** Returns the options of each mount of this volume. Skips external volumes, which lack the stack's label. */
 function declarationsOf(services: readonly ServiceSpec[], name: string): readonly Desired[] {
   return services
     .flatMap(mountsOf)
@@ -114,7 +117,7 @@ function declarationsOf(services: readonly ServiceSpec[], name: string): readonl
 async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
   const { volumes, warnings: unasked } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList
   const { Volumes } = (await api.json('GET', '/volumes').catch((error: unknown) => {
-    // A manager can deploy while its own engine is away.
+    // A manager can deploy while its own engine is down.
     if (error instanceof DaemonError) return {}
     throw error
   })) as { readonly Volumes?: readonly EngineVolume[] | null }
@@ -122,7 +125,7 @@ async function findCopies(api: Pick<DaemonClient, 'json'>, managerId: string) {
     .filter(({ status }) => !/missing|node removed/.test(status))
     .map(({ name, hostname, nodeId, driver, sizeBytes }) => {
       const own = nodeId === managerId ? Volumes?.find(({ Name }) => Name === name) : undefined
-      // Nodes measure only plain volumes.
+      // A volume with a size is a plain folder, because nodes measure no other volumes.
       const copy: VolumeCopy =
         own === undefined
           ? { driver, isPlain: sizeBytes !== undefined }

@@ -6,7 +6,10 @@ import { DaemonError, type DaemonClient } from '../daemon-client.js'
 
 type Api = Pick<DaemonClient, 'json'>
 
-/** Each returns why the swarm cannot use the object, with the cure, or undefined. */
+/**
+ * A check for each kind of external object. It returns the problem and how to fix it, or undefined if the object is
+ * usable.
+ */
 const checks = {
   async networks(api, name) {
     if (nodeNetworks.includes(name)) return undefined
@@ -17,7 +20,7 @@ const checks = {
       ? undefined
       : `network ${name} belongs to one host; remove it, and create it again with ${create}`
   },
-  /** A node would create an empty volume without a word. */
+  /** Without this check, a node would silently create an empty volume. */
   async volumes(api, name) {
     if (name.includes('{{') || (await find(api, 'volumes', name)) !== undefined) return undefined
     const { volumes, warnings } = (await api.json('GET', '/skep/v1/volumes')) as NodeVolumeList

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { FolderError } from '../compose/load.js'
 
-/** The standard input can be read only once. */
+/** Caches standard input, which can be read only once. */
 let standardInput: Buffer | undefined
 
-/** The content of a file, or undefined if there is none. `-` in the current folder is the standard input. */
+/** Reads a file, or returns undefined if it does not exist. The name `-` in the current folder means standard input. */
 export function readIfThere(path: string): Buffer | undefined {
   try {
     if (path === resolve('-')) return (standardInput ??= readFileSync(0))

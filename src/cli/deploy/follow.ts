@@ -5,12 +5,12 @@ import { logTail } from './log-tail.js'
 import type { DeployTimeout } from './timeout.js'
 import { DeployProgress, type Expected, type Outcome } from './progress.js'
 
-/** A connection to a host that has died reports no error. */
+/** Requests need a timeout, because a connection to a dead host reports no error. */
 const responseTimeoutMs = 15_000
 
 /**
- * Prints how the services of a deployment get on, until they have stayed up or one has failed.
- * @throws {OutOfTime} if the swarm does not answer when the time is over.
+ * Prints the progress of a deployment's services until all are stable or one has failed.
+ * @throws {OutOfTime} if the swarm is still unreachable at the timeout.
  */
 export async function follow(
   api: Pick<DaemonClient, 'json' | 'open'>,

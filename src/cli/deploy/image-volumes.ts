@@ -6,13 +6,16 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { imageOf } from './choose-image.js'
 import type { ManagerImages } from './manager-images.js'
 
-/** A pull that takes longer is announced. */
+/** If a pull takes longer than this, the command prints a notice. */
 const quietPullMs = 3000
 
-/** The paths in an image's `VOLUME`, or why they are unknown. */
+/** The paths that an image declares with `VOLUME`, or the reason why they are unknown. */
 export type ImageVolumes = { readonly paths: readonly string[] } | { readonly failure: string }
 
-/** Reads the volumes of the services' images on the manager, which pulls the images that it lacks. By image. */
+/**
+ * Reads the volumes that the services' images declare, keyed by image. The manager first pulls the images that it
+ * lacks.
+ */
 export async function readImageVolumes(
   images: ManagerImages,
   services: readonly ServiceSpec[],
@@ -26,14 +29,14 @@ export async function readImageVolumes(
     return { paths: Object.keys((await images.find(name))?.Config?.Volumes ?? {}) }
   }
   const names = [...new Set(services.filter(keepsVolumes).map(referenceOf))]
-  // A manager can deploy while its own engine is away.
+  // A manager can deploy while its own engine is down.
   const tryRead = (name: string) => read(name).catch((error: unknown) => ({ failure: errorText(error) }))
   return new Map(await Promise.all(names.map(async (name) => [name, await tryRead(name)] as const)))
 }
 
 /**
- * Keeps the anonymous volumes of a service across updates.
- * @param isUnchanged whether the service would keep its tasks without this.
+ * Changes a spec so that the service's anonymous volumes survive updates.
+ * @param isUnchanged checks whether the deployment would otherwise leave the service's tasks running.
  */
 export async function keepVolumes(
   spec: ServiceSpec,
@@ -48,7 +51,7 @@ export async function keepVolumes(
   const kept = withKeptVolumes(spec, 'paths' in found ? found.paths : keptBefore)
   const targets = keptTargets(kept)
   if (before !== undefined && keptBefore.length === 0 && targets.length > 0 && (await isUnchanged(name))) {
-    // New volumes would replace the tasks, and so delete the data that they have now.
+    // Adding volumes now would replace the tasks and delete their current data.
     const note = `${name}: its next update loses the data in ${targets.join(', ')}. Copy it to a named volume first`
     return { spec, notes: [note] }
   }
@@ -64,7 +67,10 @@ export async function keepVolumes(
   return { spec: kept, notes }
 }
 
-/** The digest of a local image is that of its config, which neither engines nor registries know under the name. */
+/**
+ * Returns the name by which the engine knows the image. A local image loses its digest, because that is the digest of
+ * its config, which engines and registries cannot look up.
+ */
 function referenceOf(spec: ServiceSpec): string {
   return usesLocalImage(spec.Labels) ? imageOf(spec).replace(/@.*/, '') : imageOf(spec)
 }

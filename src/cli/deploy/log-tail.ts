@@ -8,7 +8,7 @@ interface FailedTask {
 
 const tail = 20
 
-/** Why the last task of a service failed, and the end of its log. */
+/** Returns the error of a service's last failed task, followed by the last lines of its log. */
 export async function logTail(
   api: Pick<DaemonClient, 'json' | 'open'>,
   serviceName: string,
@@ -30,7 +30,10 @@ export async function logTail(
   ]
 }
 
-/** Without a terminal, eight bytes stand before each piece of a log; the last four are its length. */
+/**
+ * Strips the frame headers from the log of a task without a terminal. Each header has eight bytes, and the last four
+ * hold the frame's length.
+ */
 function withoutHeaders(log: Buffer): string {
   let text = ''
   for (let at = 0; at + 8 <= log.length;) {

@@ -21,7 +21,7 @@ export class ManagerImages {
     this.#api = api
   }
 
-  /** Undefined if the engine lacks the image. */
+  /** Inspects an image. Returns undefined if the engine lacks it. */
   async find(name: string): Promise<ManagerImage | undefined> {
     try {
       return (await this.#api.json('GET', `/images/${name}/json`)) as ManagerImage
@@ -31,7 +31,10 @@ export class ManagerImages {
     }
   }
 
-  /** Pulls with the user's login. @returns why that failed, or undefined after a success. */
+  /**
+   * Pulls an image with the user's login.
+   * @returns the error message, or undefined on success.
+   */
   async pull(name: string): Promise<string | undefined> {
     try {
       const path = `/images/create?${queryOf('fromImage', name)}`
@@ -43,7 +46,7 @@ export class ManagerImages {
     }
   }
 
-  /** Gives a tag to the image with this ID. Without such an image, removes the tag but keeps the build cache. */
+  /** Points a tag at the image with this ID. If no such image exists, removes the tag but keeps the build cache. */
   async setTag(name: string, id: string | undefined): Promise<void> {
     if ((await this.find(name))?.Id === id) return
     if (id === undefined || (await this.find(id)) === undefined)
@@ -52,7 +55,7 @@ export class ManagerImages {
   }
 }
 
-/** Without `tag`, an engine pulls all tags. */
+/** Builds the query that names an image. It always includes `tag`, because an engine would otherwise pull all tags. */
 function queryOf(key: string, name: string): string {
   const { tag = 'latest', digest } = parseImageReference(name) ?? {}
   const repository = name.replace(/@.*/, '').replace(/:[^:/]+$/, '')

@@ -7,12 +7,12 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { stackLabel } from '../../model/stack.js'
 
 /**
- * Keeps services on one node if they count on Compose's single host: those in the host's network, those that share a
- * volume in memory, those that read the engine's socket, and those that such a reader finds by their labels. A
- * placement in the file wins, and so does data on another node.
- * @param deployed the services that the stack has now. Their node stays.
+ * Pins services to one node if they rely on Compose's single host. That applies to services that use the host's
+ * network, share a tmpfs volume, or read the engine's socket, and to services that a socket reader discovers by their
+ * labels. A placement in the file takes precedence, and so does data on another node.
+ * @param deployed the stack's current services. If they are already pinned, they keep their node.
  * @param nodeId the manager that receives the deployment.
- * @returns the specs, and a sentence about each such service.
+ * @returns the specs, and a note about each affected service.
  */
 export function onOneHost(
   services: readonly ServiceSpec[],
@@ -22,22 +22,23 @@ export function onOneHost(
   const free = services.filter(
     (spec) => spec.Mode?.Replicated !== undefined && constraintsOf(spec).length === 0,
   )
-  const needy = free.filter((spec) => needOf(spec, free) !== undefined)
+  const hostBound = free.filter((spec) => hostReasonOf(spec, free) !== undefined)
   const reasonOf = (spec: ServiceSpec) =>
-    needOf(spec, free) ?? "another service finds it through the engine's socket"
+    hostReasonOf(spec, free) ?? "another service finds it through the engine's socket"
   const deployedOf = (specs: readonly ServiceSpec[]) =>
     deployed.map(({ spec }) => spec).filter(({ Name }) => specs.some((spec) => spec.Name === Name))
-  const known = deployedOf(needy)
+  const known = deployedOf(hostBound)
     .flatMap(constraintsOf)
     .find((text) => text.startsWith('node.id=='))
   const constraint = known ?? `node.id==${nodeId}`
   const elsewhere = deployed.filter(({ nodeId: id }) => id !== undefined && `node.id==${id}` !== constraint)
   const isMovable = (spec: ServiceSpec) => !hasDataIn(spec, elsewhere, services)
 
-  const hasReader = needy.some((spec) => readsSocket(spec) && isMovable(spec))
-  const members = free.filter((spec) => needy.includes(spec) || (hasReader && isAnnounced(spec)))
-  // They run already, perhaps since `docker stack deploy`, and may have data on their nodes.
-  if (known === undefined && deployedOf(needy.filter(isMovable)).length > 0) {
+  const hasReader = hostBound.some((spec) => readsSocket(spec) && isMovable(spec))
+  const members = free.filter((spec) => hostBound.includes(spec) || (hasReader && isDiscoverable(spec)))
+  // Do not pin services that already run unpinned, for example from `docker stack deploy`. They may have data on their
+  // nodes.
+  if (known === undefined && deployedOf(hostBound.filter(isMovable)).length > 0) {
     const notes = members.map(
       (spec) => `${spec.Name}: may need a placement constraint, because ${reasonOf(spec)}`,
     )
@@ -58,8 +59,8 @@ export function onOneHost(
   }
 }
 
-/** Why a service needs the common host. Undefined if it does not. */
-function needOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
+/** Returns the reason why a service must run on the shared host, or undefined if it can run anywhere. */
+function hostReasonOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | undefined {
   const { Mode, TaskTemplate: task } = spec
   const inMemory = mountsOf(spec).filter(
     ({ VolumeOptions }) => VolumeOptions?.DriverConfig?.Options?.['type'] === 'tmpfs',
@@ -73,8 +74,8 @@ function needOf(spec: ServiceSpec, services: readonly ServiceSpec[]): string | u
 }
 
 /**
- * Whether a service must stay with the data of one of `deployed`: its own, or that of services with which it shares
- * volumes. A constraint to another node would keep its tasks from starting.
+ * True if one of the `deployed` services holds data that this service needs: its own data, or that of a service with
+ * which it shares volumes. A constraint to another node would then keep its tasks from starting.
  */
 function hasDataIn(
   spec: ServiceSpec,
@@ -82,7 +83,7 @@ function hasDataIn(
   services: readonly ServiceSpec[],
 ): boolean {
   const group = new Set([spec])
-  // The iteration also visits the services that it adds.
+  // The loop also visits the services that it adds to the group.
   for (const member of group) {
     const keys = commonVolumeKeys(member)
     for (const other of services.filter(({ Mode }) => Mode?.Global === undefined))
@@ -99,8 +100,11 @@ function readsSocket({ TaskTemplate: task }: ServiceSpec): boolean {
   return task?.ContainerSpec?.Mounts?.some(({ Source = '' }) => isDockerSocket(Source)) === true
 }
 
-/** Traefik and others read the labels of containers. nginx-proxy reads a variable. */
-function isAnnounced({ TaskTemplate: task }: ServiceSpec): boolean {
+/**
+ * True if a reverse proxy may discover the service. Traefik and others read container labels, and nginx-proxy reads
+ * `VIRTUAL_HOST`.
+ */
+function isDiscoverable({ TaskTemplate: task }: ServiceSpec): boolean {
   const { Labels = {}, Env = [] } = task?.ContainerSpec ?? {}
   return (
     Object.keys(Labels).some((name) => name !== stackLabel) ||

@@ -16,10 +16,10 @@ interface Distribution {
 }
 
 /**
- * Pins each tag to the digest that its registry has now, so that all replicas and rollbacks get the same image, and
- * adds the image's platforms. The manager's engine asks the registry, with the user's login. Prints a warning for each
- * tag without an answer.
- * @throws {DaemonError} if the daemon is no manager.
+ * Pins each tag to its current digest in the registry, so that all replicas and rollbacks get the same image. Also adds
+ * the image's platforms. The manager's engine queries the registry with the user's login. Prints a warning for each tag
+ * that it cannot resolve.
+ * @throws {DaemonError} if the daemon is not a manager.
  */
 export async function pinImages(
   api: DaemonClient,
@@ -51,7 +51,7 @@ function usesRegistry(spec: ServiceSpec): boolean {
 
 async function lookUp(api: DaemonClient, tag: string): Promise<ImageFacts> {
   const local = await api.json('GET', `/images/${tag}/json`).catch((error: unknown) => {
-    // A manager can deploy while its own engine is away. The registry's answer then says so.
+    // A manager can deploy while its own engine is down. The registry lookup below then reports the failure.
     if (error instanceof DaemonError) return undefined
     throw error
   })
@@ -72,7 +72,7 @@ async function askRegistry(api: DaemonClient, tag: string): Promise<ImageFacts['
     return { digest: Descriptor.digest, platforms: Platforms ?? [] }
   } catch (error) {
     const failure = signal.aborted ? 'no answer in time' : errorText(error).replace(/\s+/g, ' ').trim()
-    // Engines pass some of these answers on with status 500.
+    // Match the text, because engines report some refusals of a registry with status 500.
     return { failure, isRefusal: /denied|unauthorized|manifest unknown|no basic auth/i.test(failure) }
   }
 }

@@ -24,7 +24,7 @@ import { pinImages } from './pin-images.js'
 import { checkPrune } from './refusals.js'
 import { unusedText, type DeployPlan } from './text.js'
 
-/** Flags of the command. */
+/** The flags of `skep deploy` that affect the preparation. */
 interface PrepareOptions {
   readonly host?: string | undefined
   readonly build: boolean
@@ -34,9 +34,9 @@ interface PrepareOptions {
 }
 
 /**
- * Turns a project into a stack, builds its images, and calls `use` with sentences about its mounts.
- * @param use throws only if it has deployed nothing.
- * @throws {ComposeError | DaemonError} for what is wrong, before the first build if possible.
+ * Converts a project into a stack, builds its images, and calls `use` with the stack and notes about its mounts.
+ * @param use deploys the stack. It must throw only if it has deployed nothing.
+ * @throws {ComposeError | DaemonError} if the project cannot be deployed, before the first build if possible.
  */
 export async function withPreparedStack<T>(
   api: DaemonClient,
@@ -67,7 +67,7 @@ export async function withPreparedStack<T>(
     const path = `/skep/v1/stacks/${encodeURIComponent(name)}/plan?prune=${options.prune}`
     return (await api.json('POST', path, { json: stackOf(services) })) as DeployPlan
   }
-  // Builds take long, so the swarm checks everything else first.
+  // Builds are slow, so let the swarm validate the stack first.
   if (builds.length > 0) await planOf(placed.services)
 
   const images = new ManagerImages(api)
@@ -95,12 +95,16 @@ export async function withPreparedStack<T>(
     keepsTags = !options.plan
     return result
   } finally {
-    // Nodes remove a build without a tag. With one, they cannot tell it from an image of the user.
+    // Untag builds that were not deployed, so that nodes remove them. Nodes treat a tagged build as an image of the
+    // user.
     if (!keepsTags) await builder.restoreTags()
   }
 }
 
-/** Images with `pull_policy: never` that no build makes. @throws {ComposeError} if the engine lacks one. */
+/**
+ * Returns the images that have `pull_policy: never` and are not built by this deployment.
+ * @throws {ComposeError} if the manager's engine lacks one of them.
+ */
 async function neverPulled(
   { model, positions }: Project,
   built: readonly string[],
@@ -125,7 +129,7 @@ function withImageLabel(spec: ServiceSpec, local: readonly string[]): ServiceSpe
 
 function keepsTasks({ changes }: DeployPlan, service: string): boolean {
   const own = changes.filter(({ kind, name }) => kind === 'service' && name === service)
-  // Tasks stay if their nodes still fit.
+  // A change of the placement or its platforms keeps the tasks whose nodes still fit.
   return own
     .flatMap((change) => change.changes)
     .every(({ path }) => !/^TaskTemplate\.(?!Placement$|Placement\.Platforms)/.test(path))

@@ -2,12 +2,12 @@ import type { SwarmState } from '../status/text.js'
 
 export type Outcome = 'converged' | 'failed'
 
-/** A service of the deployment. */
+/** A service that the deployment waits for. */
 export interface Expected {
   readonly name: string
-  /** The revision that the deployment gave it. Absent if the daemon is older. */
+  /** The revision that the deployment gave the service. Older daemons do not report it. */
   readonly revision?: number | undefined
-  /** It is a job, or another service waits for it to complete. So it is not enough that it runs. */
+  /** True for a job, or if another service waits for this one to complete. Running is then not enough. */
   readonly mustComplete: boolean
 }
 
@@ -22,14 +22,16 @@ export interface ProgressStep {
 type ServiceState = SwarmState['services'][number]
 type Verdict = 'good' | 'open' | 'failed' | 'replaced'
 
-/** A service may fail for so long: it may only need another one that is about to start. */
+/**
+ * How long a service may keep failing before the deployment fails. It may only be waiting for another service to start.
+ */
 const failingTimeoutMs = 30_000
 
 const longestState = 'rolled-back'.length
 const settled = ['converged', 'complete', 'stopped']
 const undone = ['rolled-back', 'paused']
 
-/** Follows the services of a deployment until each has stayed up, or one has failed. */
+/** Tracks the services of a deployment until all are stable or one has failed. */
 export class DeployProgress {
   readonly #expected: readonly Expected[]
   readonly #shown = new Map<string, string>()
@@ -39,7 +41,10 @@ export class DeployProgress {
     this.#expected = expected
   }
 
-  /** @param services all that the stack has now. */
+  /**
+   * Evaluates the latest status.
+   * @param services all current services of the stack.
+   */
   step(services: SwarmState['services'], nowMs: number): ProgressStep {
     const width = Math.max(...this.#expected.map(({ name }) => name.length))
     const judged = this.#expected.map((expected) => {
@@ -68,7 +73,7 @@ export class DeployProgress {
     if (undone.includes(state) || stability === 'given-up') return 'failed'
     if (stability === 'stable') {
       this.#failingSince.delete(name)
-      // The swarm calls a service failing for a while after it has recovered.
+      // The swarm still reports a service as failing for a while after it has recovered.
       const isUp = state === 'converged' || state === 'failing'
       return (isUp ? !mustComplete : settled.includes(state)) ? 'good' : 'open'
     }
@@ -79,7 +84,7 @@ export class DeployProgress {
   }
 }
 
-/** Older daemons report only the state. */
+/** Derives the stability from the state, because older daemons report only the state. */
 function olderStability(state: string): string {
   return state === 'failing' ? 'restarting' : 'stable'
 }
@@ -93,7 +98,7 @@ function describe(service: ServiceState | undefined, verdict: Verdict): string {
     [word.padEnd(longestState), `${count} of ${desired}`, text].join('   ').trimEnd()
   if (verdict === 'good') return row(state === 'failing' ? 'converged' : state, desired)
   if (state === 'converged') return row(stability === 'monitoring' ? 'monitoring' : 'running', running)
-  // Every replica runs again, but the swarm counts none that has failed recently.
+  // All replicas run again, but the swarm's count leaves out those that failed recently.
   if (state === 'failing' && (stability === 'monitoring' || stability === 'stable'))
     return row(stability === 'monitoring' ? 'monitoring' : 'running', desired, `restarted after ${reason}`)
   return row(state, running, reason)

@@ -19,7 +19,7 @@ function readEntries(root: string, rootStats: Stats): PathContent {
   const entries: ShippedEntry[] = []
   const paths = ['.']
   let bytes = 0
-  // The iteration also visits the paths that it adds.
+  // The loop also visits the paths that it appends.
   for (const path of paths) {
     const file = join(root, path)
     const stats = path === '.' ? rootStats : lstatSync(file)
@@ -43,8 +43,9 @@ function readEntries(root: string, rootStats: Stats): PathContent {
 }
 
 /**
- * The owner counts only if others lack a permission. Otherwise each colleague's deployment would update the service.
- * @param needed the permissions of others that are enough to use the file.
+ * Returns the mode and owner to ship. The real owner is kept only if other users lack a needed permission. Otherwise a
+ * deployment by another colleague would update the service.
+ * @param needed the permission bits that other users need to use the file.
  */
 function accessOf({ mode, uid, gid }: Stats, needed: number): Pick<ShippedEntry, 'mode' | 'uid' | 'gid'> {
   return (mode & needed) === needed

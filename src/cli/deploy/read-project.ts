@@ -3,7 +3,7 @@ import { locateProject } from '../compose/locate.js'
 import { loadProject, type Project } from '../compose/project.js'
 import { readIfThere } from './files.js'
 
-/** Flags of the command. */
+/** The flags of `skep deploy` that select the Compose files. */
 interface Source {
   readonly composeFile?: readonly string[] | undefined
   readonly envFile?: readonly string[] | undefined
@@ -12,9 +12,9 @@ interface Source {
 }
 
 /**
- * Reads the Compose files, and prints what deserves a warning.
- * @param name of the stack; without it, the project's name.
- * @throws {ComposeError} with file, line and key of what is wrong.
+ * Loads the Compose files, and prints their warnings.
+ * @param name the stack's name. Defaults to the project's name.
+ * @throws {ComposeError} with the file, line and key of the mistake.
  */
 export function readProject(name: string | undefined, source: Source): Project {
   const project = loadProject({

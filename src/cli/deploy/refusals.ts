@@ -5,7 +5,10 @@ import { containerOptionLabels } from '../compose/stack/labels.js'
 import type { ServiceSpec } from '../../model/spec/index.js'
 import { DaemonError } from '../daemon-client.js'
 
-/** If the swarm refuses a service, or a label that stands for a key of the file, adds the line. Other errors stay. */
+/**
+ * Adds the position in the Compose file to an error in which the swarm refuses a service, or a label that stands for a
+ * Compose key. Returns other errors unchanged.
+ */
 export function withPosition(error: unknown, { model, positions }: Project): unknown {
   if (!(error instanceof DaemonError)) return error
   for (const [key, service] of Object.entries(model.services)) {

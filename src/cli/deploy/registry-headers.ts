@@ -8,8 +8,8 @@ import type { ServiceSpec } from '../../model/spec/index.js'
 import { configFolder } from '../endpoint.js'
 
 /**
- * The logins of Docker's CLI for the registries from which the services get their images, as a header.
- * @throws {Error} when a credential helper fails.
+ * Builds the `X-Registry-Config` header from the Docker CLI's logins for the registries that the services use.
+ * @throws {Error} if a credential helper fails.
  */
 export async function registryHeaders(
   services: readonly ServiceSpec[],
@@ -26,7 +26,10 @@ export async function registryHeaders(
   return { 'X-Registry-Config': Buffer.from(JSON.stringify(logins)).toString('base64url') }
 }
 
-/** The login of Docker's CLI for one image, as the header of a pull. @throws as `registryHeaders`. */
+/**
+ * Builds the `X-Registry-Auth` header for pulling an image, from the Docker CLI's login.
+ * @throws {Error} if a credential helper fails.
+ */
 export async function pullHeaders(image: string): Promise<Readonly<Record<string, string>>> {
   const login = await userCredentials().find(registryOf(image) ?? '')
   return login === undefined ? {} : { 'X-Registry-Auth': registryAuthHeader(login) }

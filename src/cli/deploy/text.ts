@@ -4,11 +4,11 @@ import { stackImageLabel } from '../../model/stack.js'
 import { changeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
 
-/** What `/skep/v1/stacks/{id}/plan` answers. */
+/** The response of `/skep/v1/stacks/{id}/plan`. */
 export interface DeployPlan {
   readonly basis: string
   readonly changes: readonly PlannedChange[]
-  /** Absent if the daemon is older. */
+  /** Older daemons do not send this field. */
   readonly volumeNotes?: readonly string[]
   readonly warnings?: readonly string[]
   readonly unplaced: readonly {
@@ -28,12 +28,12 @@ export interface PlannedChange {
 
 const signs = { create: '+', update: '~', keep: '=', remove: '-', leave: '-' } as const
 
-/** Whether a deployment would do anything. */
+/** True if applying the plan would change anything. */
 export function hasChanges({ changes }: DeployPlan): boolean {
   return changes.some(({ action }) => action !== 'keep' && action !== 'leave')
 }
 
-/** A line for each object, and below it what changes. */
+/** Formats a plan: the changes of each object, then notes and warnings. */
 export function planText({ changes, volumeNotes = [], warnings = [], unplaced }: DeployPlan): string {
   const waiting = unplaced.flatMap(({ serviceName, nodes }) => [
     `! ${serviceName} fits on no node${nodes.length === 0 ? '' : ':'}`,
@@ -47,18 +47,18 @@ export function planText({ changes, volumeNotes = [], warnings = [], unplaced }:
   ].join('\n')
 }
 
-/** Sign, kind, name, and what changes, which may take several rows. */
+/** Returns table rows with the columns sign, kind, name and change. An object with several changes gets several rows. */
 export function changeRows(changes: readonly PlannedChange[]): readonly (readonly string[])[] {
   return changes.flatMap(({ kind, name, action, changes: details, note }) => {
-    // The label repeats the image.
-    const told = details.filter(({ path }) => path !== `Labels[${stackImageLabel}]`).map(changeText)
+    // Hide the stack's image label, because it only repeats the change of the image.
+    const texts = details.filter(({ path }) => path !== `Labels[${stackImageLabel}]`).map(changeText)
     const remark = note ?? (action === 'leave' ? 'not removed: use --prune' : [])
-    const [first = '', ...more] = told.concat(remark)
+    const [first = '', ...more] = texts.concat(remark)
     return [[signs[action], kind, name, first], ...more.map((text) => ['', '', '', text])]
   })
 }
 
-/** `! web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */
+/** Formats the warning for an ignored key, such as `! web.cpu_shares is ignored in a swarm (compose.yaml:14)`. */
 export function unusedText({ key, text = 'is ignored in a swarm', position }: Unused): string {
   const place = position === undefined ? '' : ` (${relative('', position.file)}:${position.line})`
   return `! ${key} ${text}${place}`

@@ -1,7 +1,7 @@
 import { errorText } from '../../model/errors.js'
 import { DaemonError } from '../daemon-client.js'
 
-/** The time of a deployment has run out while the swarm did not answer. */
+/** The deployment's timeout expired while the swarm was unreachable. */
 export class OutOfTime extends Error {
   override readonly name = 'OutOfTime'
 }
@@ -13,12 +13,12 @@ export interface Clock {
 
 const pollIntervalMs = 300
 
-/** Whether a call may have failed because the daemon or the leader went away. A write may then have succeeded. */
+/** True if a request may have failed because the daemon or the leader went down. A write may still have succeeded. */
 export function isInterruption(error: unknown): boolean {
   return !(error instanceof DaemonError) || error.status >= 500
 }
 
-/** The time that a deployment has. It outlasts restarts of the daemon and elections. */
+/** The deadline of a deployment. Until it expires, requests are retried through daemon restarts and elections. */
 export class DeployTimeout {
   readonly #clock: Clock
   readonly #endMs: number
@@ -41,8 +41,9 @@ export class DeployTimeout {
   }
 
   /**
-   * Repeats a call that changes nothing until the swarm answers it.
-   * @throws {OutOfTime | DaemonError} the latter for a refusal.
+   * Retries a read-only request until the swarm responds.
+   * @throws {OutOfTime} if the deadline expires first.
+   * @throws {DaemonError} if the daemon refuses the request.
    */
   async ask<T>(call: () => Promise<T>): Promise<T> {
     for (let attempt = 1; ; attempt++) {

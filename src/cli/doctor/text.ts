@@ -1,4 +1,4 @@
-/** What `/skep/v1/doctor` answers. */
+/** The response of `/skep/v1/doctor`. */
 export interface Examination {
   readonly nodes: readonly {
     readonly hostname: string
@@ -18,7 +18,7 @@ export function resultOf({ nodes }: Examination): Finding['result'] {
   return (['fail', 'warn'] as const).find((result) => results.has(result)) ?? 'ok'
 }
 
-/** A paragraph for each node. Of several nodes, only the faults are shown. */
+/** Formats the findings as one paragraph per node. With several nodes, it shows only the faults. */
 export function examinationText({ nodes }: Examination): string {
   const isLong = nodes.length === 1
   const width = Math.max(...nodes.flatMap(({ findings }) => findings.map(({ check }) => check.length)))

@@ -36,11 +36,14 @@ interface NamedService {
   readonly Spec: { readonly Name: string }
 }
 
-/** IDs. @throws {Error} when there is neither a task nor a service of that name, or the service has no tasks. */
+/**
+ * Resolves the name of a task or service to the IDs of the tasks to explain.
+ * @throws {Error} if no task or service has this name, or the service has no tasks.
+ */
 async function tasksToExplain(api: DaemonClient, name: string): Promise<readonly string[]> {
   const path = encodeURIComponent(name)
   const service = (await found(api.json('GET', `/services/${path}`))) as NamedService | undefined
-  // The beginning of a service's ID may be that of a task's.
+  // An ID prefix can match both a service and a task. The task wins, unless the service matches exactly.
   const isWhole = service !== undefined && [service.ID, service.Spec.Name].includes(name)
   const task = isWhole ? undefined : await found(api.json('GET', `/tasks/${path}`))
   if (task !== undefined) return [(task as TaskOfService).ID]
@@ -63,7 +66,10 @@ async function found(response: Promise<unknown>): Promise<unknown> {
 
 const waitingStates: readonly string[] = ['new', 'pending']
 
-/** Of tasks that wait, the first for each reason; else the newest that is meant to run, else the newest. */
+/**
+ * Chooses the oldest waiting task for each reason to wait. If no task waits, chooses the newest task that should run,
+ * or else the newest task.
+ */
 export function chooseTasks(tasks: readonly TaskOfService[]): readonly string[] {
   const newestFirst = tasks.toSorted((a, b) => (a.CreatedAt > b.CreatedAt ? -1 : 1))
   const desired = newestFirst.filter(({ DesiredState }) => !['shutdown', 'remove'].includes(DesiredState))

@@ -2,10 +2,10 @@ import { byteText, cpuText } from '../../model/units.js'
 import type { NodeVerdict, TaskExplanation } from '../../manager/scheduler/index.js'
 import { table } from '../table.js'
 
-/** An older daemon does not send them. */
+/** Fields that older daemons do not send. */
 type DataFields = 'localData' | 'dataLeftBehind'
 
-/** What `/skep/v1/tasks/{id}/explain` answers. */
+/** The response of `/skep/v1/tasks/{id}/explain`. */
 export interface Explanation
   extends Omit<TaskExplanation, DataFields>, Partial<Pick<TaskExplanation, DataFields>> {
   readonly taskId: string
@@ -17,7 +17,7 @@ export interface Explanation
   readonly err: string
 }
 
-/** An explanation for people. */
+/** Formats an explanation as a summary and a table of nodes. */
 export function explanationText(explanation: Explanation): string {
   const { taskName, summary, strategy, nodes, nodeId, localData = [], dataLeftBehind = [] } = explanation
   const rows = nodes.map((node) => [
@@ -51,7 +51,7 @@ export function explanationText(explanation: Explanation): string {
     : [...lines, '', ...table([header, ...rows])].join('\n')
 }
 
-/** With the ID where several nodes have one name. */
+/** Returns a node's hostname, and adds its ID if several nodes share the hostname. */
 function nodeName({ hostname, nodeId }: NodeVerdict, nodes: readonly NodeVerdict[]): string {
   if (hostname === '') return nodeId
   const isShared = nodes.some((other) => other.hostname === hostname && other.nodeId !== nodeId)

@@ -4,7 +4,7 @@ import { changeRows, type PlannedChange } from '../deploy/text.js'
 import { table } from '../table.js'
 import { timeText } from '../change-text.js'
 
-/** The answer of `/skep/v1/stacks/{id}/history`. */
+/** The response of `/skep/v1/stacks/{id}/history`. */
 export interface StackHistory {
   readonly stackName: string
   readonly deployments: readonly {
@@ -17,7 +17,7 @@ export interface StackHistory {
   }[]
 }
 
-/** Undefined if there is no stack of that name. */
+/** Fetches a stack's history. Returns undefined if the stack does not exist. */
 export async function findStackHistory(api: DaemonClient, name: string): Promise<StackHistory | undefined> {
   try {
     return (await api.json('GET', `/skep/v1/stacks/${encodeURIComponent(name)}/history`)) as StackHistory
@@ -27,7 +27,10 @@ export async function findStackHistory(api: DaemonClient, name: string): Promise
   }
 }
 
-/** The stack after one of its deployments. @throws {Error} if the deployment is unknown, or is the current one. */
+/**
+ * Returns the stack as it was after the given deployment.
+ * @throws {Error} if the deployment is unknown, or is the current one.
+ */
 export function stackAt({ stackName, deployments }: StackHistory, number: number): Omit<Stack, 'unused'> {
   const found = deployments.find(({ deployment }) => deployment === number)
   if (found === undefined) {
@@ -38,10 +41,10 @@ export function stackAt({ stackName, deployments }: StackHistory, number: number
   return found.stack
 }
 
-/** A history for people: a line for each change of a service. */
+/** Formats a stack's history as a table, with a line for each change of a service. */
 export function stackHistoryText({ deployments }: StackHistory): string {
   const rows = deployments.flatMap(({ deployment, current, setAt, author, changes }) => {
-    // All of them are services.
+    // Drop the column for the kind, because the history lists only services.
     const lines = changeRows(changes).map(([sign = '', , name = '', what = '']) => [`${sign} ${name}`, what])
     const [first = [], ...more] = lines
     const number = `${deployment}${current ? ' (now)' : ''}`

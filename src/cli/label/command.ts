@@ -31,7 +31,7 @@ Skep reads these labels:
     const { Spec, Version } = (await api.json('GET', '/swarm')) as Swarm
     const labels = changedLabels(Spec.Labels ?? {}, added, rm)
     if (added.length + rm.length > 0) {
-      // The daemon replaces the whole spec: a missing setting would be reset.
+      // Send the whole spec, because the daemon would reset any missing setting.
       const json = { ...Spec, Labels: labels }
       await api.json('POST', `/swarm/update?version=${Version.Index}`, { json })
     }
@@ -40,8 +40,9 @@ Skep reads these labels:
   })
 
 /**
- * @param added each `KEY=VALUE`.
- * @throws {Error} for an argument without `=`, and for a label to remove that is not there.
+ * Removes and adds labels, and returns the result sorted by key.
+ * @param added labels in the form `KEY=VALUE`.
+ * @throws {Error} if an added label lacks `=`, or a removed label does not exist.
  */
 export function changedLabels(before: Labels, added: readonly string[], removed: readonly string[]): Labels {
   const labels = new Map(Object.entries(before))

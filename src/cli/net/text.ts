@@ -1,6 +1,6 @@
 import { table } from '../table.js'
 
-/** What `/skep/v1/network/diff` answers. */
+/** The response of `/skep/v1/network/diff`. */
 export interface NetworkDiffResponse {
   readonly problem: string
   readonly warnings: readonly string[]
@@ -8,7 +8,7 @@ export interface NetworkDiffResponse {
   readonly differences: readonly { readonly network: string; readonly what: string }[]
 }
 
-/** The same for people. */
+/** Formats the differences as a table, with the daemon's warnings. */
 export function diffText({ problem, warnings, repaired, differences }: NetworkDiffResponse): string {
   if (problem !== '') return `Overlay networks do not work on this node: ${problem}`
   const found =

@@ -28,7 +28,7 @@ service or on the swarm ('skep label'), this happens by itself.`,
     console.log(format === 'json' ? JSON.stringify(response, undefined, 2) : rebalanceText(response))
   })
 
-/** The moves, and why some services have none, for people. */
+/** Formats the moves as a table, followed by the reasons why other services do not move. */
 export function rebalanceText({ dryRun, moves, obstacles }: RebalanceResponse): string {
   const cells = (move: Move) => [move.taskName, move.fromHostname, move.toHostname, move.reason]
   const moved = new Set(moves.map(({ serviceName }) => serviceName)).size

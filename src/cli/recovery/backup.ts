@@ -55,13 +55,19 @@ async function requestBackup(daemon: DaemonClient, unlockKey: string, stale: boo
   }
 }
 
-/** @throws {Error} when the file holds something else. */
+/**
+ * Reads the key from the key file if that exists, and otherwise generates a new key.
+ * @throws {Error} if the file does not contain a key.
+ */
 function backupKey(keyFile: string | undefined): string {
   if (keyFile === undefined || !existsSync(keyFile)) return formatUnlockKey(randomBytes(keyBytes))
   return readKeyFile(keyFile)
 }
 
-/** @throws {Error} when the file cannot be read, or holds something else. */
+/**
+ * Reads an unlock key or backup key from a file.
+ * @throws {Error} if the file cannot be read, or does not contain a key.
+ */
 export function readKeyFile(path: string): string {
   const text = readFileSync(path, 'utf8').trim()
   try {
@@ -72,7 +78,7 @@ export function readKeyFile(path: string): string {
   return text
 }
 
-/** Reads what was written again: a broken backup is none. */
+/** Verifies a new backup by reading it back completely. Returns its manifest. */
 async function checked(path: string): Promise<BackupManifest> {
   return readBackup(
     createReadStream(path),

@@ -34,7 +34,7 @@ of the old swarm first, because workers could follow either.`,
     })) as BackupManifest
     if (key !== undefined) {
       await daemon.json('POST', '/swarm/unlock', { json: { UnlockKey: key } })
-      // Answers when this manager leads.
+      // This request waits until the restored manager has become the leader.
       await daemon.json('GET', '/swarm')
     }
     const isLocked = key === undefined
@@ -44,8 +44,8 @@ of the old swarm first, because workers could follow either.`,
   })
 
 /**
- * Looks at the whole file before the daemon sees any of it.
- * @throws {Error} for a damaged backup, or another key than its own.
+ * Verifies the whole backup before the daemon receives any of it.
+ * @throws {Error} if the backup is damaged, or the key is missing or wrong.
  */
 async function check(file: string, key: string | undefined): Promise<void> {
   await readBackup(

@@ -4,34 +4,34 @@ import { errorText } from '../../model/errors.js'
 
 const chaosFields = {
   /**
-   * `crash`: the machine is gone, with its containers. `disconnect`: only its network is. `return`: it is back;
-   * after a crash without its containers.
+   * `crash` stops the machine and its containers. `disconnect` cuts only its network. `return` brings it back, without
+   * its containers if it had crashed.
    */
   action: Type.Union([Type.Literal('crash'), Type.Literal('disconnect'), Type.Literal('return')]),
-  /** How many, chosen by the seed, or which. */
+  /** A number of nodes to choose with the seed, or a list of node names. */
   nodes: Type.Union([Type.Integer({ minimum: 1 }), Type.Array(Type.String(), { minItems: 1 })]),
 }
 const ChaosSchema = Type.Object(chaosFields, { additionalProperties: false })
 const ChaosStepSchema = Type.Object(
-  /** Since all nodes have joined. */
+  /** `atMs` counts from the moment when all nodes have joined. */
   { atMs: Type.Integer({ minimum: 0 }), ...chaosFields },
   { additionalProperties: false },
 )
 const ChaosPlanSchema = Type.Array(ChaosStepSchema)
 
-/** One thing that happens to a crowd of nodes. */
+/** An action, such as a crash, and the simulated nodes that it affects. */
 export type Chaos = Readonly<Static<typeof ChaosSchema>>
-/** The same at its time. */
+/** A chaos action with the time at which it runs. */
 export type ChaosStep = Readonly<Static<typeof ChaosStepSchema>>
 
-/** What a node is like now, as far as chaos is concerned. */
+/** The state that chaos actions have left a node in. */
 export type NodePresence = 'up' | 'crashed' | 'disconnected'
 
 /**
- * Reads the text of a chaos file: a JSON list of steps.
- * @param names all nodes.
- * @returns the steps in the order of their times.
- * @throws {Error} that names the first step that is wrong, and why.
+ * Parses a chaos file, which is a JSON list of steps.
+ * @param names the names of all nodes.
+ * @returns the steps, sorted by time.
+ * @throws {Error} with the first invalid step and the reason.
  */
 export function parseChaos(text: string, names: readonly string[]): readonly ChaosStep[] {
   const json = parseJson(text)
@@ -47,8 +47,8 @@ export function parseChaos(text: string, names: readonly string[]): readonly Cha
 }
 
 /**
- * Reads one line of those that say what befalls the nodes at once.
- * @throws {Error} that says what is wrong with it.
+ * Parses one line of `--chaos -`: an action that runs at once.
+ * @throws {Error} if the line is invalid or names unknown nodes.
  */
 export function parseChaosLine(text: string, names: readonly string[]): Chaos {
   const json = parseJson(text)
@@ -78,8 +78,8 @@ function checkNodes(nodes: Chaos['nodes'], names: readonly string[]): void {
 }
 
 /**
- * Whom a step befalls. Names stand for themselves; a number is chosen by `randomInt` among those that it can
- * befall, which may be fewer: nodes that are up, for `return` those that are not.
+ * Chooses the nodes that an action affects. Only nodes that are up qualify, or for `return` only nodes that are not. If
+ * the action gives a number, `randomInt` picks up to that many.
  */
 export function chooseNodes(
   { action, nodes }: Chaos,

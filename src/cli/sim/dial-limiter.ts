@@ -1,14 +1,17 @@
-/** How many nodes of a crowd connect at a time. */
+/** How many simulated nodes may connect at the same time. */
 const dialsAtATime = 64
 
 /**
- * Lets few nodes of one process connect at a time. Real nodes have a processor each. If all nodes of a crowd connected
- * at once, each would be so slow that it gave up. A node that does not get through tries again after its wait.
+ * Limits how many simulated nodes connect at the same time. They share one process, so they would all time out if they
+ * connected at once. A refused node retries after its usual backoff.
  */
 export class DialLimiter {
   #dialling = 0
 
-  /** @throws {Error} when enough others are connecting; what `dial` throws. */
+  /**
+   * Calls `dial` unless the limit is reached.
+   * @throws {Error} if too many other nodes are connecting, or `dial` fails.
+   */
   async pass<T>(dial: () => Promise<T>): Promise<T> {
     if (this.#dialling >= dialsAtATime) throw new Error('other nodes of this process are connecting')
     this.#dialling++

@@ -13,13 +13,13 @@ export interface FleetOptions {
   readonly shape: SimNodeShape
   readonly manager: HostPort
   readonly token: string
-  /** Seeded: the same choices each time. */
+  /** A seeded generator, so that each run chooses the same nodes. */
   readonly randomInt: (bound: number) => number
 }
 
 /**
- * How many nodes are joining at a time. A node that waits for a manager keeps the next one from asking, so a slow
- * manager sets the pace.
+ * How many nodes join at the same time. The next node starts only when one has finished, so a slow manager sets the
+ * pace.
  */
 const joinsAtATime = 8
 
@@ -27,7 +27,7 @@ const ignore = () => Promise.resolve()
 /** The keys of simulated nodes stay in memory. */
 const noWrites = { makeFolder: () => undefined, write: ignore, rename: ignore, syncFolder: ignore }
 
-/** Many workers of one swarm in this process. */
+/** Runs many simulated workers of one swarm in this process. */
 export class Fleet {
   readonly #env: IoEnv
   readonly #options: FleetOptions
@@ -44,8 +44,8 @@ export class Fleet {
   }
 
   /**
-   * Makes all nodes join. Resolves when a manager has the session of each.
-   * @throws {SwarmError} at the first node that is refused, or finds no manager for long.
+   * Joins all nodes to the swarm. Resolves when each has a session with a manager.
+   * @throws {SwarmError} as soon as one node is refused, or cannot reach a manager in time.
    */
   async join(signal: AbortSignal, onJoined: () => void): Promise<void> {
     const { names, manager, token } = this.#options
@@ -70,15 +70,18 @@ export class Fleet {
     await Promise.all(joining)
   }
 
-  /** @returns whom it befell. */
-  async befall(chaos: Chaos): Promise<readonly string[]> {
+  /**
+   * Applies a chaos action.
+   * @returns the names of the affected nodes.
+   */
+  async applyChaos(chaos: Chaos): Promise<readonly string[]> {
     const presence = new Map([...this.#nodes].map(([name, node]) => [name, node.presence]))
     const names = chooseNodes(chaos, presence, this.#options.randomInt)
-    await Promise.all(names.map((name) => this.#befall(name, chaos.action)))
+    await Promise.all(names.map((name) => this.#applyTo(name, chaos.action)))
     return names
   }
 
-  /** All leave the swarm in order. */
+  /** Makes all nodes leave the swarm cleanly. Failures are only logged. */
   async leave(): Promise<void> {
     await Promise.all(
       [...this.#nodes.values()].map(async (node) => {
@@ -91,7 +94,7 @@ export class Fleet {
     )
   }
 
-  async #befall(name: string, action: Chaos['action']): Promise<void> {
+  async #applyTo(name: string, action: Chaos['action']): Promise<void> {
     const node = this.#nodes.get(name)
     switch (action) {
       case 'crash':
@@ -106,9 +109,9 @@ export class Fleet {
   }
 
   async #joinOne(name: string, swarm: JoinTarget, signal: AbortSignal): Promise<void> {
-    const member = await joinCluster(this.#env, { certificates: name }, swarm, signal)
+    const joined = await joinCluster(this.#env, { certificates: name }, swarm, signal)
     signal.throwIfAborted()
-    const node = new SimNode(this.#env, name, this.#options.shape, member, this.#limiter)
+    const node = new SimNode(this.#env, name, this.#options.shape, joined, this.#limiter)
     this.#nodes.set(name, node)
     await node.start()
     await abortable(signal, node.registered)

@@ -1,7 +1,7 @@
 import type { StoredTask, TaskStorage } from '../../worker/agent/index.js'
 import type { NetworkTables } from '../../model/data-path.js'
 
-/** An agent's tasks and network tables in memory: for agents that end with their process. */
+/** Keeps an agent's tasks and network tables in memory, for agents that need not survive their process. */
 export class MemoryTasks implements TaskStorage {
   readonly #tasks = new Map<string, StoredTask>()
   #tables: NetworkTables | undefined

@@ -16,7 +16,7 @@ export interface SimOptions {
   readonly manager: HostPort
   readonly shape: SimNodeShape
   readonly seed: number
-  /** What happens when, or at once as stdin says. */
+  /** The timed chaos steps, or `stdin` to read steps from standard input and run them at once. */
   readonly chaos: readonly ChaosStep[] | 'stdin'
   readonly format: 'text' | 'json'
   readonly debug: boolean
@@ -41,34 +41,34 @@ export async function runSim(options: SimOptions): Promise<void> {
   const env = withSystemIo(systemEnv(log))
   const fleet = new Fleet(env, { ...options, randomInt })
   const stopping = stopOnSignals()
-  const tell = (event: SimEvent) =>
+  const report = (event: SimEvent) =>
     console.log(options.format === 'json' ? JSON.stringify(event) : eventLine(event))
   try {
-    await joinAll(env, fleet, options.names.length, stopping.signal, tell)
+    await joinAll(env, fleet, options.names.length, stopping.signal, report)
     const startMs = env.monotonicMs()
     const chaos =
       options.chaos === 'stdin'
         ? chaosOfStdin(options.names, stopping.signal)
-        : chaosAtItsTime(env, options.chaos, startMs, stopping.signal)
+        : timedChaos(env, options.chaos, startMs, stopping.signal)
     for await (const step of chaos) {
-      const nodes = await fleet.befall(step)
+      const nodes = await fleet.applyChaos(step)
       const atMs = Math.round(env.monotonicMs() - startMs)
-      tell({ event: 'chaos', atMs, action: step.action, nodes })
+      report({ event: 'chaos', atMs, action: step.action, nodes })
     }
     await stopping.promise
   } catch (error) {
     if (!stopping.signal.aborted) {
-      // Those that are in the swarm by now must not stay behind as dead nodes.
+      // Nodes that have already joined must leave, or the swarm would keep them as dead nodes.
       await fleet.leave()
       throw error
     }
   }
   const leaveMs = env.monotonicMs()
   await fleet.leave()
-  tell({ event: 'left', nodes: fleet.size, durationMs: Math.round(env.monotonicMs() - leaveMs) })
+  report({ event: 'left', nodes: fleet.size, durationMs: Math.round(env.monotonicMs() - leaveMs) })
 }
 
-async function* chaosAtItsTime(
+async function* timedChaos(
   env: Env,
   plan: readonly ChaosStep[],
   startMs: number,
@@ -80,7 +80,7 @@ async function* chaosAtItsTime(
   }
 }
 
-/** A line that cannot be used is told of, and skipped. */
+/** Yields the chaos actions from standard input. Reports and skips invalid lines. */
 async function* chaosOfStdin(names: readonly string[], signal: AbortSignal): AsyncGenerator<Chaos> {
   const lines = createInterface({ input: process.stdin, signal })
   for await (const line of lines) {
@@ -97,7 +97,7 @@ async function joinAll(
   fleet: Fleet,
   nodes: number,
   signal: AbortSignal,
-  tell: (event: SimEvent) => void,
+  report: (event: SimEvent) => void,
 ): Promise<void> {
   const startMs = env.monotonicMs()
   let joined = 0
@@ -112,10 +112,10 @@ async function joinAll(
   } finally {
     cancelProgress()
   }
-  tell({ event: 'joined', nodes, durationMs: Math.round(env.monotonicMs() - startMs) })
+  report({ event: 'joined', nodes, durationMs: Math.round(env.monotonicMs() - startMs) })
 }
 
-/** The first signal asks for an orderly end, a second one ends the process. */
+/** The first SIGINT or SIGTERM starts a clean shutdown. A second one exits at once. */
 function stopOnSignals(): { readonly signal: AbortSignal; readonly promise: Promise<void> } {
   const controller = new AbortController()
   const promise = new Promise<void>((resolve) => {

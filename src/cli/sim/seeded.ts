@@ -1,6 +1,6 @@
 /**
- * Uniform integers in [0, bound), the same ones for the same seed.
- * The generator is mulberry32: 32 bits of state, good enough to pick nodes and waits.
+ * Returns a generator of uniform integers in [0, bound) that repeats for the same seed. It uses mulberry32, whose 32
+ * bits of state are enough to choose nodes.
  */
 export function seededRandomInt(seed: number): (bound: number) => number {
   let state = seed >>> 0

@@ -19,11 +19,14 @@ export interface SimNodeShape {
   readonly memoryBytes: number
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
-  /** Makes real nodes put the node into their kernel, under this address. For benchmarks. */
+  /**
+   * Returns a data path address for the node, so that real nodes program it into their kernel as a peer. Used by
+   * benchmarks.
+   */
   readonly dataPathAddrOf?: (name: string) => string
 }
 
-/** The parts that a crash destroys. */
+/** The parts of a simulated node that a crash destroys. */
 interface Process {
   readonly world: SimWorld
   readonly membership: Membership
@@ -42,7 +45,7 @@ export class SimNode {
   #presence: NodePresence = 'up'
   #isRemoved = false
 
-  /** @param limiter all nodes of this process share it. */
+  /** @param limiter shared by all nodes of this process. */
   constructor(
     env: IoEnv,
     name: string,
@@ -79,7 +82,7 @@ export class SimNode {
     this.#process.membership.renewer.start()
   }
 
-  /** The machine stops without telling anyone, and its containers stop with it. */
+  /** Simulates a power loss: the node and its containers stop without notifying the managers. */
   async crash(): Promise<void> {
     if (this.#presence === 'crashed') return
     this.#goOffline('crashed')
@@ -137,7 +140,7 @@ export class SimNode {
   async #end(endAgent: (agent: WorkerRole['agent']) => Promise<void>): Promise<void> {
     const { world, membership, worker } = this.#process
     await Promise.all([membership.stop(), endAgent(worker.agent)])
-    // Their timers would keep running.
+    // Remove the simulated containers, because their timers would keep running.
     for (const container of world.containers()) world.remove(container, { force: true, volumes: true })
   }
 

@@ -19,9 +19,9 @@ const retryMs = 500
 export const isSocketOn = (): boolean => existsSync(dockerDropIn)
 
 /**
- * Gives Docker's socket to skepd. Restarts both daemons, and the containers.
+ * Hands Docker's socket to skepd. Restarts both daemons and the containers.
  * @returns warnings for the user.
- * @throws {Error} if the host does not fit, and then changes nothing; if the switch fails, and then switches back.
+ * @throws {Error} if the host is not supported, which changes nothing, or if the switch fails, which is then undone.
  */
 export async function switchOn(): Promise<readonly string[]> {
   if (!existsSync('/run/systemd/system'))
@@ -59,9 +59,9 @@ export async function switchOn(): Promise<readonly string[]> {
 }
 
 /**
- * Gives the socket back to dockerd. Works also if skepd cannot start.
- * @returns warnings for the user: the steps that failed.
- * @throws {Error} if dockerd does not answer afterwards.
+ * Hands the socket back to dockerd. This works even if skepd cannot start.
+ * @returns warnings about the steps that failed.
+ * @throws {Error} if dockerd does not respond afterwards.
  */
 export async function switchOff(): Promise<readonly string[]> {
   let containers: readonly string[] = []
@@ -75,7 +75,10 @@ export async function switchOff(): Promise<readonly string[]> {
   return [...failures, ...(await startContainers(containers))]
 }
 
-/** If skepd cannot start behind the socket, every client hangs. So it first checks its settings as if it were there. */
+/**
+ * Lets skepd validate its settings as if it already had the socket. If it failed to start after the switch, every
+ * client would hang.
+ */
 async function checkSkepd(): Promise<void> {
   const args = await commandLineOf('skepd.service')
   if (args.length === 0)
@@ -84,7 +87,10 @@ async function checkSkepd(): Promise<void> {
   await execute('sh', ['-c', script, 'sh', ...args])
 }
 
-/** @returns the errors of the steps that failed. */
+/**
+ * Removes Skep's systemd files and restarts both daemons.
+ * @returns the errors of the steps that failed.
+ */
 function restoreUnits(): Promise<readonly string[]> {
   return tryEach(
     () => systemctl('stop docker.socket docker.service'),
@@ -102,13 +108,17 @@ function restoreUnits(): Promise<readonly string[]> {
 
 async function startDaemons(): Promise<void> {
   await systemctl('daemon-reload')
-  // Docker's unit allows only three starts a minute. This fails for a unit that is not loaded, which has no count.
+  // Reset the start counters, because Docker's unit allows only three starts a minute. The command fails harmlessly for
+  // a unit that is not loaded.
   await tryEach(() => systemctl('reset-failed docker.service docker.socket skepd.service'))
   await systemctl('start docker.socket')
   await systemctl('start skepd.service docker.service')
 }
 
-/** Waits until a request passes through skepd to the engine. skepd refuses while a new engine is still slow. */
+/**
+ * Waits until a request passes through skepd to the engine. skepd refuses requests while the restarted engine is still
+ * slow.
+ */
 async function untilServed(socketPath: string): Promise<void> {
   const env = systemEnv(silentLog)
   const deadlineMs = env.monotonicMs() + requestTimeoutMs
@@ -120,7 +130,10 @@ async function untilServed(socketPath: string): Promise<void> {
   }
 }
 
-/** IDs of the running containers that are not tasks, oldest first. The swarm replaces tasks by itself. */
+/**
+ * Returns the IDs of the running containers that are not tasks, oldest first. Tasks need no restart, because the swarm
+ * replaces them.
+ */
 async function standaloneContainers(socketPath: string): Promise<readonly string[]> {
   const body = await request(socketPath, 'GET', '/containers/json')
   return readResponse(containersShape, 'GET /containers/json', body)
@@ -129,10 +142,13 @@ async function standaloneContainers(socketPath: string): Promise<readonly string
     .toReversed()
 }
 
-/** dockerd itself starts only those with a restart policy. @returns the errors. */
+/**
+ * Starts containers again, because dockerd restarts only those with a restart policy.
+ * @returns the errors.
+ */
 async function startContainers(ids: readonly string[]): Promise<readonly string[]> {
   if (ids.length === 0) return []
-  // Only skepd can start containers in networks of the swarm.
+  // Prefer skepd's socket, because only skepd can start containers that are attached to swarm networks.
   const hasSkepd = (await propertyOf('skepd.service', 'ActiveState')) === 'active'
   const socketPath = hasSkepd && !isSocketOn() ? usualSocket(process.env) : dockerSocket
   return tryEach(
@@ -151,7 +167,10 @@ async function request(socketPath: string, method: 'GET' | 'POST', path: string)
   return body
 }
 
-/** Runs all steps in order, also after a failure. @returns the errors. */
+/**
+ * Runs all steps in order, and continues after a failure.
+ * @returns the error messages.
+ */
 async function tryEach(...steps: readonly (() => Promise<unknown>)[]): Promise<readonly string[]> {
   const errors: string[] = []
   for (const step of steps) await step().catch((error: unknown) => errors.push(errorText(error)))

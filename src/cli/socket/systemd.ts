@@ -1,10 +1,13 @@
 import { execFile } from 'node:child_process'
 import { readFile } from 'node:fs/promises'
 
-/** Ends a hang: the units of skepd and dockerd have no time limit for their start. */
+/** Commands need a timeout, because the units of skepd and dockerd have no time limit for their start. */
 const timeoutMs = 300_000
 
-/** @returns the program's output. @throws {Error} with its error output, in one line. */
+/**
+ * Runs a program and returns its output.
+ * @throws {Error} with its error output, joined into one line.
+ */
 export function execute(command: string, args: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(command, args, { timeout: timeoutMs }, (error, stdout, stderr) => {
@@ -19,7 +22,7 @@ export const systemctl = (line: string): Promise<string> => execute('systemctl',
 export const propertyOf = (unit: string, name: string): Promise<string> =>
   systemctl(`show --value --property=${name} ${unit}`)
 
-/** The command line of a service, with its variables expanded. Empty unless the service is active. */
+/** Returns the command line of a systemd service's main process, or an empty list if the service is not active. */
 export async function commandLineOf(unit: string): Promise<readonly string[]> {
   if ((await propertyOf(unit, 'ActiveState')) !== 'active') return []
   const text = await readFile(`/proc/${await propertyOf(unit, 'MainPID')}/cmdline`, 'utf8')

@@ -5,7 +5,7 @@ import {
   movedDockerSocket,
 } from '../../model/docker-socket.js'
 
-/** While this file exists, the socket counts as on. So it is written first, and deleted last. */
+/** The socket counts as on while this file exists. So it is written first and deleted last. */
 export const dockerDropIn = '/etc/systemd/system/docker.socket.d/skep.conf'
 export const socketUnit = '/etc/systemd/system/skepd.socket'
 export const serviceDropIn = '/etc/systemd/system/skepd.service.d/socket.conf'
@@ -17,7 +17,10 @@ export interface SocketAccess {
   readonly mode: string
 }
 
-/** The files that give Docker's socket to skepd, by path. They leave skepd's command line and settings alone. */
+/**
+ * Returns the systemd files that hand Docker's socket to skepd, keyed by path. They do not change skepd's command line
+ * or settings.
+ */
 export function unitFiles({ user, group, mode }: SocketAccess): Readonly<Record<string, string>> {
   const header = '# Written by "skep socket on". To undo it, run "skep socket off".'
   return {
@@ -53,10 +56,10 @@ StartLimitIntervalSec=0
 
 /**
  * Checks that dockerd gets its socket only from `docker.socket`, so that a drop-in can move it.
- * @param args the command line of `docker.service`; empty if it does not run.
+ * @param args the command line of `docker.service`; empty if it is not running.
  * @param listen the `Listen` property of `docker.socket`, such as `/run/docker.sock (Stream)`.
  * @returns warnings for the user.
- * @throws {Error} with the reason and the way out.
+ * @throws {Error} that explains the problem and how to fix it.
  */
 export function checkDockerd(args: readonly string[], listen: string): readonly string[] {
   if (args.length === 0)

@@ -2,7 +2,7 @@ import type { LeftData } from '../../store/stickiness.js'
 import { changeText, timeText, type FieldChange } from '../change-text.js'
 import { table } from '../table.js'
 
-/** What `/skep/v1/status` answers. */
+/** The response of `/skep/v1/status`. */
 export interface SwarmState {
   readonly converged: boolean
   readonly summary: string
@@ -12,7 +12,7 @@ export interface SwarmState {
     readonly reason: string
     readonly running: number
     readonly desired: number
-    /** These two are absent if the daemon is older. */
+    /** Older daemons send neither `revision` nor `stability`. */
     readonly revision?: number
     readonly stability?: string
     readonly dataLeftBehind?: readonly LeftData[]
@@ -26,8 +26,8 @@ export interface SwarmState {
 }
 
 /**
- * One sentence, then a row for each service that has not converged.
- * @param all rows for the others, too.
+ * Formats the status as one sentence, followed by a row for each service that has not converged.
+ * @param all also lists the services that have converged.
  */
 export function statusText({ summary, services }: SwarmState, all: boolean): string {
   const shown = services.filter(({ lastChange }) => all || lastChange !== undefined)

@@ -10,18 +10,18 @@ import type { DashboardFiles } from './dashboard-files.js'
 import { enterPage, enterPath, enterScript, enterScriptPath, sessionName } from './enter-page.js'
 import { isShownByDashboard } from './reads.js'
 
-/** Hands requests on to the daemon. */
+/** Forwards requests to the daemon. */
 export interface Forwarder {
-  answer(request: IncomingMessage, response: ServerResponse): void
+  handle(request: IncomingMessage, response: ServerResponse): void
   upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
 }
 
 export interface BrowserProxyOptions {
-  /** The secret in the printed address. */
+  /** The one-time code in the address that `skep ui` prints. */
   readonly code: string
   readonly forwarder: Forwarder
   readonly files: DashboardFiles
-  /** Limits the connections that have not shown the secret. */
+  /** Limits the number of connections that have not presented the session's secret. */
   readonly anonymous: ConnectionCounter
   /** Called when a browser has used the code. */
   readonly onEnter: () => void
@@ -35,13 +35,13 @@ const headers = {
   'Cache-Control': 'no-store',
 }
 
-/** 256 random bits, as text for a URL. */
+/** Generates 256 random bits, encoded for use in a URL. */
 export const newSecret = (): string => randomBytes(32).toString('base64url')
 
 /**
- * Lets one browser in. Every program of this machine can reach the port, so a call of the API needs the session's secret,
- * which the browser gets for a code that works once. The page keeps the secret in `localStorage`, which belongs to one
- * origin. A cookie would go to every port of the host.
+ * Gives one browser access to the daemon. Every local program can reach the port, so API requests need the session's
+ * secret, which the browser gets in exchange for a one-time code. The page keeps the secret in `localStorage`, which is
+ * private to one origin. A cookie would be sent to every port of the host.
  */
 export class BrowserProxy {
   readonly #options: BrowserProxyOptions
@@ -58,8 +58,8 @@ export class BrowserProxy {
     this.#options = options
   }
 
-  answer(request: IncomingMessage, response: ServerResponse): void {
-    this.#answer(request, response).catch((error: unknown) =>
+  handle(request: IncomingMessage, response: ServerResponse): void {
+    this.#handle(request, response).catch((error: unknown) =>
       send(response, httpStatus(error), 'application/json', JSON.stringify({ message: errorText(error) })),
     )
   }
@@ -71,24 +71,25 @@ export class BrowserProxy {
     )
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     this.#guard.check(request, false)
     const { method, url = '' } = request
     if (method === 'POST' && url === enterPath) send(response, 200, 'text/plain', await this.#enter(request))
     else if (url === enterScriptPath) send(response, 200, 'text/javascript', enterScript)
     else if (url === '/') send(response, 200, 'text/html', enterPage)
     else if (url === '/favicon.ico') response.writeHead(204, headers).end()
-    // A browser adds no secret when it loads a page. The files hold no data of the swarm.
+    // Serve the dashboard's files without the secret, because a browser cannot add it when it loads a page. They
+    // contain no swarm data.
     else if (method === 'GET' && /^\/ui($|[/?])/.test(url)) {
       const { type, encoding, body } = await this.#options.files.at(url)
       response.writeHead(200, { ...headers, 'Content-Type': type, 'Content-Encoding': encoding }).end(body)
     } else {
       await this.#admit(request, request.headers[sessionName])
-      if (!request.socket.destroyed) this.#options.forwarder.answer(request, response)
+      if (!request.socket.destroyed) this.#options.forwarder.handle(request, response)
     }
   }
 
-  /** A page cannot set headers of a WebSocket. So it offers two subprotocols: `sessionName`, and the secret. */
+  /** A page cannot set headers on a WebSocket, so it sends the secret as a second subprotocol, after `sessionName`. */
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     this.#guard.check(request, true)
     const [, secret] = (request.headers['sec-websocket-protocol'] ?? '').split(',')
@@ -97,7 +98,7 @@ export class BrowserProxy {
     if (!socket.destroyed) this.#options.forwarder.upgrade(request, socket, head)
   }
 
-  /** @returns the session's secret. */
+  /** Exchanges the one-time code for the session's secret. */
   async #enter(request: IncomingMessage): Promise<string> {
     const { code, onEnter } = this.#options
     let given = ''
@@ -111,12 +112,15 @@ export class BrowserProxy {
     return this.#session
   }
 
-  /** @throws {SwarmError} PermissionDenied, Unavailable. */
+  /**
+   * Checks the session's secret, and that the dashboard's mode allows the request.
+   * @throws {SwarmError} PermissionDenied, Unavailable.
+   */
   async #admit({ method = '', url = '', socket }: IncomingMessage, secret: unknown): Promise<void> {
     if (typeof secret !== 'string' || !isEqual(secret, this.#session))
       throw new SwarmError('PermissionDenied', 'Run skep ui, and open the address that it prints.')
     this.#options.anonymous.admitted(socket)
-    // Asks each time, because skepd may have restarted with another mode.
+    // Check the mode for each request, because skepd may have restarted with another `--ui` mode.
     if (isShownByDashboard(method, url) || (await this.#options.files.allowsChanges())) return
     throw new SwarmError(
       'PermissionDenied',

@@ -42,7 +42,7 @@ the command with Ctrl+C.`,
       anonymous,
       onEnter: () => deleteCode?.(),
     })
-    const server = createServer((request, response) => proxy.answer(request, response))
+    const server = createServer((request, response) => proxy.handle(request, response))
     server.on('upgrade', (request, socket, head) => proxy.upgrade(request, socket, head))
     server.on('connection', (socket) => anonymous.arrived(socket))
     limitRequests(server)

@@ -8,21 +8,24 @@ export interface DashboardFile {
   readonly body: Buffer
 }
 
-/** @throws {SwarmError} NotFound if the daemon lacks the file, Unavailable if it cannot be reached. */
+/**
+ * Downloads one of the dashboard's files from the daemon.
+ * @throws {SwarmError} NotFound if the daemon lacks the file, Unavailable if it cannot be reached.
+ */
 export type DownloadFile = (path: string) => Promise<DashboardFile>
 
 interface Dashboard {
   readonly html: string
   readonly document: DashboardFile
-  /** By path. */
+  /** The assets, keyed by URL path. */
   readonly assets: ReadonlyMap<string, DashboardFile>
 }
 
 const assetPaths = /\/ui\/assets\/[\w-]+\.\w+/g
 
 /**
- * A copy of the daemon's dashboard. Anyone on this machine can ask for these files, so no part of such a request reaches
- * the daemon, and at most one download runs at a time.
+ * Caches the daemon's dashboard. Any local user can request these files, so no part of such a request reaches the
+ * daemon, and at most one download runs at a time.
  */
 export class DashboardFiles {
   readonly #download: DownloadFile
@@ -33,7 +36,10 @@ export class DashboardFiles {
     this.#download = download
   }
 
-  /** @param url below `/ui`. Every address that is no asset shows the page. @throws {SwarmError} NotFound, Unavailable. */
+  /**
+   * Returns the asset at a URL below `/ui`. Every URL outside `/ui/assets/` returns the page itself.
+   * @throws {SwarmError} NotFound, Unavailable.
+   */
   async at(url: string): Promise<DashboardFile> {
     if (!url.startsWith('/ui/assets/')) return (await this.#refresh()).document
     const asset = this.#known?.assets.get(url)
@@ -41,7 +47,10 @@ export class DashboardFiles {
     return asset
   }
 
-  /** Whether the daemon runs with `--ui full` now. @throws {SwarmError} NotFound, Unavailable. */
+  /**
+   * Checks whether the daemon currently runs with `--ui full`.
+   * @throws {SwarmError} NotFound, Unavailable.
+   */
   async allowsChanges(): Promise<boolean> {
     return (await this.#refresh()).html.includes('data-mode="full"')
   }
@@ -54,12 +63,12 @@ export class DashboardFiles {
   async #load(): Promise<Dashboard> {
     const document = await this.#download('/ui')
     const html = await textOf(document)
-    // The names of assets change with their content.
+    // An asset's name changes with its content, so an unchanged page means unchanged assets.
     if (html !== this.#known?.html) this.#known = { html, document, assets: await this.#assetsOf(html) }
     return this.#known
   }
 
-  /** The files that `html` names, and those that they name in turn. */
+  /** Downloads the assets that `html` refers to, directly or through other assets. */
   async #assetsOf(html: string): Promise<ReadonlyMap<string, DashboardFile>> {
     const assets = new Map<string, DashboardFile>()
     const paths = new Set(html.match(assetPaths))

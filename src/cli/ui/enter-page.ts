@@ -1,6 +1,12 @@
-/** The page at the printed address. It trades the code for the session's secret, and goes on to the dashboard. */
+/**
+ * The page at the address that `skep ui` prints. It exchanges the one-time code for the session's secret, and redirects
+ * to the dashboard.
+ */
 
-/** Names the secret in `localStorage`, in headers and in subprotocols. `dashboard/src/api/http.ts` uses the same name. */
+/**
+ * The name of the session's secret in `localStorage`, headers and subprotocols. `dashboard/src/api/http.ts` uses the
+ * same name.
+ */
 export const sessionName = 'skep-ui-session'
 export const enterPath = '/skep-ui/enter'
 export const enterScriptPath = '/skep-ui/enter.js'
@@ -15,7 +21,7 @@ export const enterPage = `<!doctype html>
 </html>
 `
 
-/** The code stands in the fragment, which browsers send to nobody. */
+/** The one-time code is in the URL's fragment, which browsers never send to a server. */
 export const enterScript = `const code = location.hash.slice(1)
 history.replaceState(null, '', '/')
 const response = await fetch('${enterPath}', { method: 'POST', body: code })

@@ -10,10 +10,10 @@ import type { DownloadFile } from './dashboard-files.js'
 import type { Forwarder } from './browser-proxy.js'
 import { sessionName } from './enter-page.js'
 
-/** Headers about this command's own port, or about one connection only. */
+/** Headers that are not forwarded, because they concern this command's own port or a single connection. */
 const dropped = ['host', 'cookie', 'origin', 'referer', 'connection', 'keep-alive', 'trailer', sessionName]
 
-/** Sends requests to the daemon over connections that are used again: one by SSH takes a second to open. */
+/** Forwards requests to the daemon. It reuses connections, because an SSH connection takes a second to open. */
 export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly download: DownloadFile } {
   const { options, tls } = endpoint
   const send = tls === undefined ? httpRequest : httpsRequest
@@ -38,10 +38,10 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
   const failure = (error: unknown) => `Cannot connect to the daemon at ${endpoint.url}: ${errorText(error)}`
   const get = async (url: string) => {
     const outgoing = open({ method: 'GET', url, headers: { 'accept-encoding': 'gzip' } }, { agent })
-    // A later error also ends the answer, which reports it.
+    // Ignore errors after the response has begun, because reading its body reports them.
     outgoing.on('error', () => undefined)
-    const [answer] = (await once(outgoing.end(), 'response')) as [IncomingMessage]
-    return { status: answer.statusCode, headers: answer.headers, body: await readAll(answer) }
+    const [upstream] = (await once(outgoing.end(), 'response')) as [IncomingMessage]
+    return { status: upstream.statusCode, headers: upstream.headers, body: await readAll(upstream) }
   }
   return {
     download: async (path) => {
@@ -52,12 +52,12 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
       const encoding = headers['content-encoding'] === 'gzip' ? 'gzip' : 'identity'
       return { type: headers['content-type'] ?? 'text/plain', encoding, body }
     },
-    answer: (request, response) => {
+    handle: (request, response) => {
       const outgoing = open(request, { agent })
-      outgoing.once('response', (answer) => {
-        response.writeHead(answer.statusCode ?? 502, answer.headers)
-        answer.pipe(response)
-        answer.once('error', () => response.destroy())
+      outgoing.once('response', (upstream) => {
+        response.writeHead(upstream.statusCode ?? 502, upstream.headers)
+        upstream.pipe(response)
+        upstream.once('error', () => response.destroy())
       })
       outgoing.on('error', (error) => {
         if (response.headersSent) response.destroy()
@@ -70,15 +70,15 @@ export function forwarder(endpoint: DaemonEndpoint): Forwarder & { readonly down
       request.pipe(outgoing)
     },
     upgrade: (request, socket, head) => {
-      // Such a connection is never used again.
+      // An upgraded connection cannot be reused, so it bypasses the pool.
       const alone = options.createConnection === undefined ? { agent: false } : {}
       const outgoing = open(request, alone, { Connection: 'Upgrade' })
-      outgoing.once('upgrade', (answer, far, first) => join(answer, { far, first }, { socket, head }))
+      outgoing.once('upgrade', (upstream, far, first) => join(upstream, { far, first }, { socket, head }))
       const refuse = (status: string, text: string) =>
         socket.end(refusedUpgrade(status, text), () => socket.destroy())
-      outgoing.once('response', (answer) => {
-        answer.resume()
-        refuse(`${answer.statusCode} ${answer.statusMessage}`, 'refused by the daemon')
+      outgoing.once('response', (upstream) => {
+        upstream.resume()
+        refuse(`${upstream.statusCode} ${upstream.statusMessage}`, 'refused by the daemon')
       })
       outgoing.on('error', (error) => refuse('502 Bad Gateway', failure(error)))
       socket.once('close', () => outgoing.destroy())
@@ -104,7 +104,7 @@ function join(
 
 function agentFor({ createConnection }: RequestOptions): Agent {
   if (createConnection === undefined) return new Agent({ keepAlive: true })
-  // The pipes of a command have no timeouts to set.
+  // Override the agent's keep-alive hooks, because the pipes of an SSH command have no socket timeouts.
   const agent = new Agent({ keepAlive: true, maxSockets: 4 })
   return Object.assign(agent, {
     createConnection,

@@ -9,8 +9,8 @@ const openers: Partial<Record<NodeJS.Platform, readonly [string, ...string[]]>> 
 }
 
 /**
- * Starts a browser. If there is none, users can open the printed address. Every user can read the arguments of a process,
- * so the browser gets the name of a private file that leads to `url`.
+ * Opens `url` in a browser. If there is no browser, users can open the printed address themselves. Every user can read
+ * a process's arguments, so the browser only gets the path of a private file that redirects to `url`.
  * @returns a function that deletes the file.
  */
 export function openBrowser(url: string): () => void {

@@ -1,6 +1,6 @@
 /**
- * The paths that a read-only dashboard calls. Other reads stay closed, because some return the join tokens, the unlock key,
- * a backup or a container's files, and some attach to a process.
+ * The paths that a read-only dashboard may request. Other GET requests are refused, because some return the join
+ * tokens, the unlock key, a backup or a container's files, and some attach to a process.
  */
 const shownPaths = [
   /^\/(nodes|services|tasks|secrets|configs|networks|volumes|events)$/,
@@ -10,7 +10,10 @@ const shownPaths = [
   /^\/skep\/v1\/tasks\/\w[\w-]*\/explain$/,
 ]
 
-/** Whether `skep ui` forwards this request under `--ui read`. @param url as in the request line. */
+/**
+ * True if `skep ui` forwards this request when skepd runs with `--ui read`.
+ * @param url the path and query from the request line.
+ */
 export function isShownByDashboard(method: string, url: string): boolean {
   const [path = ''] = url.split('?')
   return method === 'GET' && shownPaths.some((shown) => shown.test(path))

@@ -10,7 +10,7 @@ import { outcomeText, progressText } from './text.js'
 const env = systemEnv(silentLog)
 const movesPath = '/skep/v1/volume-moves'
 const pollMs = 200
-/** Enough for an election, or for a restart of the daemon. */
+/** How long to keep retrying an unreachable manager. This covers an election or a restart of the daemon. */
 const reconnectTimeoutMs = 60_000
 const startTimeoutMs = 60_000
 
@@ -23,7 +23,10 @@ interface MoveOptions {
   readonly format: 'text' | 'json'
 }
 
-/** Starts or cancels a move. The leader does the work, and this function only watches. @returns the exit code. */
+/**
+ * Starts or cancels a volume move. The leader does the work, and this function only shows the progress.
+ * @returns the exit code.
+ */
 export async function move(name: string, to: string, { format, ...values }: MoveOptions): Promise<number> {
   const client = new DaemonClient(values.host)
   const query = new URLSearchParams({ name, to, from: values.from, replace: String(values.replace) })
@@ -83,7 +86,10 @@ async function read(
   }
 }
 
-/** Rewrites one line on a terminal. Elsewhere, it prints each change. */
+/**
+ * Returns a function that shows progress. It overwrites one line on a terminal, and otherwise prints a line for each
+ * change.
+ */
 function statusLine(out: NodeJS.WriteStream): (line: string) => void {
   let shown = ''
   return (line) => {

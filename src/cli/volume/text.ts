@@ -16,7 +16,7 @@ export function listText({ volumes }: NodeVolumeList): string {
   return table([['NAME', 'NODE', 'DRIVER', 'SIZE', 'USERS', 'STATUS'], ...rows]).join('\n')
 }
 
-/** One line about the current step. */
+/** Describes the current step of a volume move in one line. */
 export function progressText({
   state,
   error,

@@ -25,7 +25,7 @@ at most one witness.`,
   .addOption(formatOption('How to print events, one per line'))
   .option('-D, --debug', 'Log what it does to stderr', false)
   .action(async (options) => {
-    // Room for young objects is what Node.js has most of, and a witness makes few of them.
+    // Shrink V8's young generation. It takes most of Node.js's heap, and a witness allocates little.
     for (const flag of ['--max-semi-space-size=1', '--semi-space-growth-factor=1', '--optimize-for-size']) {
       setFlagsFromString(flag)
     }

@@ -13,7 +13,7 @@ interface WitnessOptions extends AdmissionOptions {
   readonly debug: boolean
 }
 
-/** Machine types as the kernel names them, and as engines report them. */
+/** Maps the architecture names of Node.js to those of the kernel, which engines report. */
 const machines: Readonly<Record<string, string>> = { x64: 'x86_64', arm64: 'aarch64', arm: 'armv7l' }
 
 interface WitnessEvent {
@@ -23,7 +23,10 @@ interface WitnessEvent {
   readonly memoryBytes: number
 }
 
-/** Runs a witness until a signal ends it. @throws {Error} when it cannot go on. */
+/**
+ * Runs a witness until a signal stops it.
+ * @throws {Error} if the witness cannot join or cannot continue.
+ */
 export async function runWitness(options: WitnessOptions): Promise<void> {
   const env = withSystemIo(
     systemEnv(pino({ level: options.debug ? 'debug' : 'warn', base: null }, pino.destination(2))),
@@ -38,9 +41,9 @@ export async function runWitness(options: WitnessOptions): Promise<void> {
   const directory = new WitnessDirectory(env.files, options.dataRoot)
   const membership = await admit(env, directory, options, stopping.signal)
   const { nodeId } = membership
-  const tell = (event: WitnessEvent['event'], addr: string) => {
-    const told = { event, nodeId, addr, memoryBytes: process.memoryUsage.rss() }
-    console.log(options.format === 'json' ? JSON.stringify(told) : eventLine(told))
+  const report = (event: WitnessEvent['event'], addr: string) => {
+    const reported = { event, nodeId, addr, memoryBytes: process.memoryUsage.rss() }
+    console.log(options.format === 'json' ? JSON.stringify(reported) : eventLine(reported))
   }
   const witness = new WitnessRole(env, membership, {
     directory,
@@ -48,20 +51,20 @@ export async function runWitness(options: WitnessOptions): Promise<void> {
       Hostname: options.hostname,
       Platform: { Architecture: machines[arch()] ?? arch(), OS: platform() },
     },
-    onSession: () => tell('session', membership.state.advertiseAddr),
+    onSession: () => report('session', membership.state.advertiseAddr),
     onEnded: (error) => stopping.abort(error),
   })
   await witness.start()
-  tell('started', membership.state.listenAddr)
+  report('started', membership.state.listenAddr)
   const reason = await ended
   await witness.stop()
   if (reason !== bySignal) throw reason
-  tell('stopped', membership.state.advertiseAddr)
+  report('stopped', membership.state.advertiseAddr)
 }
 
 const bySignal = new Error('a signal ends this')
 
-/** The first signal asks for an orderly end, a second one ends the process. */
+/** The first SIGINT or SIGTERM starts a clean shutdown. A second one exits at once. */
 function stopOnSignals(stopping: AbortController): void {
   const onSignal = () => {
     if (stopping.signal.aborted) process.exit(1)

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { HttpConnection } from '../../../bench/lib/http-connection.js'
 import { resultOf } from '../../../bench/lib/table.js'
 
-/** A connection whose other side answers with the given pieces. */
-function answering(...pieces: readonly string[]) {
+/** Returns a connection whose server responds with the given pieces. */
+function responding(...pieces: readonly string[]) {
   const requests: string[] = []
   const stream: Duplex = new Duplex({
     read: () => undefined,
@@ -23,9 +23,9 @@ const chunked =
   'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\n[1,\r\n1\r\n2\r\n3\r\n,3]\r\n0\r\n\r\n'
 
 for (const [name, response] of Object.entries({ 'with its length': withLength, 'in chunks': chunked })) {
-  test(`an answer ${name} is read completely wherever it is cut, and leaves nothing for the next`, async () => {
+  test(`a response ${name} is read completely wherever it is split, and leaves no bytes for the next one`, async () => {
     for (let at = 1; at < response.length; at++) {
-      const { connection, requests } = answering(response.slice(0, at), response.slice(at))
+      const { connection, requests } = responding(response.slice(0, at), response.slice(at))
       for (const keepBody of [true, false, true]) {
         const { status, bodyBytes, body } = await connection.call('GET / HTTP/1.1\r\n\r\n', keepBody)
         assert.deepEqual([status, bodyBytes, body.toString()], [200, 7, keepBody ? '[1,2,3]' : ''])
@@ -36,19 +36,19 @@ for (const [name, response] of Object.entries({ 'with its length': withLength, '
 }
 
 test('the text of an error is kept, even if the caller did not ask for the body', async () => {
-  const { connection } = answering('HTTP/1.1 409 Conflict\r\nContent-Length: 5\r\n\r\ntaken')
+  const { connection } = responding('HTTP/1.1 409 Conflict\r\nContent-Length: 5\r\n\r\ntaken')
   const { status, body } = await connection.call('POST / HTTP/1.1\r\n\r\n', false)
   assert.deepEqual([status, body.toString()], [409, 'taken'])
 })
 
-test('a call fails if the connection closes or the answer is not HTTP', async () => {
-  const { connection, stream } = answering('HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nta')
+test('a request fails if the connection closes or the response is not HTTP', async () => {
+  const { connection, stream } = responding('HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nta')
   const call = connection.call('GET / HTTP/1.1\r\n\r\n', false)
   stream.destroy()
   await assert.rejects(call, /closed the connection/)
   assert.equal(connection.isOpen, false)
   await assert.rejects(
-    answering('nonsense\r\n\r\n').connection.call('GET /\r\n\r\n', false),
+    responding('nonsense\r\n\r\n').connection.call('GET /\r\n\r\n', false),
     /without a length/,
   )
 })

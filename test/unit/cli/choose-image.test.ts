@@ -54,14 +54,14 @@ const cases: Readonly<Record<string, Case>> = {
 }
 
 for (const [name, [registry, image, deployed, expected, warns]] of Object.entries(cases)) {
-  test(`the choice for ${name}`, () => {
+  test(`the image is chosen correctly for ${name}`, () => {
     const { spec, warning = '' } = chooseImage(web('app:1'), deployed, { registry, local: image })
     assert.equal([imageOf(spec), spec.Labels?.['skep.image'] ?? []].flat().join(' '), expected)
     assert.match(warning, warns)
   })
 }
 
-test('a service gets the platform of its file, or else those of its image', () => {
+test('a service gets the platform from its Compose file, or else the platforms of its image', () => {
   const amd64 = [{ OS: 'linux', Architecture: 'amd64' }]
   const onAmd64 = (Image: string) => ({
     Name: 'web',
@@ -81,7 +81,7 @@ test('a service gets the platform of its file, or else those of its image', () =
   assert.deepEqual(choose(web('app:1'), away, onAmd64('app:1')), ['app:1', undefined])
 })
 
-test('a plan shows digests only if the tag stays', () => {
+test('a plan shows digests only if the tag is unchanged', () => {
   const text = (after: string) =>
     changeText({ path: 'TaskTemplate.ContainerSpec.Image', before: `app:1@${a}`, after })
   assert.equal(text(`app:2@${b}`), 'Image: app:1 -> app:2')

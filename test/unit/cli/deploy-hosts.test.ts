@@ -18,7 +18,7 @@ const nodesOf = (specs: readonly ServiceSpec[], deployed: readonly ServiceSpec[]
   )
 const here = 'node.id==here'
 
-test('a reader of the socket shares a node with the services that it looks for', () => {
+test('a service that reads the socket shares a node with the services that it discovers', () => {
   const others = ['labels: [traefik.enable=true]', 'environment: [VIRTUAL_HOST=a]', '']
   assert.deepEqual(nodesOf(specsOf(socket, ...others)), [here, here, here, ''])
   assert.deepEqual(nodesOf(specsOf(`${socket}, deploy: { mode: global }`, ...others)), ['', '', '', ''])
@@ -34,7 +34,7 @@ test("services in the host's network share a node, unless the file places them",
   ])
 })
 
-test('services that run already stay where they are', () => {
+test('services that already run stay on their nodes', () => {
   const first = specsOf(socket)
   const next = specsOf(socket, 'labels: [a=b]')
   assert.deepEqual(nodesOf(next, onOneHost(first, [], 'there').services), [
@@ -59,7 +59,7 @@ test('no service is constrained to the manager while another node has its data',
   assert.deepEqual(nodesOf(specsOf(db, socket.replace(']', ', "/db:/db"]')), first), ['', ''])
 })
 
-test('services that share a volume in memory share a node', () => {
+test('services that share a tmpfs volume share a node', () => {
   const { services } = stackOfText(`services:
   db: { image: a, volumes: ["sock:/run"] }
   app: { image: a, volumes: ["sock:/run"], scale: 2 }
@@ -107,7 +107,7 @@ test('a refused label is reported with the line of its key', () => {
 
 test('a refused service is reported with its line', () => {
   const project = projectOfText('services:\n  a: { image: a }\n  b.c:\n    image: a\n    ports: ["80:80"]')
-  const told = (name: string, text: string) =>
+  const refusal = (name: string, text: string) =>
     String(
       withPosition(
         new DaemonError(400, `service ${name}: rpc error: code = InvalidArgument desc = ${text}`),
@@ -115,11 +115,11 @@ test('a refused service is reported with its line', () => {
       ),
     )
   assert.match(
-    told('shop_a', 'invalid memory value 1'),
+    refusal('shop_a', 'invalid memory value 1'),
     /compose.yaml:2: services.a: invalid memory value 1$/,
   )
   assert.match(
-    told('shop_b-c', "port '80' is already in use by service 'x'"),
+    refusal('shop_b-c', "port '80' is already in use by service 'x'"),
     /compose.yaml:5: services.b.c.ports: port '80' .* publish another port$/,
   )
 })

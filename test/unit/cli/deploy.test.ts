@@ -18,7 +18,7 @@ function service(state: string, stability: string, more: object = {}) {
 const outcomeOf = (...services: ReturnType<typeof service>[]) =>
   new DeployProgress([web]).step(services, 0).outcome
 
-test('each state of a service is printed once, and it has converged when it has stayed up', () => {
+test('each state of a service is printed once, and the service converges when it has stayed up', () => {
   const progress = new DeployProgress([web])
   const pending = service('pending', 'starting', { reason: 'no node' })
   const steps = [pending, pending, service('converged', 'monitoring'), service('converged', 'stable')]
@@ -33,12 +33,12 @@ test('each state of a service is printed once, and it has converged when it has 
   )
 })
 
-test('a service that will not get better fails the deployment at once', () => {
+test('a service that cannot recover fails the deployment at once', () => {
   assert.equal(outcomeOf(service('paused', 'restarting')), 'failed')
   assert.equal(outcomeOf(service('failing', 'given-up')), 'failed')
 })
 
-test('a service that keeps restarting fails the deployment after a while, also if it runs at times', () => {
+test('a service that keeps restarting fails the deployment after a while, even if it runs at times', () => {
   const progress = new DeployProgress([web])
   const at = (nowMs: number, stability: string) =>
     progress.step([service('failing', stability)], nowMs).outcome
@@ -82,14 +82,14 @@ test('only the revisions of this deployment count', () => {
   assert.equal(outcomeOf(service('converged', 'stable'), left), 'converged')
 })
 
-test('a migration must complete', () => {
+test('a deployment waits until a migration service has completed', () => {
   const progress = new DeployProgress([{ ...web, mustComplete: true }])
   assert.equal(progress.step([service('converged', 'stable')], 0).outcome, undefined)
   assert.equal(progress.step([service('complete', 'stable')], 0).outcome, 'converged')
 })
 
-/** Returns or throws the answers in turn, and then repeats the last one. */
-function answering<T>(...responses: readonly (T | Error)[]): () => Promise<T> {
+/** Returns a function that returns or throws the responses in turn, and then repeats the last one. */
+function responding<T>(...responses: readonly (T | Error)[]): () => Promise<T> {
   let calls = 0
   return () => {
     const response = responses[Math.min(calls++, responses.length - 1)]
@@ -105,19 +105,19 @@ function aMinute(): DeployTimeout {
 
 const away = new Error('Cannot connect to the daemon')
 
-test('the wait outlasts a restart of the daemon, and does not trust a manager without a leader', async () => {
-  const json = answering<unknown>(
+test('a deployment keeps waiting through a restart of the daemon, and ignores a manager without a leader', async () => {
+  const json = responding<unknown>(
     away,
     new DaemonError(503, 'This node is not a swarm manager.'),
     { hasLeader: false, services: [] },
     { hasLeader: true, services: [service('converged', 'stable')] },
   )
-  const open = answering<never>(away)
+  const open = responding<never>(away)
   assert.equal(await follow({ json, open }, 'shop', [web], aMinute()), 'converged')
   await assert.rejects(follow({ json: open, open }, 'shop', [web], aMinute()), OutOfTime)
 })
 
-test('after a lost answer, a new plan shows whether the stack was stored', async () => {
+test('after a lost response, a new plan shows whether the stack was stored', async () => {
   const planOf = (basis: string, action: 'update' | 'keep'): DeployPlan => ({
     basis,
     changes: [{ kind: 'service', name: 'shop_web', action, changes: [], revision: 2 }],
@@ -125,7 +125,7 @@ test('after a lost answer, a new plan shows whether the stack was stored', async
   })
   const [before, stored, other] = [planOf('a', 'update'), planOf('b', 'keep'), planOf('c', 'update')]
   const run = (applies: readonly (DeployPlan | Error)[], plans: readonly (DeployPlan | Error)[]) =>
-    commit({ apply: answering(...applies), plan: answering(...plans) }, before, aMinute())
+    commit({ apply: responding(...applies), plan: responding(...plans) }, before, aMinute())
   const conflict = new DaemonError(409, 'stack shop has changed since the plan was made')
   const fault = new DaemonError(500, 'lost leadership')
   assert.equal(await run([away], [away, stored]), stored.changes)

@@ -31,7 +31,7 @@ test('the flag overrides DOCKER_HOST, which overrides DOCKER_CONTEXT', (t) => {
   assert.throws(() => url('http://a', {}), { message: /invalid host "http:\/\/a"/ })
 })
 
-test('without a name, the daemon is the skepd of the user, then that of root, then one in the place of dockerd', () => {
+test("the default daemon is the user's skepd, then root's skepd, then the one on dockerd's socket", () => {
   const sockets = ['/home/me/skep/skepd.sock', '/var/lib/skep/skepd.sock', '/var/run/docker.sock']
   const found = (isRoot: boolean, ...existing: readonly string[]) =>
     usualSocket(

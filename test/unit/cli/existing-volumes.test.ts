@@ -41,7 +41,7 @@ const cases: Readonly<Record<string, readonly [desired: object, VolumeCopy, stri
 }
 
 for (const [name, [desired, copy, verdict]] of Object.entries(cases)) {
-  test(`the verdict on ${name}`, () => {
+  test(`an existing volume is judged correctly: ${name}`, () => {
     assert.equal(compareVolume({ Labels: ours, ...desired }, copy), verdict)
   })
 }

@@ -43,7 +43,7 @@ test('an error in a chaos file names the step', () => {
   assert.throws(() => parseChaos('[', names), { message: /^invalid JSON: / })
 })
 
-test('chaos steps from stdin have no time', () => {
+test('chaos steps from stdin must not have a time', () => {
   assert.deepEqual(parseChaosLine('{"action":"crash","nodes":2}', names), { action: 'crash', nodes: 2 })
   for (const [line, text] of [
     ['crash', /^invalid JSON: /],

@@ -17,7 +17,7 @@ test('a dockerd that gets its socket from systemd can be moved', () => {
   assert.deepEqual(check('-H fd://', '/var/run/docker.sock (Stream)'), [])
 })
 
-test('other listeners of dockerd get a warning', () => {
+test('skep socket warns about other listeners of dockerd', () => {
   assert.match(check('-H fd:// -H tcp://:2376').join(), /tcp:\/\/:2376.*bypass Skep/)
 })
 
