@@ -12,10 +12,12 @@ import { SwarmError } from './model/errors.js'
 import { OptionError, parseCommandLine, usage } from './daemon/options.js'
 
 const program = programOf(process.argv[1])
-/** The real dockerd, which may be in PATH behind a link of that name to this file. */
+/** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
 const dockerd = findDockerd(process.env['PATH'], [process.argv[1] ?? '', fileURLToPath(import.meta.url)])
 
-/** dockerd's line, which says what the engine can do, with Skep's version behind it. */
+/**
+ * Returns the `--version` output. When run as dockerd, it is the engine's own version line followed by Skep's version.
+ */
 function versionLine(): string {
   if (program === 'skepd') return `skepd version ${packageVersion()}`
   const line = dockerd === undefined ? '' : spawnSync(dockerd, ['--version'], { encoding: 'utf8' }).stdout

@@ -1,12 +1,12 @@
 import type { LocalNodeState } from '../node/status.js'
 import type { ListenAddress } from './config.js'
 
-/** This node's part in a swarm when the daemon has started. */
+/** This node's swarm membership at the time the daemon starts. */
 export interface NodeMembership {
   readonly state: LocalNodeState
   /** True on managers. */
   readonly controlAvailable: boolean
-  /** False on a machine without a network: `docker swarm init` then needs an address. */
+  /** False on a machine without a network, where `docker swarm init` needs `--advertise-addr`. */
   readonly knowsItsAddress: boolean
 }
 
@@ -15,14 +15,14 @@ export interface Started {
   /** Description of the container engine. */
   readonly engine: string
   readonly addresses: readonly ListenAddress[]
-  /** Clients need certificates over TCP. */
+  /** True if the TCP listeners use TLS. */
   readonly hasTls: boolean
-  /** The dashboard is served at `/ui`. */
+  /** True if the dashboard is served at `/ui`. */
   readonly hasDashboard: boolean
   readonly membership: NodeMembership
 }
 
-/** Shows a user who started the daemon in a terminal where it listens, and commands that work now. */
+/** Returns the startup text for a terminal: the API addresses, and commands to try in the node's current state. */
 export function banner({ version, engine, addresses, hasTls, hasDashboard, membership }: Started): string {
   const urls = addresses.map(formatAddress)
   const [first, second] = hasTls ? ['unix://', 'tcp://'] : ['tcp://', 'unix://']

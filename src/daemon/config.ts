@@ -11,19 +11,19 @@ import type { UiMode } from '../routes/ui/index.js'
 import { findGroup } from './groups.js'
 import { spawnConfig, type SpawnConfig } from './spawn-settings.js'
 
-/** The daemon's settings, checked, with defaults filled in. */
+/** The daemon's validated settings, with defaults filled in. */
 export interface DaemonConfig {
   readonly listeners: readonly ListenAddress[]
-  /** After `skep socket on`: one of the listeners is Docker's usual socket, and dockerd listens elsewhere. */
+  /** True after `skep socket on`: skepd listens on Docker's default socket, and dockerd listens elsewhere. */
   readonly ownsDockerSocket: boolean
-  /** Group ID of the unix sockets. Absent: the daemon's own. */
+  /** Group ID of the unix sockets. If undefined, they keep the daemon's group. */
   readonly socketGroup: number | undefined
-  /** Skep's own state. */
+  /** Directory that holds Skep's own state. */
   readonly dataRoot: string
   readonly pidfile: string | undefined
-  /** Where `/metrics` is served. */
+  /** The address that serves `/metrics`, if any. */
   readonly metrics: TcpAddress | undefined
-  /** `auto`, `simulated`, `unix:///path`; `spawn` where `spawn` is set. */
+  /** `auto`, `simulated`, `unix:///path`, or `spawn` if the `spawn` field is set. */
   readonly engine: string
   readonly spawn: SpawnConfig | undefined
   readonly hostname: string
@@ -37,7 +37,7 @@ export interface DaemonConfig {
   readonly debug: boolean
   readonly logLevel: LogLevel
   readonly logFormat: 'text' | 'json'
-  /** Absent: no limit. */
+  /** Time limit for a graceful shutdown. Undefined means no limit. */
   readonly shutdownTimeoutMs: number | undefined
 }
 
@@ -51,13 +51,13 @@ export interface TcpAddress {
 export type ListenAddress =
   | { readonly kind: 'unix'; readonly path: string }
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
-  /** A socket that systemd has opened already. */
+  /** A socket that systemd has already opened (socket activation). */
   | { readonly kind: 'fd'; readonly fd: number }
 
 export interface TlsFiles {
   readonly cert: string
   readonly key: string
-  /** Clients must show a certificate of this CA. Absent without `--tlsverify`. */
+  /** Clients must present a certificate signed by this CA. Undefined without `--tlsverify`. */
   readonly clientCa: string | undefined
 }
 
@@ -67,8 +67,8 @@ const defaultTlsPort = 2376
 const defaultPort = 2375
 
 /**
- * Turns flags, and the file they name, into settings.
- * @throws {OptionError} with one line for the user.
+ * Builds the daemon's settings from the flags and the configuration file.
+ * @throws {OptionError} with a one-line message for the user.
  */
 export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const defaults = defaultsOf(machine)
@@ -134,7 +134,7 @@ function checkEngineIsDocker(engine: string): void {
   )
 }
 
-/** Behaviour: dockerd hands the text to Go's net.Listen: no host means all addresses. */
+/** Parses `--metrics-addr`. Behaviour: dockerd passes it to Go's net.Listen, so an empty host means all addresses. */
 function metricsAddress(text: string): TcpAddress {
   const [, v6, name = '', port] = /^(?:\[([^\]]*)\]|([^:]*)):(\d+)$/.exec(text) ?? []
   if (port === undefined || Number(port) > 65535) {
@@ -143,7 +143,7 @@ function metricsAddress(text: string): TcpAddress {
   return { host: v6 ?? (name === '' ? '::' : name), port: Number(port) }
 }
 
-/** dockerd's way to say that there shall be none: `--pidfile ""`. */
+/** As in dockerd, `--pidfile ""` disables the pid file. */
 function pidfileOf(path: string | undefined): string | undefined {
   return path === '' ? undefined : path
 }
@@ -152,7 +152,7 @@ function timeoutMs(seconds: number): number | undefined {
   return seconds < 0 ? undefined : seconds * 1000
 }
 
-/** A group that was asked for must be there; the usual one need not. */
+/** Returns the group ID for unix sockets. A group given with `--group` must exist; the default group may be missing. */
 function socketGroup(asked: string | undefined, usual: string | undefined): number | undefined {
   const name = asked ?? usual
   if (name === undefined || name === '') return undefined
@@ -205,7 +205,10 @@ function parseHost(
   return [{ kind: 'tcp', host: v6 ?? (name === undefined || name === '' ? '127.0.0.1' : name), port }]
 }
 
-/** Sockets that systemd passes: all, or the one of that number. Behaviour: moby cmd/dockerd listeners, sd_listen_fds(3). */
+/**
+ * Returns the sockets that systemd passed in: all of them, or only the descriptor that `which` names.
+ * Behaviour: moby cmd/dockerd listeners, sd_listen_fds(3).
+ */
 function inheritedSockets(
   which: string,
   environment: Machine['environment'],

@@ -41,7 +41,7 @@ import { StateDump } from './state-dump.js'
 import { stopScope } from './stop-scope.js'
 import { tellSystemd } from './systemd.js'
 
-/** Undoes what was started, last first; a step that fails does not keep the others from running. */
+/** Runs shutdown steps in reverse order of registration. If a step fails, the remaining steps still run. */
 class Cleanup {
   readonly #env: Env
   readonly #steps: { readonly what: string; readonly undo: () => void | Promise<void> }[] = []
@@ -65,34 +65,34 @@ class Cleanup {
   }
 }
 
-/** How this program was started, where that is no setting. */
+/** Facts about how this program was started that are not part of its configuration. */
 export interface Invocation {
   readonly program: Program
   readonly version: string
-  /** The dockerd to spawn when no other is named. Absent: there is none. */
+  /** Path of the dockerd to spawn if `--engine` names none. Undefined if no dockerd was found. */
   readonly dockerd: string | undefined
-  /** The settings as they are in the configuration file now. */
+  /** Rereads the configuration file and returns the current settings. */
   readonly readAgain: () => DaemonConfig
 }
 
 /**
  * Runs the daemon until SIGTERM or SIGINT.
- * @returns the exit code: 0 after an orderly stop, 1 when that took too long.
- * @throws {OptionError} when it cannot start as configured.
+ * @returns the exit code: 0 after a graceful shutdown, 1 if the shutdown timed out.
+ * @throws {OptionError} if the daemon cannot start with this configuration.
  */
 export async function runDaemon(config: DaemonConfig, invocation: Invocation): Promise<number> {
-  // Few daemons are scraped, and all start faster without the library.
+  // Load the metrics library only if metrics are enabled, because it slows down startup.
   const metrics =
     config.metrics === undefined ? undefined : new (await import('./metrics/index.js')).Metrics()
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
   endOnErrors(env)
   const dump = new StateDump(env)
-  // Sockets get their final mode only after they are bound. Behaviour: dockerd sets the same umask.
+  // The umask protects a socket between bind and chmod. Behaviour: dockerd sets the same umask.
   process.umask(0o022)
-  // Other parts depend on these, and they have no time limit. They stop last.
+  // `base` holds the parts that all others depend on. They stop last, and the shutdown timeout does not apply.
   const base = new Cleanup(env)
   const cleanup = new Cleanup(env)
-  // From here on a signal means an orderly stop, even in the middle of the start.
+  // From here on, a signal triggers a graceful shutdown, even during startup.
   const signal = nextSignal()
   const starting = new AbortController()
   void signal.then(() => starting.abort(new SwarmError('Aborted', 'a signal came during the start')))
@@ -115,11 +115,11 @@ interface Prepared {
   readonly engine: EngineChoice
   readonly network: NodeNetwork | undefined
   readonly socketMounts: SocketMounts | undefined
-  /** Only with `--engine spawn`. */
+  /** Set only with `--engine spawn`. */
   readonly spawned?: SpawnedEngine
 }
 
-/** Takes the data root, serves what the engine's containers need and, with `--engine spawn`, brings the engine up. */
+/** Locks the data root, opens the network and sockets that containers need, and spawns the engine if configured. */
 async function prepare(
   env: Env,
   config: DaemonConfig,
@@ -170,7 +170,7 @@ async function openSocketMounts(
   return SocketMounts.open(env, config.dataRoot, config.ownsDockerSocket ? [...paths, dockerSocket] : paths)
 }
 
-/** Opens the engine and creates this node, which starts later. */
+/** Opens the engine and creates this node. The caller starts the node. */
 async function createNode(
   env: Env,
   config: DaemonConfig,
@@ -185,7 +185,7 @@ async function createNode(
     simulated: config.simulated,
   })
   cleanup.add('the connection to the engine', () => engine.close())
-  // With `--engine auto`, only now is it known that the containers are simulated.
+  // With `--engine auto`, we learn only after opening the engine whether it is simulated and needs no network.
   const network = engine.kind === 'simulated' ? undefined : opened
   cleanup.add('the record of the engine', await trackEngineOfTasks(env, config.dataRoot, engine))
   if (engine instanceof DockerEngine) socketMounts?.useEngine(engine)
@@ -245,7 +245,7 @@ async function start(
   }
   const app = createApp(env, backend, {
     guard,
-    // Beside the bundled program.
+    // The dashboard's files are in `ui/`, next to the bundled program.
     ...(config.ui !== 'off' && {
       ui: { mode: config.ui, folder: fileURLToPath(new URL('./ui', import.meta.url)) },
     }),
@@ -288,7 +288,7 @@ async function start(
   }
 }
 
-/** Whether `docker swarm init` finds an address for other nodes by itself. */
+/** True if `docker swarm init` can choose an advertise address on its own. */
 function knowsItsAddress({ defaultAdvertiseAddr }: DaemonConfig): boolean {
   if (defaultAdvertiseAddr !== undefined) return true
   const listenAddr = `0.0.0.0:${defaultClusterPort}`
@@ -316,11 +316,11 @@ async function stop(env: Env, config: DaemonConfig, cleanup: Cleanup, base: Clea
   })
   const ended = await Promise.race([cleanup.run().then(() => 'done' as const), timeout])
   if (ended === 'timeout') env.log.error({ timeoutMs }, 'stopping took too long; exiting now')
-  // A spawned engine keeps the time limit for its containers itself.
+  // No timeout here: a spawned engine applies its own shutdown timeout to its containers.
   await base.run()
   if (ended === 'timeout') process.exit(1)
   env.log.info({}, 'stopped')
-  // Timers and sockets of libraries must not keep a stopped daemon alive.
+  // Exit explicitly, because timers and sockets of libraries could keep the process alive.
   process.exit(0)
 }
 

@@ -8,14 +8,14 @@ import { OptionError } from './options.js'
 
 const FormatSchema = Type.Object({
   format: Type.Integer({ minimum: 1 }),
-  /** The skepd that brought the data to this format. */
+  /** Version of the skepd that upgraded the data to this format. */
   release: Type.Optional(Type.String()),
 })
 
 /**
- * Checks that this skepd can read the data root, and marks it as data of this format.
- * @param version of this skepd
- * @throws {OptionError} if the data is too new or too old, or its mark is damaged.
+ * Checks that this skepd can read the data root, and records the current data format in `format.json`.
+ * @param version the version of this skepd
+ * @throws {OptionError} if the data is too new or too old, or `format.json` is damaged.
  */
 export async function claimDataFormat(dataRoot: string, version: string): Promise<void> {
   const path = join(dataRoot, 'format.json')
@@ -24,11 +24,11 @@ export async function claimDataFormat(dataRoot: string, version: string): Promis
   if (found?.format === dataFormat) return
   const problem = found && formatProblem(found.format)
   if (problem !== undefined) {
-    // Builds between two releases have the same number.
+    // Name the release only if it differs from ours: all builds between two releases share one version number.
     const release = (found?.release ?? version) === version ? '' : ` (${found?.release})`
     throw new OptionError(`cannot use the data in ${dataRoot}: ${problem}${release}`)
   }
-  // Builds of format 2 refuse with "install skepd SINCE or newer".
+  // Builds with data format 2 print `since` in their error: "install skepd SINCE or newer".
   const mark = { format: dataFormat, since: `with data format ${dataFormat}`, release: version }
   await replaceFile(systemFiles, path, `${JSON.stringify(mark)}\n`, 0o600)
 }
@@ -38,7 +38,7 @@ function parseMark(path: string, text: string) {
     const mark: unknown = JSON.parse(text)
     if (Value.Check(FormatSchema, mark)) return mark
   } catch {
-    // Reported below.
+    // Invalid JSON causes the error below.
   }
   throw new OptionError(
     `${path} is damaged: delete it if the skepd that ran here last was not newer than this one`,

@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { OptionError } from './options.js'
 
 /**
- * Takes the data root for this process alone. The lock is SQLite's on a file of its own: the kernel drops
- * it when the process ends, however it ends.
- * @returns a function that gives the lock back.
- * @throws {OptionError} when another daemon has it, or the directory cannot be written.
+ * Locks the data root for this process. The lock is an SQLite lock on a dedicated file, so the kernel releases it even
+ * if the process crashes.
+ * @returns a function that releases the lock.
+ * @throws {OptionError} if another daemon holds the lock, or the directory is not writable.
  */
 export function lockDataRoot(dataRoot: string): () => void {
   const pidPath = join(dataRoot, 'skepd.pid')
@@ -22,7 +22,7 @@ export function lockDataRoot(dataRoot: string): () => void {
   loadSqlite()
   try {
     const path = join(dataRoot, 'skepd.lock')
-    // A user who can read the file could lock it.
+    // Keep the lock file private, because any user who can read it could lock it.
     writeFileSync(path, '', { mode: 0o600, flag: 'a' })
     chmodSync(path, 0o600)
     lock = new Database(path, { timeout: 0 })
@@ -41,7 +41,7 @@ export function lockDataRoot(dataRoot: string): () => void {
   }
 }
 
-/** @throws {OptionError} if the native module was not installed, or for another version of Node.js. */
+/** @throws {OptionError} if SQLite's native module is missing or was built for another version of Node.js. */
 function loadSqlite(): void {
   try {
     new Database(':memory:').close()
@@ -54,9 +54,9 @@ function loadSqlite(): void {
 }
 
 /**
- * Writes the process ID to a file of the user's choice.
- * @returns a function that removes it.
- * @throws {OptionError} when a living process is named there. Behaviour: moby pkg/pidfile.
+ * Writes the process ID to `path`. Behaviour: moby pkg/pidfile.
+ * @returns a function that removes the file.
+ * @throws {OptionError} if the file names a running process, or cannot be written.
  */
 export function writePidfile(path: string): () => void {
   const old = Number(readPid(path))

@@ -1,14 +1,15 @@
 /**
- * The flags of dockerd, 20.10 to 29, that concern the engine alone. Skep does not read them: with
- * `--engine spawn` they go to the spawned dockerd as they are, and it is dockerd that judges their values.
- * `switch` flags stand alone or take `=true`; all others take a value, and may be repeated.
+ * A flag of dockerd (20.10 to 29) that affects only the engine. With `--engine spawn`, Skep passes it unchanged to the
+ * spawned dockerd, which validates the value.
+ *
+ * A flag with `isSwitch` stands alone or accepts `=true`. All other flags need a value and may be repeated.
  * Behaviour: moby cmd/dockerd/config.go, config_unix.go and options.go.
  */
 export interface EngineFlag {
   readonly flag: string
   readonly short?: string
   readonly isSwitch?: true
-  /** Its name in the configuration file, if different from the flag's. */
+  /** The key in the configuration file, if it differs from the flag's name. */
   readonly configKey?: string
 }
 
@@ -87,7 +88,7 @@ export const engineFlags: readonly EngineFlag[] = [
   { flag: 'userns-remap' },
 ]
 
-/** Directives of `daemon.json` that no flag sets. */
+/** Keys of `daemon.json` that have no matching flag. */
 export const engineDirectives: readonly string[] = [
   'builder',
   'deprecated-key-path',
@@ -97,10 +98,7 @@ export const engineDirectives: readonly string[] = [
   'swarm-raft-heartbeat-tick',
 ]
 
-/**
- * Flags of dockerd that are refused, with the reason.
- * The key is the flag; `configKey` as above.
- */
+/** Flags of dockerd that skepd rejects, each with the reason for the error message. */
 export const refusedFlags: readonly (EngineFlag & { readonly why: string })[] = [
   {
     flag: 'authorization-plugin',

@@ -1,15 +1,15 @@
 import { readFileSync } from 'node:fs'
 
 /**
- * The ID of a group, by its name or by the ID itself.
- * Behaviour: moby daemon/listeners/group_unix.go; groups that come from the network are not looked up.
+ * Resolves a group name or numeric ID to a group ID. Reads only `/etc/group`, not network directories such as LDAP.
+ * Behaviour: moby daemon/listeners/group_unix.go.
  */
 export function findGroup(name: string, path = '/etc/group'): number | undefined {
   let text = ''
   try {
     text = readFileSync(path, 'utf8')
   } catch {
-    // A container without /etc/group has no groups by name.
+    // A container may have no /etc/group. Numeric IDs still work there.
   }
   const entries = text.split('\n').map((line) => line.split(':'))
   const entry = entries.find(([groupName]) => groupName === name)

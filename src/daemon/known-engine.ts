@@ -25,7 +25,7 @@ type EngineOfTasks = KnownEngine | typeof simulated
 
 const pathIn = (dataRoot: string): string => join(dataRoot, 'host-engine.json')
 
-/** The engine that runs this node's tasks. After a reboot it may start later than skepd. */
+/** Reads the record of which engine runs this node's tasks. After a reboot, that engine may start later than skepd. */
 export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<EngineOfTasks | undefined> {
   const path = pathIn(dataRoot)
   const text = systemFiles.read(path)
@@ -34,7 +34,7 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
     const known: unknown = JSON.parse(text)
     if (Value.Check(EngineOfTasksSchema, known)) return known
   } catch {
-    // Said below.
+    // Invalid JSON causes the warning below.
   }
   env.log.warn({ path }, "ignoring this file: it does not say which engine runs this node's tasks")
   return undefined
@@ -46,7 +46,8 @@ export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promis
 }
 
 /**
- * Writes the file now, and again whenever the engine identifies itself: a slow engine does that only after skepd's start.
+ * Records which engine runs this node's tasks, and updates the record whenever the engine identifies itself. A slow
+ * engine does so only after skepd has started.
  * @returns a function that waits for the last write.
  */
 export async function trackEngineOfTasks(
@@ -64,18 +65,18 @@ export async function trackEngineOfTasks(
 }
 
 export interface EngineChoice {
-  /** In the form of `--engine`. */
+  /** Uses the syntax of the `--engine` flag. */
   readonly engine: string
   readonly known?: KnownEngine
 }
 
-/** `skep socket on` moves dockerd's socket, and `off` moves it back. Both paths mean the same engine. */
+/** Updates the engine's socket path after `skep socket on` has moved dockerd's socket, or `off` has moved it back. */
 export function followDockerSocket({ engine, known }: EngineChoice, isMoved: boolean): EngineChoice {
   const follow = (path: string) => {
     if (isMoved) return isDockerSocket(path) ? movedDockerSocket : path
     return path === movedDockerSocket ? dockerSocket : path
   }
-  // A search would find skepd's own socket first.
+  // Skip auto-detection, because it would find skepd's own socket first.
   if (isMoved && engine === 'auto' && known === undefined) return { engine: `unix://${movedDockerSocket}` }
   return {
     engine: isMoved ? engine.replace(/(?<=^unix:\/\/).*/, follow) : engine,

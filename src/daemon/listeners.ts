@@ -10,14 +10,13 @@ import { formatAddress } from './banner.js'
 import type { ListenAddress, TlsFiles } from './config.js'
 import { OptionError } from './options.js'
 
-/** For a TLS handshake. Afterwards the HTTP server's own limits hold. */
+/** Applies only to the TLS handshake. After that, the HTTP server's own timeouts apply. */
 const handshakeTimeoutMs = 20_000
 /** Behaviour: Go net/http, as dockerd serves it. */
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
 /**
- * All addresses of the API at once: each is a socket server that hands its connections to one HTTP
- * server, which itself listens nowhere.
+ * Listens on all API addresses. Each address has a socket server that passes its connections to one shared HTTP server.
  */
 export class Listeners {
   readonly #http: HttpServer
@@ -34,13 +33,13 @@ export class Listeners {
     this.#guard = guard
     this.#tls = tls
     this.#socketGroup = socketGroup
-    // Node.js only looks for requests that never end once a server listens, which this one has others do for it.
+    // Node.js enforces request timeouts only after the `listening` event, and this HTTP server never listens itself.
     http.emit('listening')
   }
 
   /**
-   * @returns the address as bound, with the real port.
-   * @throws {OptionError} when it is taken or may not be bound.
+   * @returns the bound address, with the actual port.
+   * @throws {OptionError} if the address is in use or cannot be bound.
    */
   async listen(address: ListenAddress): Promise<ListenAddress> {
     let isUnix = false
@@ -50,7 +49,7 @@ export class Listeners {
     }
     const accept =
       address.kind === 'tcp' && this.#tls !== undefined ? secured(this.#tls, this.#handshakes, serve) : serve
-    // Clients half-close after their last request, and still wait for the answer.
+    // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
       socket.once('close', () => this.#sockets.delete(socket))
@@ -72,18 +71,17 @@ export class Listeners {
       : address
   }
 
-  /** No new connections from now on. */
+  /** Stops accepting new connections. Open connections continue. */
   stopAccepting(): void {
     for (const server of this.#servers) server.close()
   }
 
-  /** Cuts every connection that is still open. */
   destroyConnections(): void {
     for (const socket of this.#sockets) socket.destroy()
   }
 }
 
-/** @returns what takes a connection, and hands it to `serve` after the TLS handshake. */
+/** Returns a connection handler that performs the TLS handshake and then passes the socket to `serve`. */
 function secured(
   tls: TlsFiles,
   handshakes: ConnectionCounter,
@@ -93,7 +91,7 @@ function secured(
     handshakes.admitted(socket)
     serve(socket)
   })
-  // Node.js only reports the timeout of a handshake.
+  // Node.js reports a handshake timeout, but does not close the socket.
   server.on('tlsClientError', (_, socket) => socket.destroy())
   return (socket) => {
     handshakes.arrived(socket)
@@ -102,7 +100,7 @@ function secured(
     socket.once('readable', () => {
       const start: unknown = socket.read()
       if (!(start instanceof Buffer)) socket.destroy()
-      // The rest of the request is read too: closing before would cut off the answer.
+      // Drain the rest of the request, because closing with unread data would cut off the response.
       else if (isPlainHttp(start)) socket.resume().end(plainHttpResponse)
       else {
         socket.setTimeout(0)
@@ -113,7 +111,7 @@ function secured(
   }
 }
 
-/** HTTP starts with the name of a method, TLS with the number of a record type, which is no letter. */
+/** An HTTP request starts with a method name. A TLS record starts with a type byte, which is never a letter. */
 function isPlainHttp(start: Buffer): boolean {
   return /^[A-Z]/.test(start.toString('latin1', 0, 1))
 }
@@ -131,7 +129,7 @@ function tlsOptions(tls: TlsFiles) {
   }
 }
 
-/** A socket file that nobody listens on is left from a daemon that died: it goes. */
+/** Creates the socket's directory, and removes a stale socket file that a crashed daemon left behind. */
 async function makeRoomForSocket(path: string): Promise<void> {
   mkdirSync(dirname(path), { recursive: true })
   const stat = statSync(path, { throwIfNoEntry: false })

@@ -3,17 +3,17 @@ import { pino } from 'pino'
 import type { Logger } from '../env/log.js'
 import type { LogLevel } from './config.js'
 
-/** Severities that the journal takes from the beginning of a line: sd-daemon(3). */
+/** Syslog severities, which the systemd journal reads from the start of each line. Source: sd-daemon(3). */
 const severities: Readonly<Record<string, number>> = { debug: 7, info: 6, warn: 4, error: 3, fatal: 2 }
 
-/** The daemon's log on stderr: JSON lines as pino writes them, or logfmt as dockerd does. */
+/** Creates the daemon's logger. It writes to stderr, either pino's JSON lines or logfmt like dockerd. */
 export function createLog(level: LogLevel, format: 'text' | 'json'): Logger {
   const toJournal = writesToJournal()
   const write = (line: string) => process.stderr.write(format === 'json' ? line : textLine(line, toJournal))
   return pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, { write })
 }
 
-/** Whether stderr is the stream that systemd connected to the journal: systemd.exec(5). */
+/** True if systemd has connected stderr to the journal. Source: systemd.exec(5). */
 function writesToJournal(): boolean {
   const { dev, ino } = fstatSync(2)
   return process.env['JOURNAL_STREAM'] === `${dev}:${ino}`

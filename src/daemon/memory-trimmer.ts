@@ -2,31 +2,33 @@ import type { Env } from '../env/env.js'
 import { errorText } from '../model/errors.js'
 
 const checkEveryMs = 2000
-/** A process whose event loop works for less time between two checks is at rest. */
+/** The process counts as idle if its event loop was busy for less than this time between two checks. */
 const restingWorkMs = 200
 const minGrowthBytes = 6 * 1024 * 1024
-/** The first collection empties pages, and the second one gives them back. */
+/** The first garbage collection empties pages, and the second one returns them to the kernel. */
 const collections = 2
-/** The end of a collection stops the event loop, for longer with a larger heap. Such a heap is left to V8. */
+/** Larger heaps are not trimmed, because the final pause of a garbage collection grows with the heap. */
 const maxOldHeapBytes = 96 * 1024 * 1024
 
 /** The trimmer measures and frees memory through these calls. */
 export interface ProcessMemory {
-  /** For how long the event loop has worked since the start. */
+  /** Total time that the event loop has been busy since the process started. */
   workMs(): number
   residentBytes(): number
-  /** Size of the objects that have survived a collection. */
+  /** Size of the objects that have survived a garbage collection. */
   oldHeapBytes(): number
-  /** Starts a collection that shrinks the heap. It runs in the background. */
+  /** Starts a background garbage collection that shrinks the heap. */
   shrinkHeap(): Promise<void>
-  /** Gives the free pages of `malloc` back to the kernel. */
+  /** Returns the free pages of `malloc` to the kernel. */
   trimMalloc(): Promise<void>
 }
 
 /**
- * Gives memory back after a burst of work. V8 and `malloc` keep what they needed at the peak, which is twice what a small
- * node needs at rest. Small limits for the heap would slow every burst. Takes one step at each check, and only at rest.
- * @returns a function that stops it.
+ * Returns memory to the kernel after a burst of work. Otherwise V8 and `malloc` keep their peak size, which is twice
+ * what a small idle node needs. A low heap limit would also save memory, but would slow down every burst.
+ *
+ * Runs one step per check, and only while the process is idle.
+ * @returns a function that stops the trimming.
  */
 export function trimAtRest(env: Env, memory: ProcessMemory): () => void {
   let workMs = memory.workMs()

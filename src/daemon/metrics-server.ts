@@ -8,17 +8,17 @@ import type { BrowserGuard } from '../routes/http/browsers.js'
 import type { TcpAddress } from './config.js'
 import { OptionError } from './options.js'
 
-/** The page of a scrape. */
+/** The response to a Prometheus scrape. */
 interface Page {
   readonly contentType: string
   readonly text: () => Promise<string>
 }
 
 /**
- * Serves `GET /metrics` in plain HTTP, as dockerd does.
- * @param guard keeps web pages from reading the names of services and nodes.
- * @returns the port that was bound, and what closes it.
- * @throws {OptionError} when the address cannot be had.
+ * Serves `GET /metrics` over plain HTTP, as dockerd does.
+ * @param guard prevents web pages from reading the names of services and nodes.
+ * @returns the bound port, and a function that closes the server.
+ * @throws {OptionError} if the address cannot be bound.
  */
 export async function serveMetrics(
   env: Env,
@@ -26,7 +26,7 @@ export async function serveMetrics(
   guard: BrowserGuard,
   page: Page,
 ): Promise<{ readonly port: number; readonly close: () => void }> {
-  // Scrapes that overlap share one page, because anyone can ask for many at once.
+  // Concurrent scrapes share one result, so a flood of unauthenticated requests cannot multiply the work.
   let collecting: Promise<string> | undefined
   const text = () => (collecting ??= page.text().finally(() => (collecting = undefined)))
   const server = createServer((request, response) => {

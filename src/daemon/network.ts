@@ -7,7 +7,7 @@ import { SwarmError } from '../model/errors.js'
 import type { HostNetwork } from '../node/host.js'
 import type { NetworkBackend } from '../routes/backend.js'
 
-/** @returns undefined where there are no real containers: the simulated engine needs no network. */
+/** @returns undefined for the simulated engine, which needs no network. */
 export async function openNetwork(
   env: Env,
   engine: string,
@@ -17,7 +17,7 @@ export async function openNetwork(
   return NodeNetwork.open(env, join(dataRoot, 'network'))
 }
 
-/** The data path of the engine's containers. */
+/** Returns the network for this node's containers: the real data plane, or a stand-in for the simulated engine. */
 export function hostNetwork(env: Env, network: NodeNetwork | undefined): HostNetwork {
   if (network === undefined) return { ...simulatedNetwork, remove: () => Promise.resolve() }
   const { problem } = network.description
@@ -25,7 +25,7 @@ export function hostNetwork(env: Env, network: NodeNetwork | undefined): HostNet
   return network
 }
 
-/** The data path's part of the API. */
+/** Adapts the data plane to the interface that the API routes use. */
 export function networkBackend(network: NodeNetwork | undefined): NetworkBackend {
   return {
     hostPorts: () => hostPortsIn(network?.dataPath.endpoints() ?? []),
@@ -51,7 +51,7 @@ export function networkBackend(network: NodeNetwork | undefined): NetworkBackend
   }
 }
 
-/** Host ports by all addresses of their container: the ports are those of its leg. */
+/** Maps every address of a container to its published host ports, which belong to its gateway endpoint. */
 function hostPortsIn(endpoints: readonly LocalEndpoint[]): ReturnType<NetworkBackend['hostPorts']> {
   const published = endpoints.filter(({ hostPorts = [] }) => hostPorts.length > 0)
   return new Map(

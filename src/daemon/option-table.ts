@@ -1,15 +1,15 @@
 /**
- * Everything that can be set on `skepd`: each entry is a flag and, under `configKey`, a member of the
- * configuration file. dockerd's names where dockerd has them.
+ * A setting of `skepd`: a command-line flag, and the matching key in the configuration file. Settings that dockerd also
+ * has use dockerd's names.
  */
 export interface OptionSpec {
   readonly flag: string
   readonly short?: string
-  /** In the file, lists have dockerd's plural names. */
+  /** The key in the configuration file. As in dockerd, lists have plural names there. */
   readonly configKey: string
   readonly type: 'string' | 'boolean' | 'list' | 'number'
   readonly value?: string
-  /** The smallest number that is allowed, if not 0. */
+  /** The smallest allowed value of a number. The default is 0. */
   readonly least?: number
   readonly help: string
 }

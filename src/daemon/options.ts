@@ -13,11 +13,11 @@ type ValueOf<T> = T extends 'boolean'
       ? readonly string[]
       : string
 
-/** Settings by flag name, and settings for the engine, which are passed on unread. */
+/** Settings by flag name, plus the engine's settings, which Skep passes on without interpreting them. */
 export type RawOptions = { readonly [S in Spec as S['flag']]?: ValueOf<S['type']> } & {
-  /** From the command line, in its order. */
+  /** Engine settings from the command line, in the order given. */
   readonly engineFlags?: readonly EngineSetting[]
-  /** From the configuration file. */
+  /** Engine settings from the configuration file. */
   readonly engineDirectives?: Readonly<Record<string, unknown>>
 }
 
@@ -53,8 +53,8 @@ const knownFlags: readonly KnownFlag[] = [
 ]
 
 /**
- * Reads flags as dockerd does.
- * @throws {OptionError} for unknown flags, missing values, values that are no numbers.
+ * Parses flags as dockerd does.
+ * @throws {OptionError} for an unknown flag, a missing value or an invalid number.
  */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   let given: ReturnType<typeof parseFlags<KnownFlag>>
@@ -89,8 +89,8 @@ function optionsOf(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
 }
 
 /**
- * Reads the text of a configuration file.
- * @throws {OptionError} when it is no JSON object, or has unknown or mistyped members.
+ * Parses the text of a configuration file.
+ * @throws {OptionError} if it is not a JSON object, or has unknown fields or fields of the wrong type.
  */
 export function parseConfigFile(path: string, text: string): RawOptions {
   const fail = (why: string) => new OptionError(`cannot use the configuration file ${path}: ${why}`)
@@ -126,8 +126,8 @@ function isEngineDirective(key: string): boolean {
 }
 
 /**
- * Flags and file together. A setting may stand in one of them only, so that neither hides the other;
- * runtimes may stand in both. Behaviour: moby daemon/config/config.go.
+ * Merges the flags with the configuration file. Behaviour: moby daemon/config/config.go.
+ * @throws {OptionError} if a setting other than `runtimes` appears in both, because one would hide the other.
  */
 export function mergeOptions(flags: RawOptions, path: string, file: RawOptions): RawOptions {
   const { engineFlags: engine = [] } = flags

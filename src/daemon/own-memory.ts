@@ -3,15 +3,15 @@ import { promisify } from 'node:util'
 import { getHeapSpaceStatistics } from 'node:v8'
 import type { ProcessMemory } from './memory-trimmer.js'
 
-/** `v8::MemoryPressureLevel::kModerate` */
+/** The value of `v8::MemoryPressureLevel::kModerate`. */
 const moderatePressure = 1
 
-/** Both calls run in another thread. */
+/** Binds the two native calls that free memory. Both run in a background thread. */
 async function bindCalls() {
   const { default: koffi } = await import('koffi')
   const program = koffi.load(null)
-  // JavaScript can only ask for a collection that stops the event loop from start to end. These two are public functions
-  // of `v8::Isolate`, which Node.js exports for addons.
+  // From JavaScript, we can only trigger a garbage collection that blocks the event loop throughout. So we call two
+  // public functions of `v8::Isolate`, which Node.js exports for addons.
   const isolate: unknown = program.func('void *_ZN2v87Isolate10GetCurrentEv()')()
   const notify = program.func(
     'void _ZN2v87Isolate26MemoryPressureNotificationENS_19MemoryPressureLevelE(void *, int)',
@@ -24,7 +24,7 @@ async function bindCalls() {
 
 let calls: ReturnType<typeof bindCalls> | undefined
 
-/** The memory of this process. Its actions reject where koffi does not load, and `trimMalloc` needs glibc. */
+/** Measures and frees the memory of this process. Freeing fails if koffi cannot load, and `trimMalloc` needs glibc. */
 export const ownMemory: ProcessMemory = {
   workMs: () => performance.eventLoopUtilization().active,
   residentBytes: () => process.memoryUsage.rss(),

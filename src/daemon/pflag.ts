@@ -1,27 +1,27 @@
-/** A flag as the parser needs to know it. */
+/** The properties of a flag that the parser needs. */
 export interface FlagArity {
   readonly flag: string
   readonly short?: string
-  /** Takes no value, unless as `--flag=true`. */
+  /** True for a boolean flag, which accepts a value only in the form `--flag=true`. */
   readonly isSwitch: boolean
 }
 
-/** One flag of a command line. A switch has `true` or `false`. */
+/** A flag found on the command line. The value of a boolean flag is the string `true` or `false`. */
 export interface GivenFlag<T> {
   readonly spec: T
   readonly value: string
 }
 
-/** A mistake in flags or configuration file, in one line for the user. */
+/** An invalid flag or configuration file. The message is one line, written for the user. */
 export class OptionError extends Error {
   override readonly name = 'OptionError'
 }
 
 /**
- * Reads a command line by the rules of Go's pflag, dockerd's parser: `--flag value`, `--flag=value`, a
- * value may begin with a dash (`--oom-score-adjust -500`), `-s value`, `-svalue`, `-s=value`, switches
- * together as in `-Dv`, and nothing but arguments after `--`.
- * @throws {OptionError} in pflag's words.
+ * Parses a command line by the rules of Go's pflag, which dockerd uses. Accepts `--flag value`, `--flag=value`, `-s
+ * value`, `-svalue`, `-s=value` and combined switches such as `-Dv`. A value may begin with a dash (`--oom-score-adjust
+ * -500`). Everything after `--` is a positional argument.
+ * @throws {OptionError} with pflag's message.
  */
 export function parseFlags<T extends FlagArity>(
   args: readonly string[],

@@ -2,44 +2,47 @@ import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, join } from 'node:path'
 
-/** Under which name the daemon was started: a link to it named `dockerd` makes it behave as dockerd. */
+/** The name under which the daemon was started. Started through a link named `dockerd`, it behaves like dockerd. */
 export type Program = 'skepd' | 'dockerd'
 
-/** Facts about the machine that decide the defaults. */
+/** Facts about the machine that determine the defaults. */
 export interface Machine {
   readonly program: Program
   readonly isRoot: boolean
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
-/** @param path as in `argv`: not resolved, so that a link keeps its name. */
+/** @param path the program's path from `argv`. Symbolic links must not be resolved, because the link's name counts. */
 export function programOf(path: string | undefined): Program {
   return basename(path ?? '') === 'dockerd' ? 'dockerd' : 'skepd'
 }
 
-/** Defaults for settings that neither a flag nor the configuration file gives. */
+/** Defaults for settings that neither a flag nor the configuration file sets. */
 export interface Defaults {
   readonly engine: string
-  /** As the user knows it: `--data-root`. */
+  /** The default value of `--data-root`. */
   readonly dataRoot: string
   readonly socketPath: (dataRoot: string) => string
-  /** Whether a unix socket is served beside TCP addresses that were asked for. */
+  /** True if the daemon also listens on its default unix socket when `--host` names only TCP addresses. */
   readonly keepsSocket: boolean
-  /** Where in the data root Skep's own state lies. Empty: it is the data root. */
+  /** Subdirectory of the data root for Skep's own state. Empty means the data root itself. */
   readonly stateFolder: string
-  /** Where in the data root a spawned engine's lies. */
+  /** Subdirectory of the data root for the state of a spawned engine. */
   readonly engineFolder: string
   readonly pidfile: string | undefined
   readonly configFile: string | undefined
   readonly execRoot: string | undefined
   readonly group: string | undefined
-  /** Folder of `ca.pem`, `cert.pem` and `key.pem`. */
+  /** Directory that contains `ca.pem`, `cert.pem` and `key.pem`. */
   readonly certificates: string | undefined
-  /** Whether `--tls=false` or `--tlsverify=false` says that open TCP is meant. */
+  /** True if `--tls=false` or `--tlsverify=false` is enough to allow an unauthenticated TCP listener. */
   readonly takesNoTlsAsConsent: boolean
 }
 
-/** Behaviour under the name dockerd: moby cmd/dockerd/daemon.go and daemon/config/config_linux.go. */
+/**
+ * Returns the defaults for `skepd` or `dockerd`.
+ * Behaviour as dockerd: moby cmd/dockerd/daemon.go and daemon/config/config_linux.go.
+ */
 export function defaultsOf({ program, isRoot, environment }: Machine): Defaults {
   if (program === 'skepd') {
     const own = join(environment['XDG_DATA_HOME'] ?? join(homedir(), '.local/share'), 'skep')
@@ -64,7 +67,7 @@ export function defaultsOf({ program, isRoot, environment }: Machine): Defaults 
     dataRoot: '/var/lib/docker',
     socketPath: () => '/var/run/docker.sock',
     keepsSocket: false,
-    // Not the data root itself: dockerd has a folder `swarm` of its own there, which it may clear.
+    // Use a subdirectory, because dockerd has its own `swarm` directory in the data root and may clear it.
     stateFolder: 'skep',
     engineFolder: '',
     pidfile: '/var/run/docker.pid',

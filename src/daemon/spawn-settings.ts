@@ -3,16 +3,16 @@ import { runtimeFolderOf, type SpawnSettings } from '../worker/engine/index.js'
 import type { Defaults, Machine } from './program.js'
 import { OptionError, type RawOptions } from './options.js'
 
-/** The engine that `--engine spawn` asks for. */
+/** Settings for the engine that `--engine spawn` starts. */
 export interface SpawnConfig extends SpawnSettings {
-  /** Its dockerd. Absent: the first one in PATH. */
+  /** Path of dockerd. Undefined means the first one in PATH. */
   readonly dockerd: string | undefined
 }
 
 /**
- * The part of the options that a spawned engine gets: all flags and directives of its own, and those of
- * Skep's that mean something to both.
- * @throws {OptionError} for engine options where the engine is none of ours.
+ * Selects the options for a spawned engine: all engine flags and directives, and the Skep options that apply to both.
+ * @returns undefined unless `engine` is `spawn`.
+ * @throws {OptionError} if engine options are set but skepd does not spawn the engine.
  */
 export function spawnConfig(
   options: RawOptions,
@@ -31,7 +31,7 @@ export function spawnConfig(
     throw new OptionError(
       `invalid --engine ${engine}: the path must be absolute, as in spawn:/usr/bin/dockerd`,
     )
-  // Not in /tmp: somebody else could have made the folder before.
+  // Avoid /tmp, because another user could create the directory there first.
   const base = machine.isRoot ? '/run' : (machine.environment['XDG_RUNTIME_DIR'] ?? roots.own)
   return {
     dockerd,
@@ -50,7 +50,7 @@ function engineArgs(options: RawOptions): string[] {
   const level = options['log-level']
   const timeout = options['shutdown-timeout']
   return [
-    // The group is for the socket that others may use.
+    // The engine's private socket gets no group. `--group` applies only to skepd's public socket.
     '--group=',
     ...(debug === true ? ['--debug'] : []),
     ...(level === undefined ? [] : [`--log-level=${level}`]),

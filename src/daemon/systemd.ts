@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process'
 import type { Env } from '../env/env.js'
 
 /**
- * Tells systemd how far the daemon is, as units of `Type=notify` want it: dockerd's own unit is one. The
- * socket is a datagram one, which Node.js cannot write to; systemd's own program can, in our name.
+ * Notifies systemd that the daemon is ready or stopping, as units of `Type=notify` (such as dockerd's) require. Runs
+ * `systemd-notify`, because Node.js cannot write to a unix datagram socket.
  */
 export function tellSystemd(env: Env, what: '--ready' | '--stopping'): Promise<void> {
   if (process.env['NOTIFY_SOCKET'] === undefined) return Promise.resolve()
@@ -16,10 +16,10 @@ export function tellSystemd(env: Env, what: '--ready' | '--stopping'): Promise<v
   })
 }
 
-/** Whether systemd is shutting the host down or rebooting it. False on hosts without systemd. */
+/** True if systemd is shutting down or rebooting the host. False on hosts without systemd. */
 export function isSystemStopping(): Promise<boolean> {
   return new Promise((resolve) => {
-    // The exit code is 0 only for the state `running`.
+    // Ignore the exit code, because it is non-zero for every state except `running`.
     execFile('systemctl', ['is-system-running'], { timeout: 3000 }, (_error, state) =>
       resolve(state.trim() === 'stopping'),
     )

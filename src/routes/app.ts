@@ -19,22 +19,22 @@ import { RemoteContainers } from './remote/remote-containers.js'
 import { WebSockets } from './web-sockets.js'
 
 export interface AppOptions {
-  /** Largest body of a request that Skep reads itself; what goes to the engine has no limit. */
+  /** Size limit for request bodies that Skep reads itself. Bodies passed through to the engine have no limit. */
   readonly bodyLimitBytes?: number
-  /** Absent: every client may use the API. */
+  /** Rejects requests from untrusted web pages. If omitted, every client may use the API. */
   readonly guard?: BrowserGuard
-  /** Absent: no dashboard. */
+  /** If omitted, the dashboard is disabled. */
   readonly ui?: UiOptions
 }
 
-/** A config of 1 MB is 1.4 MB of base64. */
+/** Large enough for a config of 1 MB, which is 1.4 MB in base64. */
 const defaultBodyLimitBytes = 8 * 1024 * 1024
-/** IDs and names in paths; Docker has no limit. */
+/** Length limit for IDs and names in URL paths. It is generous, because Docker has no limit. */
 const maxPathPartLength = 8192
 
 /**
- * The HTTP server without a port: every route of Docker's API, with and without a version in front, the
- * OpenAPI document and its page. It listens to `connection` and `upgrade` of its `server`.
+ * Creates the HTTP app: all routes of Docker's API (with or without a version prefix), the OpenAPI document and its
+ * page. The app opens no port. The caller passes connections to `app.server`.
  */
 export function createApp(env: Env, backend: Backend, options: AppOptions = {}): FastifyInstance {
   const versions = new WeakMap<IncomingMessage, string>()
@@ -68,13 +68,13 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
       }
     },
   })
-  // A client that closes its side after the request still gets its answer.
+  // A client that half-closes the connection after its request still gets the response.
   Object.assign(app.server, { httpAllowHalfOpen: true })
   // dockerd keeps idle connections forever, and sends no `Keep-Alive` header. HTTP/2 forbids that header, so it breaks
   // proxies that copy it, such as Portainer's agent.
   app.server.keepAliveTimeout = 0
   app.server.prependListener('request', (request: IncomingMessage, response: ServerResponse) => {
-    // HTTP/2 forbids `Connection`, too. In HTTP/1.1, `keep-alive` is the default.
+    // HTTP/2 also forbids the `Connection` header. It is safe to omit, because HTTP/1.1 defaults to keep-alive.
     if (request.httpVersion === '1.1' && response.shouldKeepAlive) response.removeHeader('Connection')
   })
   const remote = new RemoteContainers(env, backend.swarm)
@@ -106,7 +106,7 @@ export function createApp(env: Env, backend: Backend, options: AppOptions = {}):
   return app
 }
 
-/** Behaviour: moby's router answers every unknown path and verb so, without the standard headers. */
+/** Responds to an unknown path or method. Behaviour: moby's router, which omits the standard headers here. */
 function pageNotFound({ originalUrl }: FastifyRequest, reply: FastifyReply): FastifyReply {
   const [path = '', query] = originalUrl.split(/\?(.*)/s)
   const clean = posix.normalize(path)

@@ -17,76 +17,85 @@ import type { BackupRequest, Recovered, RecoverRequest, RestoreRequest } from '.
 import type { ClusterClock } from '../store/cluster-clock.js'
 import type { View } from '../store/store.js'
 
-/** What the HTTP routes need of the rest. `src/node` provides it; route tests fake it. */
+/** Everything that the HTTP routes need from the rest of the daemon. `src/node` provides it; route tests fake it. */
 export interface Backend {
   readonly swarm: SwarmBackend
   readonly engine: HostEngine
   readonly network: NetworkBackend
-  /** Absent on the simulated engine. */
+  /** Undefined with the simulated engine. */
   readonly socketMounts?: SocketMounts | undefined
   readonly daemon: DaemonFacts
-  /** Looks for faults of this node. Never rejects. */
+  /** Runs the `skep doctor` checks on this node. Never rejects. */
   readonly examine: () => Promise<readonly Finding[]>
 }
 
-/** This node's part in the networks between the nodes. */
+/** The API's view of this node's data plane. */
 export interface NetworkBackend {
   /**
-   * Compares the kernel with what the swarm's networks need here; repairs nothing.
-   * @param network name or ID; absent: all, and what they share.
-   * @throws {SwarmError} NotFound when this node has no container in that network.
+   * Compares the kernel's state with the desired state of the swarm's networks on this node. Repairs nothing.
+   * @param network name or ID. If undefined, compares all networks and the host state that they share.
+   * @throws {SwarmError} NotFound if this node has no container in that network.
    */
   diff(network: string | undefined): Promise<NetworkDiff>
-  /** Ports of this host that lead to one container, by each address that the container has in its networks. */
+  /** Maps each IP address of a container to the host ports that are published for that container. */
   hostPorts(): ReadonlyMap<string, readonly PortMapping[]>
 }
 
 export interface NetworkDiff {
-  /** Why this node carries no networks of the swarm; else empty. */
+  /** The reason why swarm networks do not work on this node. Empty if they work. */
   readonly problem: string
-  /** What an operator should know, one sentence each. */
+  /** Warnings for the operator, one sentence each. */
   readonly warnings: readonly string[]
-  /** Differences that were repaired since the daemon started. */
+  /** The number of differences repaired since the daemon started. */
   readonly repaired: number
-  /** `network` is a name, or `host` for what all networks share. */
+  /** `network` is a network's name, or `host` for state that all networks share. */
   readonly differences: readonly { readonly network: string; readonly what: string }[]
 }
 
-/** This node's part in a cluster. Behaviour: moby daemon/cluster. */
+/** This node's cluster operations, as the routes use them. Behaviour: moby daemon/cluster. */
 export interface SwarmBackend {
-  /** What `/info` and the ping's header say of this node. Never throws. */
+  /** Returns this node's status for `/info` and the headers of `/_ping`. Never throws. */
   status(): NodeStatus
-  /** Waits a few seconds at most for a node that has just restarted to become active. */
+  /** Waits up to a few seconds for a node that has just restarted to become active. */
   settled(): Promise<void>
   /** @returns the node ID. */
   init(request: SwarmInitRequest): Promise<string>
   join(request: SwarmJoinRequest): Promise<void>
   leave(force: boolean): Promise<void>
   unlock(key: string): Promise<void>
-  /** Makes a new cluster out of what this manager has. @throws {SwarmError} FailedPrecondition with a leader. */
+  /**
+   * Creates a new cluster from this manager's state, after quorum was lost.
+   * @throws {SwarmError} FailedPrecondition if the cluster still has a leader.
+   */
   recover(request: RecoverRequest): Promise<Recovered>
-  /** @throws {SwarmError} Unknown without a leader, unless `stale`; InvalidArgument where a key is missing. */
+  /**
+   * Creates a backup of the swarm.
+   * @throws {SwarmError} Unknown if there is no leader and `stale` is not set; InvalidArgument if a key is missing.
+   */
   backup(request: BackupRequest): Promise<Backup>
-  /** @throws {SwarmError} InvalidArgument when the archive is no whole backup, or of another address. */
+  /**
+   * Restores a swarm from a backup archive.
+   * @throws {SwarmError} InvalidArgument if the archive is incomplete, or was created for another address.
+   */
   restore(archive: AsyncIterable<Uint8Array>, request: RestoreRequest): Promise<BackupManifest>
   /**
-   * The manager on this node, ready to be read: all that was committed before the call is in its `view`.
-   * @throws {SwarmError} Unavailable with Docker's text when this node is no manager or is locked;
-   *   Unknown when there is no leader.
+   * Returns this node's manager, once its `view` contains everything that was committed before the call.
+   * @throws {SwarmError} Unavailable, with Docker's message, if this node is not a manager or is locked; Unknown if
+   * there is no leader.
    */
   manager(): Promise<ManagerBackend>
   /**
-   * The local replica without waiting for anything, if this node is a manager: for events and `/info`,
-   * which answer without a leader too.
+   * Returns this node's manager immediately, with possibly stale state, or undefined if the node is not a manager.
+   * Events and `/info` use it, because they must work without a leader.
    */
   localManager(): ManagerBackend | undefined
   /**
-   * A connection with the engine of another node, for one request about a container of one of its tasks.
-   * @param purpose who does what, for the node's log.
-   * @throws {SwarmError} Unavailable when the node cannot be reached, or this one is no manager.
+   * Opens a connection to another node's engine, for one request about a task's container.
+   * @param purpose describes the caller and the action, for that node's log.
+   * @throws {SwarmError} Unavailable if the node is unreachable, or this node is not a manager.
    */
   connectToEngine(nodeId: string, purpose: string): Promise<Duplex>
-  /** Containers of this node that no task made, in networks of the cluster. Undefined outside of a cluster. */
+  /** Attaches this node's standalone containers to cluster networks. Undefined outside a cluster. */
   readonly attachments:
     | Pick<
         ContainerAttachments,
@@ -97,14 +106,14 @@ export interface SwarmBackend {
 
 export interface ManagerBackend {
   readonly view: View
-  /** By which the tasks in `view` were noted: see `ClusterClock`. */
+  /** The clock that the task timestamps in `view` refer to. See `ClusterClock`. */
   readonly clock: Pick<ClusterClock, 'nowMs'>
   readonly events: EventSource
   readonly changes: ChangeFeed
-  /** Leadership and reachability of a manager's node; undefined for workers. */
+  /** Returns whether a manager is the leader and is reachable. Undefined for workers. */
   managerStatus(node: Node): ManagerStatus | undefined
   readonly rootRotationInProgress: boolean
-  /** What `GET /swarm` shows: the root's PEM, and base64 of its subject's and public key's DER. */
+  /** The root CA as `GET /swarm` shows it: the certificate in PEM, and its subject and public key in base64 DER. */
   readonly tlsInfo: {
     readonly TrustRoot: string
     readonly CertIssuerSubject: string
@@ -112,29 +121,31 @@ export interface ManagerBackend {
   }
   readonly control: Control
   /**
-   * Log messages of all matching tasks, wherever they run or ran, and whoever leads. Ends when the logs do or, when
-   * following, with `signal`. May reject in the middle with what is missing: `warning: incomplete log stream. …`;
-   * a follower is told of nodes that are away instead.
+   * Streams the log messages of all matching tasks from all nodes. Works on any manager. Ends at the end of the logs
+   * or, when following, when `signal` aborts.
+   *
+   * If some logs are missing, it may throw midway with `warning: incomplete log stream. …`. When following, it reports
+   * unavailable nodes in the stream instead.
    */
   logs(selector: LogSelector, options: LogOptions, signal: AbortSignal): AsyncIterable<LogBatch>
 }
 
-/** What happens to the objects of the cluster, and what happened. */
+/** Live and past events of the cluster's objects. */
 export type EventSource = Pick<EventLog, 'listen' | 'range'>
 
 export interface ManagerStatus {
   readonly leader: boolean
   readonly reachability: 'unknown' | 'unreachable' | 'reachable'
   readonly addr: string
-  /** Entries of the log that it has yet to confirm. Only the leader knows. */
+  /** The number of Raft entries that this manager has not acknowledged yet. Only the leader knows it. */
   readonly lag?: number
 }
 
 export interface DaemonFacts {
-  /** Skep's own version: `0.1.0`. */
+  /** Skep's own version, such as `0.1.0`. */
   readonly version: string
   readonly gitCommit: string
-  /** Node name as in `docker info`. */
+  /** The node's name, as `docker info` shows it. */
   readonly hostname: string
   readonly dataRoot: string
   readonly debug: boolean

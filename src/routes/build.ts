@@ -2,10 +2,10 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Plain, RouteContext } from './context.js'
 import { handOver } from './engine.js'
 
-/** `version` of a request for BuildKit, which refuses all networks of users. */
+/** The `version` parameter of a BuildKit build. BuildKit rejects all user-defined networks. */
 const buildKit = '2'
 
-/** `docker build`: passes to the engine. With `--network`, the build holds an address in that network of the swarm. */
+/** Passes `docker build` to the engine. If `--network` names a swarm network, the build gets an address in it. */
 export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
   app.post<Plain>(
     '/build',
@@ -31,8 +31,8 @@ export function buildRoute(app: FastifyInstance, { backend: { engine, swarm } }:
 }
 
 /**
- * Resolves when the response is complete or the client has gone. The server keeps half-closed connections, so the engine
- * would otherwise notice Ctrl+C only at the build's next output.
+ * Resolves when the response is complete or the client has disconnected. Cancels the build when the client half-closes,
+ * because the engine would otherwise notice Ctrl+C only at the build's next output.
  */
 function endOf({ raw, request }: FastifyReply): Promise<void> {
   const { socket } = request.raw

@@ -4,17 +4,17 @@ import type { EventHub } from './event-hub.js'
 import type { Query } from './http/query.js'
 import type { RemoteContainers } from './remote/remote-containers.js'
 
-/** What every route may use. */
+/** The dependencies that are available to every route. */
 export interface RouteContext {
   readonly env: Env
   readonly backend: Backend
   readonly events: EventHub
   readonly remote: RemoteContainers
-  /** Aborts when the server closes: streams end then. */
+  /** Aborts when the server closes, which ends all streaming responses. */
   readonly closing: AbortSignal
 }
 
-/** Types of a request: of its query, and the `id` of its path. */
+/** Fastify request types: `Plain` has a query string, and `WithId` also has an `id` in its path. */
 export interface Plain {
   Querystring: Query
 }
@@ -25,13 +25,13 @@ export interface WithId extends Plain {
 
 declare module 'fastify' {
   interface FastifyRequest {
-    /** The version that the client asked for, or the newest. */
+    /** The API version in the request's path, or the newest version if the path has none. */
     apiVersion: string
-    /** The body as it came. */
+    /** The request body before decoding. */
     rawBody: Buffer | undefined
   }
   interface FastifyContextConfig {
-    /** The first API version that knows the route. */
+    /** The first API version that has this route. */
     since?: string
   }
 }

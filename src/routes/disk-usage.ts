@@ -6,10 +6,10 @@ import { sendJson } from './http/response.js'
 import { engineJson } from './http/engine.js'
 import { lenientBoolean } from './http/query.js'
 
-/** From this version on, the engine sums up; clients did so before. */
+/** From this API version on, the engine computes the disk usage totals. Before it, clients did. */
 const sumsSince = '1.52'
 
-/** What engines answer before. */
+/** The response of `GET /system/df` from an engine that computes no totals. */
 interface Usage {
   readonly LayersSize?: number
   readonly Images?: readonly {
@@ -33,7 +33,7 @@ interface Item {
   readonly isActive: boolean
 }
 
-/** `docker system df`: a current client shows zeros unless the answer has the sums. */
+/** Handles `docker system df`. Adds the totals for an older engine, because current clients show zeros without them. */
 export function diskUsageRoute(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   app.get<Plain>(
     '/system/df',
@@ -87,7 +87,7 @@ function sums(usage: Usage, isVerbose: boolean) {
     ...(isVerbose && { Items: shown ?? [] }),
   })
   return {
-    // Layers that images share count once.
+    // Layers that several images share are counted once.
     ImageUsage: { type: 'image', sum: sum(images, Images, layersSize) },
     ContainerUsage: { type: 'container', sum: sum(containers, Containers) },
     VolumeUsage: { type: 'volume', sum: sum(volumes, Volumes) },

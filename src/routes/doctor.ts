@@ -22,12 +22,12 @@ interface ExaminedNode {
   readonly findings: readonly Finding[]
 }
 
-/** Longer than an examination takes. */
+/** Must be longer than a node takes to run all its checks. */
 const nodeTimeoutMs = 15_000
-/** Nodes that are asked at the same time. */
+/** Maximum number of nodes to query concurrently. */
 const nodesAtOnce = 100
 
-/** What is wrong with this node, or with all. */
+/** The route behind `skep doctor`: runs the health checks on this node, or on all nodes. */
 export function doctorRoute(app: FastifyInstance, { env, backend }: RouteContext): void {
   const { swarm, daemon, examine } = backend
   app.get<Plain>(doctorPath, { schema: doctorOperation }, async ({ query }, reply) => {
@@ -41,7 +41,10 @@ export function doctorRoute(app: FastifyInstance, { env, backend }: RouteContext
   })
 }
 
-/** By name. Also without a leader, whose absence is a finding. @throws {SwarmError} Unavailable where this is no manager. */
+/**
+ * Returns all other nodes, sorted by name. Works without a leader, because the doctor must report that problem too.
+ * @throws {SwarmError} Unavailable if this node is not a manager.
+ */
 function otherNodes(swarm: SwarmBackend, ownId: string): readonly Node[] {
   const manager = swarm.localManager()
   if (manager === undefined) {
@@ -55,7 +58,7 @@ function otherNodes(swarm: SwarmBackend, ownId: string): readonly Node[] {
 
 const nameOf = ({ id, description }: Node): string => description?.Hostname ?? id
 
-/** Never rejects: a node that does not answer is a finding. */
+/** Runs the checks on another node. Never rejects: if the node does not respond, that is reported as a failed check. */
 async function examineRemote(env: Env, swarm: SwarmBackend, node: Node): Promise<ExaminedNode> {
   const hostname = nameOf(node)
   try {
@@ -72,13 +75,13 @@ async function examineRemote(env: Env, swarm: SwarmBackend, node: Node): Promise
   }
 }
 
-/** A manager must leave raft first. */
+/** Returns the command that removes a node. A manager must be demoted first, so that it leaves Raft. */
 function removal({ id, role }: Node): string {
   const remove = `docker node rm --force ${id}`
   return role === 'manager' ? `docker node demote ${id} && ${remove}` : remove
 }
 
-/** Nodes are not trusted: what they say is bounded and checked, and cannot steer a terminal. */
+/** Other nodes are not trusted. Their responses are limited in size, validated, and stripped of terminal escapes. */
 const maxResponseBytes = 256 * 1024
 const ResponseSchema = Type.Array(FindingSchema)
 const answerShape = new Shape(ResponseSchema)

@@ -15,7 +15,7 @@ import type { WebSockets } from './web-sockets.js'
 
 type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
 
-/** What the engine answers, and Skep only hands on: methods and paths; `*` = the rest of the path. */
+/** The routes that Skep passes through to the engine. `*` matches the rest of the path. */
 const passedOn: readonly (readonly [methods: readonly Method[], paths: readonly string[], since?: string])[] =
   [
     [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
@@ -28,7 +28,7 @@ const passedOn: readonly (readonly [methods: readonly Method[], paths: readonly 
     [['GET'], ['/distribution/*'], '1.30'],
   ]
 
-/** Where a client may take the connection over. */
+/** Paths on which a client may hijack the connection with an HTTP upgrade. */
 const upgradable = [
   /^\/containers\/[^/]+\/attach(\/ws)?$/,
   /^\/exec\/[^/]+\/start$/,
@@ -36,7 +36,7 @@ const upgradable = [
   /^\/grpc$/,
 ]
 
-/** The engine's own part of the API, handed on byte for byte. */
+/** Registers the routes that Skep passes through to the engine unchanged. */
 export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote }: RouteContext): void {
   for (const [methods, paths, since] of passedOn) {
     for (const url of paths) {
@@ -45,7 +45,7 @@ export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote
         url,
         schema: { hide: true },
         ...(since !== undefined && { config: { since } }),
-        // Before anything of the body is read.
+        // Use `onRequest`, because it runs before Fastify reads the body.
         onRequest: async (request, reply) => {
           const call = remote.find(request.method, request.url)
           if (call === undefined) handOver(engine, request, reply)
@@ -57,7 +57,7 @@ export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote
   }
 }
 
-/** Leaves the rest of the request and the whole answer to the engine. */
+/** Streams the request to the engine, and the engine's response back to the client. */
 export function handOver(
   engine: HostEngine,
   request: FastifyRequest,
@@ -68,7 +68,7 @@ export function handOver(
   engine.passThrough(request.raw, reply.raw, path, request.apiVersion)
 }
 
-/** Like `handOver`, for a request whose body has been read. */
+/** Like `handOver`, for a request whose body has already been read. */
 export function handOverWithBody(
   engine: HostEngine,
   request: FastifyRequest,
@@ -80,8 +80,8 @@ export function handOverWithBody(
 }
 
 /**
- * Requests that ask to take the connection over. Those that may go to the engine; all others are ordinary
- * requests to which clients (Java's, for one) add an offer to speak another protocol.
+ * Handles requests with an `Upgrade` header. WebSocket routes and hijackable engine routes get the connection. All
+ * others are served as ordinary requests, because some clients (Java's, for example) always offer an upgrade.
  */
 export function acceptUpgrades(
   env: Env,
@@ -93,7 +93,8 @@ export function acceptUpgrades(
 ): void {
   const onError = (error: Error) => env.log.debug({ err: errorText(error) }, 'a connection was interrupted')
   server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
-    // Without a listener an early hang-up would end the process. One connection can come here many times.
+    // Without an error listener, an early disconnect would crash the process. Remove it first, because one connection
+    // can request many upgrades.
     socket.off('error', onError).on('error', onError)
     try {
       guard?.check(request, true)
@@ -123,12 +124,12 @@ function isAcceptable(check: () => void): boolean {
     check()
     return true
   } catch {
-    // The ordinary route answers with the reason.
+    // The ordinary route repeats the check and responds with the error.
     return false
   }
 }
 
-/** Feeds the request to the server once more, without its wish to upgrade. */
+/** Feeds the request back into the server without its upgrade headers. */
 function readAgain(env: Env, server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
   ordinaryRequest(request, head).then(
     (bytes) => {

@@ -3,10 +3,13 @@ import type { EventListener, EventQuery } from '../manager/events/event-log.js'
 import type { SwarmEvent } from '../manager/events/event.js'
 import type { EventSource, SwarmBackend } from './backend.js'
 
-/** While someone listens, how often to look whether this node has become a manager. */
+/** How often to check whether this node has become a manager, while there are listeners. */
 const attachPeriodMs = 500
 
-/** The events of whatever manager this node has, which comes and goes with init, leave and the node's role. */
+/**
+ * Delivers cluster events to listeners. It follows the local manager, which starts and stops as the node's role
+ * changes.
+ */
 export class EventHub {
   readonly #env: Env
   readonly #swarm: SwarmBackend
@@ -20,13 +23,13 @@ export class EventHub {
     this.#swarm = swarm
   }
 
-  /** What happened before the call, oldest first; nothing on a node that is no manager. */
+  /** Returns past events, oldest first. Returns none if this node is not a manager. */
   async past(query: EventQuery): Promise<readonly SwarmEvent[]> {
     this.attach()
     return (await this.#source?.range(query)) ?? []
   }
 
-  /** Calls `listener` with every event from now on. */
+  /** Calls `listener` for every future event. Returns a function that unsubscribes. */
   listen(listener: EventListener): () => void {
     this.#listeners.add(listener)
     this.#look()
@@ -45,7 +48,7 @@ export class EventHub {
     this.#listeners.clear()
   }
 
-  /** To be called when the node may have become a manager, or ceased to be one. */
+  /** Subscribes to the current local manager, if any. Call it whenever the node's role may have changed. */
   attach(): void {
     const source = this.#swarm.localManager()?.events
     if (source === this.#source) return

@@ -3,12 +3,12 @@ import { predefinedNetworkLabel, type Network } from '../model/objects.js'
 import type { View } from '../store/store.js'
 import { toNetworkInspect, type NetworkInspect } from './convert/network.js'
 
-/** The cluster's networks that users see. */
+/** Returns the cluster networks that the API shows to users. */
 export function visibleNetworks(view: View | undefined): readonly Network[] {
   return (view?.networks.list() ?? []).filter(isVisibleNetwork)
 }
 
-/** False for the cluster's twins of networks that every engine has. */
+/** False for the cluster's internal copies of the engine's predefined networks, such as `host` and `bridge`. */
 export function isVisibleNetwork({ spec: { Labels: labels } }: Network): boolean {
   return labels === undefined || !Object.hasOwn(labels, predefinedNetworkLabel)
 }
@@ -16,24 +16,23 @@ export function isVisibleNetwork({ spec: { Labels: labels } }: Network): boolean
 /** A network of the engine, as users see it. */
 export interface LocalNetwork {
   readonly network: NetworkInspect
-  /** Another one than `network.Id` where it carries a network of the cluster. */
+  /** The engine's ID for the network. It differs from `network.Id` if the network implements a cluster network. */
   readonly engineId: string
 }
 
-/** A network that a path names, and who owns it. */
+/** The result of a network lookup: the network, and whether the engine or the swarm owns it. */
 export interface Found {
   readonly network: NetworkInspect
   readonly owner: 'engine' | 'swarm'
-  /** What the engine calls it, where it has it. */
+  /** The engine's ID for the network, if it exists on this engine. */
   readonly engineId?: string
 }
 
 /**
- * Finds a network to look at among this host's and the cluster's. A whole ID wins; then what the cluster has by
- * ID, or by name where the scope says so; then a whole name, then the start of an ID, which must be unique over
- * both.
- * @throws {SwarmError} NotFound; InvalidArgument where it is ambiguous.
+ * Finds a network to inspect, among this host's and the cluster's. Tries, in order: a full ID; a cluster network by ID
+ * prefix (or by name if `scope` is `swarm`); a unique name; a unique ID prefix.
  * Behaviour: moby daemon/server/router/network, getNetwork.
+ * @throws {SwarmError} NotFound; InvalidArgument if `term` is ambiguous.
  */
 export function findNetworkToInspect(
   local: readonly LocalNetwork[],
@@ -55,8 +54,8 @@ export function findNetworkToInspect(
 }
 
 /**
- * Finds a network to remove. @throws {SwarmError} NotFound; InvalidArgument where it is ambiguous.
- * Behaviour: moby daemon/server/router/network, findUniqueNetwork.
+ * Finds a network to remove. Behaviour: moby daemon/server/router/network, findUniqueNetwork.
+ * @throws {SwarmError} NotFound; InvalidArgument if `term` is ambiguous.
  */
 export function findNetworkToRemove(
   local: readonly LocalNetwork[],
@@ -74,7 +73,7 @@ export function findNetworkToRemove(
   })
 }
 
-/** By ID, by its start where that is unique, and by name if wished. */
+/** Finds a cluster network by ID, by unique ID prefix or, if `byName` is set, by name. */
 function swarmNetwork(view: View | undefined, term: string, byName: boolean): Network | undefined {
   if (view === undefined || term === '') return undefined
   const whole = view.networks.get(term)
@@ -86,8 +85,8 @@ function swarmNetwork(view: View | undefined, term: string, byName: boolean): Ne
 }
 
 /**
- * The cluster's networks as the store has them, and the engine's own. Leaves out other networks of the cluster in the
- * engine, which are about to be removed, unless this node has no manager to ask.
+ * Combines the cluster's networks from the store with the engine's own networks. Cluster networks that exist only on
+ * the engine are about to be removed, so they are omitted, except on a node that cannot read the store.
  */
 export function union(local: readonly LocalNetwork[], view: View | undefined): readonly Found[] {
   const carriers = new Map(local.map(({ network, engineId }) => [network.Id, engineId]))

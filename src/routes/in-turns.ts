@@ -1,4 +1,4 @@
-/** Starts `work` on each item as soon as the one that many places before has ended. */
+/** Runs `work` on all items, at most `atOnce` at a time. Item `i` starts when item `i - atOnce` has finished. */
 export function inTurns<T, R>(
   items: readonly T[],
   atOnce: number,

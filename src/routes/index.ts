@@ -32,19 +32,19 @@ import { taskRoutes } from './tasks.js'
 import { volumeRoutes } from './volumes.js'
 import { watchRoute } from './watch/index.js'
 
-/** Reading it takes milliseconds. */
+/** A body of this size takes milliseconds to decode. */
 const longBodyBytes = 64 * 1024
 
 /**
- * Docker's API: what all its routes have in common, and the routes. Paths come here without their version,
- * which stands in `request.apiVersion`.
+ * Registers Docker's API: the hooks that all routes share, and the routes. Paths arrive here without their version
+ * prefix, which is in `request.apiVersion`.
  */
 export function dockerRoutes(app: FastifyInstance, context: RouteContext): void {
   const { daemon } = context.backend
 
-  // What is thrown in a hook becomes the answer, as with a promise that is rejected.
+  // Fastify turns an exception in a hook into an error response, as it does for a rejected promise.
   app.addHook('onRequest', (request, reply, done) => {
-    // `/services/`: to moby's router a part of a path has at least one character.
+    // Like moby's router, do not match an empty path parameter, as in `/services/`.
     if (Object.values(request.params as Record<string, string>).includes('')) {
       reply.callNotFound()
       return
@@ -60,7 +60,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
     done()
   })
 
-  // Bodies are read by the schemas of their routes, whatever their media type says.
+  // Read every body as raw bytes, whatever its media type. The route's schema decodes it later.
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', (request: FastifyRequest, payload: IncomingMessage) =>
     readBody(context.env, payload, request.routeOptions.bodyLimit),
@@ -74,7 +74,7 @@ export function dockerRoutes(app: FastifyInstance, context: RouteContext): void 
     done()
   })
   app.addHook('preHandler', ({ rawBody }, _reply, done) => {
-    // Working on it takes as long again: others come in between.
+    // A large body was slow to decode and will be slow to handle, so let other work run in between.
     if (rawBody === undefined || rawBody.length < longBodyBytes) done()
     else void ownTurn(context.env).then(() => done())
   })

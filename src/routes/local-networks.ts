@@ -9,9 +9,9 @@ import { contentOf, latestResponse } from './http/engine.js'
 import type { LocalNetwork } from './find-network.js'
 
 /**
- * The networks of this host's engine; none where it cannot be asked, since the cluster's are worth
- * something without them. Some carry networks of the cluster, of which a worker knows no others.
- * @param query with its question mark.
+ * Lists the engine's networks, including those that implement cluster networks. Returns an empty list if the engine is
+ * unavailable, so that callers can still show the cluster's networks.
+ * @param query a query string, including its leading `?`.
  */
 export async function localNetworks(
   env: Env,
@@ -27,7 +27,10 @@ export async function localNetworks(
   }
 }
 
-/** One network in full. Undefined while the engine does not answer. @throws {EngineError} if it refuses. */
+/**
+ * Inspects one network on the engine. Returns undefined if the engine does not respond.
+ * @throws {EngineError} if the engine responds with an error.
+ */
 export async function localNetwork(
   engine: HostEngine,
   id: string,
@@ -38,10 +41,10 @@ export async function localNetwork(
   return response && asCurrent(contentOf(response) as NetworkInspect)
 }
 
-/** The drivers that carry overlay networks. A node without a data path uses a bridge. */
+/** The engine drivers that implement overlay networks. A node without a data path falls back to a bridge. */
 const overlayCarriers = new Set([driverName, 'bridge'])
 
-/** What carries a network of the cluster is shown as that one. */
+/** Presents an engine network that implements a cluster network with that cluster network's ID, name and settings. */
 function asSeen(network: NetworkInspect): LocalNetwork {
   const { [swarmNetworkIdLabel]: id, [swarmNetworkNameLabel]: name, ...labels } = network.Labels ?? {}
   if (id === undefined || name === undefined) return { network, engineId: network.Id }
@@ -57,7 +60,7 @@ function asSeen(network: NetworkInspect): LocalNetwork {
   return { network: carried, engineId: network.Id }
 }
 
-/** The engine's network has other settings than the swarm's. The options for Skep's driver hold the real ones. */
+/** Reads an overlay network's real settings from the options of Skep's driver. The engine's own settings differ. */
 function overlaySettings({ Options }: NetworkInspect): object {
   const purpose = purposeOf(Options ?? {})
   if (purpose?.kind !== 'overlay') return {}
@@ -70,7 +73,7 @@ function overlaySettings({ Options }: NetworkInspect): object {
   }
 }
 
-/** Older engines say nothing of IPv4: they always have it. */
+/** Fills in `EnableIPv4`, which older engines omit because they always enable IPv4. */
 function asCurrent({
   Name,
   Id,

@@ -4,11 +4,11 @@ import type { ManagerBackend, ManagerStatus } from './backend.js'
 export interface ManagerCount {
   readonly total: number
   readonly reachable: number
-  /** How many more managers the swarm can lose and still accept changes. Below 0 if it accepts none now. */
+  /** How many more managers the swarm can lose and still accept changes. Negative if quorum is already lost. */
   readonly spare: number
 }
 
-/** Each manager's node with its status. Workers are skipped first, since a look at raft for each node takes long. */
+/** Returns each manager's node and status. Filters out workers first, because asking Raft about every node is slow. */
 export function managersIn(
   manager: ManagerBackend,
 ): readonly { readonly node: Node; readonly status: ManagerStatus }[] {
@@ -21,7 +21,7 @@ export function managersIn(
     })
 }
 
-/** As this manager sees the others. */
+/** Counts all managers, and those that this manager sees as reachable. */
 export function countManagers(manager: ManagerBackend): ManagerCount {
   const managers = managersIn(manager)
   const total = managers.length

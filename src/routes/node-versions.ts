@@ -3,7 +3,7 @@ import { clusterVersion, nodeVersion, type VersionView } from '../model/cluster-
 
 export interface Versions {
   readonly clusterVersion: number
-  /** Oldest first. */
+  /** The skepd builds in use, oldest first. */
   readonly builds: readonly {
     readonly release?: string
     readonly clusterVersion: number
@@ -11,7 +11,7 @@ export interface Versions {
   }[]
 }
 
-/** The nodes by their skepd. Leaves out nodes that never had a session. */
+/** Groups the nodes by their skepd build. Omits nodes that have never connected. */
 export function nodeVersions(view: VersionView): Versions {
   const described = view.nodes.list().filter(({ description }) => description !== undefined)
   const builds = [...groupBy(described, (node) => `${nodeVersion(node)} ${node.build?.release ?? ''}`)]
@@ -26,9 +26,9 @@ export function nodeVersions(view: VersionView): Versions {
 
 const maxNamedNodes = 3
 
-/** For the summary of `skep status`. Empty if all nodes run the same skepd. */
+/** Describes mixed versions for the summary of `skep status`. Empty if all nodes run the same skepd. */
 export function mixedVersionsText({ clusterVersion, builds }: Versions): readonly string[] {
-  // A leader of the first version records no builds, not even this manager's.
+  // A leader at cluster version 1 records no builds, not even this manager's.
   if (builds.length === 1 && builds[0]?.release === undefined)
     return [`mixed versions: the leader supports only cluster version ${clusterVersion}`]
   if (builds.length <= 1) return []

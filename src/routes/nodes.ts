@@ -56,7 +56,7 @@ function selectNodes(nodes: readonly Node[], filters: Filters): readonly Node[] 
       filters.allowsPrefixOf('id', node.id) &&
       filters.allowsPrefixOf('name', description?.Hostname ?? '') &&
       (roles.length === 0 || roles.includes(node.role)) &&
-      // Every node with a certificate is accepted. Docker no longer has another way.
+      // As in current Docker, every node with a certificate is accepted; none is ever pending.
       (memberships.length === 0 || memberships.includes('accepted')) &&
       filters.allowsLabels('label', description?.Engine?.Labels) &&
       filters.allowsLabels('node.label', spec.Labels)

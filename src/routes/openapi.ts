@@ -34,20 +34,17 @@ This is the Docker Engine API (v${maxApiVersion}), so that one client can do eve
 
 Every path also exists with a version in front, from \`/v${minApiVersion}\` to \`/v${maxApiVersion}\`; without one the newest is meant. Member names of a request match whatever their case, unknown members are ignored, and \`null\` means absent. Members that are empty are left out of answers; some lists and maps are \`null\` instead.`
 
-/** Keeps the engine's operations apart from the routes that pass them on, some of which have the same path. */
+/** A path prefix for documentation-only routes, so that they do not collide with the real pass-through routes. */
 const documentedOnly = '/documented-only'
 
 export interface Documentation {
   /** The OpenAPI document, as JSON. */
   readonly document: Buffer
-  /** Serves what `docs/page.ts` loads below `/docs`: the document with its examples, and the library that shows it. */
+  /** Serves the files that `docs/page.ts` loads under `/docs`: Swagger UI, and the document with its examples. */
   readonly page: FastifyInstance
 }
 
-/**
- * Makes the OpenAPI document out of the routes, and a page to read it. Made when someone asks: the server
- * starts faster without.
- */
+/** Generates the OpenAPI document and its page from the routes. Called on first use, to keep startup fast. */
 export async function createDocumentation(context: RouteContext): Promise<Documentation> {
   const page = Fastify({ exposeHeadRoutes: false, schemaController })
   useOwnCompilers(page)
@@ -65,26 +62,26 @@ export async function createDocumentation(context: RouteContext): Promise<Docume
       tags,
     },
     transform: ({ schema, url }) => ({
-      // The library adds the method to names of HEAD; ours are unique as they are.
+      // @fastify/swagger appends `-head` to the IDs of HEAD operations. Ours are already unique.
       schema: {
         ...schema,
         ...(schema.operationId && { operationId: schema.operationId.replace('-head', '') }),
       },
-      // A name may hold slashes, but in the document it is a parameter like others.
+      // Document a wildcard, which exists for names with slashes, as an ordinary path parameter.
       url: url.replace(documentedOnly, '').replace('/*', '/:id'),
     }),
     transformObject: (input) =>
       'openapiObject' in input ? addExamples(hoistComponents(input.openapiObject)) : input.swaggerObject,
   })
   await page.register(swaggerUi, { routePrefix: '/docs', transformSpecification: describeSamples })
-  // Of these routes only the schemas are used: nothing but the page is ever asked for here.
+  // Register the API routes only for their schemas. This instance serves nothing but the documentation.
   await page.register(async (scope) => dockerRoutes(scope, context))
   declareEngineOperations(page)
   await page.ready()
   return { document: Buffer.from(`${JSON.stringify(page.swagger(), undefined, 2)}\n`), page }
 }
 
-/** Fastify turns them into a part of the document. Clients cannot call them. */
+/** Registers the engine's operations so that they appear in the OpenAPI document. Clients cannot call these routes. */
 function declareEngineOperations(page: FastifyInstance): void {
   for (const [name, schema] of Object.entries(engineOperations)) {
     const [method = '', path = ''] = name.split(' ')

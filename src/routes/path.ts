@@ -4,7 +4,7 @@ import type { Plain, RouteContext } from './context.js'
 import { sendJson } from './http/response.js'
 import { pathOperation } from './schema/path.js'
 
-/** Tells `skep deploy` whether this node has the client's files. */
+/** Lets `skep deploy` check whether this node sees the same files as the client. */
 export function pathRoute(app: FastifyInstance, { backend: { swarm, daemon } }: RouteContext): void {
   app.get<Plain>('/skep/v1/path', { schema: pathOperation }, async ({ query }, reply) => {
     const { path = '', identity = '' } = query

@@ -8,7 +8,7 @@ import { sendJson } from './http/response.js'
 import { strictBoolean } from './http/query.js'
 import { placementOperations as operations } from './schema/placement.js'
 
-/** Skep's own routes about where tasks run, and why. On any manager. */
+/** Skep's own routes that explain and rebalance task placement. They work on any manager. */
 export function placementRoutes(app: FastifyInstance, context: RouteContext): void {
   const { env, backend, closing } = context
 
@@ -37,7 +37,7 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
     const { previewRebalance } = await import('../manager/scheduler/index.js')
     const preview = await previewRebalance(env, view, services, closing)
     if (!isDryRun) {
-      // A request for one service may have to wait a little.
+      // If the request names one service, also accept it when a temporary obstacle blocks its moves.
       const soon = ref === '' ? [] : preview.obstacles.filter(({ passes }) => passes)
       const ids = new Set([...preview.moves, ...soon].map(({ serviceId }) => serviceId))
       if (ids.size > 0) await control.requestRebalance({ ids: [...ids] })
@@ -46,7 +46,10 @@ export function placementRoutes(app: FastifyInstance, context: RouteContext): vo
   })
 }
 
-/** A running task survives a change of its service's placement. The new placement decides where it could go next. */
+/**
+ * Gives a running task its service's current placement. The task keeps running after a placement change, but the new
+ * placement decides where it could move.
+ */
 function withCurrentPlacement(view: View, task: Task): Task {
   const template = view.services.get(task.serviceId ?? '')?.spec.TaskTemplate
   if (template === undefined || task.status.state !== TaskState.Running) return task

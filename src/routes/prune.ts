@@ -8,9 +8,9 @@ import { sendJson } from './http/response.js'
 import { engineJson, EngineError } from './http/engine.js'
 import { Filters, matchesLabels } from './http/filters.js'
 
-/** From this version on, only volumes without a name of their own are pruned, unless the filter `all` is set. */
+/** From this API version on, a prune removes only anonymous volumes, unless the `all` filter is set. */
 const anonymousOnlySince = '1.42'
-/** From this version on, `keep-storage` is called `reserved-space`, and has the others beside it. */
+/** From this API version on, `keep-storage` is named `reserved-space`, and the limits in `newSpaces` exist. */
 const reservedSpaceSince = '1.48'
 const newSpaces = ['max-used-space', 'min-free-space']
 
@@ -22,10 +22,13 @@ interface LocalVolume {
   readonly UsageData?: { readonly Size: number } | null
 }
 
-/** Prunes where client and engine mean different things by the same request: either would remove too much. */
+/**
+ * Translates prune requests whose meaning differs between the client's and the engine's API version. Passing them
+ * through unchanged could delete too much.
+ */
 export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: RouteContext): void {
   const hidden = { schema: { hide: true } }
-  /** Whether the client and the engine's side of the request are older than a version. */
+  /** Reports whether the client's API version, and the version used with the engine, are older than `since`. */
   const ages = ({ apiVersion }: FastifyRequest, since: string) => {
     const spoken = clampApiVersion(apiVersion, engine.minApiVersion, engine.apiVersion)
     return { client: isOlderThan(apiVersion, since), engine: isOlderThan(spoken, since) }
@@ -77,7 +80,7 @@ export function pruneRoutes(app: FastifyInstance, { backend: { engine } }: Route
 }
 
 /**
- * Removes unused anonymous volumes, as engines do since API 1.42. Older ones would remove volumes with names and data.
+ * Removes unused anonymous volumes, as engines do since API 1.42. An older engine would also remove named volumes.
  * Behaviour: moby daemon/volume/service, Prune.
  */
 async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<object> {
@@ -104,7 +107,7 @@ async function pruneVolumes(engine: HostEngine, filters: Filters): Promise<objec
   for (const { Name } of chosen) {
     const response = await engine.call({ method: 'DELETE', path: `/volumes/${encodeURIComponent(Name)}` })
     if (response.status < 300) deleted.push(Name)
-    // A container has taken it meanwhile, or somebody else has removed it.
+    // Ignore a volume that a container has started to use (409) or that is already gone (404).
     else if (response.status !== 409 && response.status !== 404) throw new EngineError(response)
   }
   const SpaceReclaimed = deleted.reduce((sum, name) => sum + Math.max(0, sizes.get(name) ?? 0), 0)

@@ -12,12 +12,12 @@ import {
   type RecoverRequestSchema,
 } from './schema/recovery.js'
 
-/** For when managers are lost: what Docker's API has no word for. */
+/** Skep's own routes for disaster recovery: recover, backup and restore. Docker's API has no equivalent. */
 export function recoveryRoutes(
   app: FastifyInstance,
   { env, backend: { swarm }, events }: RouteContext,
 ): void {
-  /** Notes in the swarm that its backup has reached the client, as far as this side can tell. */
+  /** Streams the backup, and records the backup time in the swarm after the last byte was sent. */
   async function* noted(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     yield* content
     try {
@@ -44,13 +44,13 @@ export function recoveryRoutes(
     async ({ body: { unlockKey = '', stale = false } }, reply) => {
       const { content } = await swarm.backup({ unlockKey, stale })
       reply.raw.setHeader('Content-Type', archiveType)
-      // One that may be behind does not count as a backup of the swarm.
+      // A stale backup may lack recent changes, so it does not update the time of the last backup.
       const sent = stale ? content : noted(content)
       return reply.send(Readable.from(sent, { objectMode: false }))
     },
   )
 
-  // A scope of its own, in which a body is not read into memory.
+  // Restore has its own Fastify scope, so that the archive is streamed instead of read into memory.
   app.register(async (scope) => {
     scope.addContentTypeParser(archiveType, (_request, payload: IncomingMessage, done) => done(null, payload))
     scope.post<Plain & { Body: IncomingMessage | Buffer | undefined }>(
@@ -68,7 +68,7 @@ export function recoveryRoutes(
           return manifest
         })
         await Promise.allSettled([restoring])
-        // The response closes the connection, and a client that is still sending would get EPIPE instead.
+        // Drain the upload first. The response closes the connection, so a client still sending would get EPIPE.
         for (let next = await pieces.next(); next.done !== true;) next = await pieces.next()
         return sendJson(reply, await restoring)
       },

@@ -6,8 +6,8 @@ import { SwarmError } from '../model/errors.js'
 const LoginsSchema = Type.Record(Type.String(), Type.Object({}))
 
 /**
- * Reads `X-Registry-Config`. Returns what pulls from each registry need as `X-Registry-Auth`.
- * @throws {SwarmError} InvalidArgument.
+ * Parses the `X-Registry-Config` header into one `X-Registry-Auth` value per registry.
+ * @throws {SwarmError} InvalidArgument if the header is malformed.
  */
 export function registryAuths(header: string | string[] = ''): Readonly<Record<string, string>> {
   if (header.length === 0) return {}
@@ -19,7 +19,7 @@ export function registryAuths(header: string | string[] = ''): Readonly<Record<s
       )
     }
   } catch {
-    // The parser's text would show what it read.
+    // Discard the parser's error, because its message could quote the credentials.
   }
   throw new SwarmError(
     'InvalidArgument',

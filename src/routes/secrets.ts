@@ -11,7 +11,7 @@ import { Filters } from './http/filters.js'
 import { dataVersion } from './http/query.js'
 import { configOperations, secretOperations } from './schema/secrets.js'
 
-/** Secrets and configs have routes of their own first version. */
+/** The API versions that introduced secrets, configs and templating. */
 const secretsSince = '1.25'
 const configsSince = '1.30'
 const templatingSince = '1.37'
@@ -114,7 +114,7 @@ function checkTemplating(kind: 'secret' | 'config', spec: SecretSpec | ConfigSpe
   )
 }
 
-/** Unlike elsewhere, IDs and names unite; labels then narrow. */
+/** Unlike in other lists, an object needs to match only one of the ID and name filters. It must match all labels. */
 function selectByName<T extends Secret | Config>(objects: readonly T[], filters: Filters): readonly T[] {
   const isNamed = ['id', 'name', 'names'].some((key) => filters.has(key))
   const prefixes = filters.get('name').map((name) => name.toLowerCase())

@@ -7,9 +7,9 @@ import { localNetworks } from './local-networks.js'
 import { isNetworkPlugin } from './networks/plugins.js'
 
 /**
- * Asks this manager's engine about the new networks of a stack, as `docker network create` does.
- * @returns the drivers that are plugins.
- * @throws {SwarmError} AlreadyExists if the engine has a network with such a name; as `isNetworkPlugin`.
+ * Checks a stack's new networks against this manager's engine, as `docker network create` does.
+ * @returns the network drivers that are plugins.
+ * @throws {SwarmError} AlreadyExists if the engine has a network of the same name; the errors of `isNetworkPlugin`.
  */
 export async function checkNewNetworks(
   { env, backend: { engine } }: RouteContext,

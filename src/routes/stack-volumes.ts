@@ -12,7 +12,7 @@ import type { Mount, ServiceSpec } from '../model/spec/index.js'
 import { hostnameOfCopy, isNonLocal } from '../store/stickiness.js'
 import type { View } from '../store/store.js'
 
-/** For the plan of a deployment: how the stack's local volumes decide where its services run, in sentences. */
+/** Returns notes for a deployment plan that explain how the stack's local volumes constrain where its services run. */
 export function volumeNotes(view: View, services: readonly ServiceSpec[]): readonly string[] {
   const uses = services.flatMap((spec) =>
     declaredDataMounts(spec.TaskTemplate)
@@ -49,7 +49,10 @@ export function volumeNotes(view: View, services: readonly ServiceSpec[]): reado
   ]
 }
 
-/** Only writable mounts of the same path keep services together. This warns of the other ways to share a folder. */
+/**
+ * Warns about services that share a host directory but may run on different nodes. Only writable mounts of exactly the
+ * same path keep services together.
+ */
 function looseMountNotes(
   writer: ServiceSpec,
   path: string,
@@ -72,7 +75,7 @@ function looseMountNotes(
     )
 }
 
-/** The constraints that name one node, without spaces. */
+/** Returns the constraints that pin a service to one node, with spaces removed. */
 function nodeConstraintsOf({ TaskTemplate: task }: ServiceSpec): readonly string[] {
   const constraints = (task?.Placement?.Constraints ?? []).map((text) => text.replaceAll(' ', ''))
   return constraints.filter((text) => /^node\.(id|hostname)==/.test(text))

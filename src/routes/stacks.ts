@@ -101,7 +101,7 @@ export function stackRoutes(app: FastifyInstance, context: RouteContext): void {
       foundVolumes: found,
       registryAuths: registryAuths(request.headers['x-registry-config']),
       ...(basis !== '' && { basis }),
-      // Others see it in their terminals.
+      // Strip control characters, because other users see the author in their terminals.
       author: (clientName(request.raw.socket) ?? author).replace(/\p{Cc}/gu, '').slice(0, longestAuthor),
     })
     return sendJson(reply, { changes: changes.map(described) })
@@ -124,7 +124,7 @@ function completed({
   }
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Fills in a dependency's defaults. @throws {SwarmError} InvalidArgument for an unknown condition. */
 function toDependency({
   serviceName = '',
   dependsOn = '',
@@ -142,14 +142,14 @@ function toDependency({
   return { serviceName, dependsOn, condition, required, restart }
 }
 
-/** The subject of the client's certificate, if it had to show one. */
+/** Returns the common name in the client's verified TLS certificate, if there is one. */
 function clientName(socket: Socket): string | undefined {
   const name =
     socket instanceof TLSSocket && socket.authorized ? socket.getPeerCertificate().subject.CN : undefined
   return name === undefined ? undefined : `CN=${String(name)}`
 }
 
-/** The services of a stack that a deployment has changed. */
+/** Returns the services that were created, updated or removed between two deployments of a stack. */
 function serviceChanges(
   before: readonly ServiceSpec[],
   after: readonly ServiceSpec[],
@@ -194,7 +194,9 @@ async function findUnplaced(env: Env, view: View, changes: readonly StackChange[
   return unplaced
 }
 
-/** A task of the new spec, in the place of one that runs: what that one has reserved will be free. */
+/**
+ * Builds a hypothetical task with the new spec. It replaces a running task, so that task's reservations count as free.
+ */
 function nextTask(
   view: View,
   name: string,

@@ -22,7 +22,7 @@ import { mixedVersionsText, nodeVersions } from './node-versions.js'
 import { statusOperations as operations } from './schema/status.js'
 import { revisionEntries } from './services/revision-entries.js'
 
-/** Skep's own route that says whether all is well, and if not, why. On any manager, also without a leader. */
+/** The route behind `skep status`: reports whether the swarm is healthy. Works on any manager, even without a leader. */
 export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteContext): void {
   app.get<Plain>('/skep/v1/status', { schema: operations.status }, async ({ query }, reply) => {
     const { manager, hasLeader } = await lastKnown(swarm)
@@ -33,7 +33,7 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
     const states = selectServices(view, name)
       .map((service) => {
         const state = serviceState(view, service, nowMs)
-        // Unlike the state, this is not cached, and so too slow for all services of a large swarm.
+        // Compute stability only for a named service or stack. It is not cached, so it is too slow for a whole swarm.
         const stability = name !== '' && { stability: stabilityOf(view, service, state, nowMs) }
         return { ...describe(view, service, state), ...stability }
       })
@@ -57,7 +57,7 @@ export function statusRoute(app: FastifyInstance, { backend: { swarm } }: RouteC
   })
 }
 
-/** @throws {SwarmError} when this node is no manager, or a locked one. */
+/** Returns the manager, with stale state if there is no leader. @throws {SwarmError} on a worker or a locked node. */
 async function lastKnown(swarm: SwarmBackend): Promise<{ manager: ManagerBackend; hasLeader: boolean }> {
   try {
     return { manager: await swarm.manager(), hasLeader: true }
@@ -123,7 +123,7 @@ interface SwarmFacts {
   readonly disconnectedNodes: NamedNodes
 }
 
-/** Nodes that are named in the sentence; more are counted. */
+/** The summary names up to this many nodes. With more, it shows only their number. */
 const namedNodes = 3
 
 function summarise(

@@ -9,7 +9,7 @@ interface Labelled {
   readonly Labels?: Readonly<Record<string, string>> | null
 }
 
-/** What to ask the engine for a list of containers, and which of its answer to show. */
+/** The path to request from the engine for a container list, and an optional filter to apply to its response. */
 export interface ContainerQuery {
   readonly path: string
   readonly select?: <C extends Labelled>(containers: readonly C[]) => readonly C[]
@@ -18,9 +18,9 @@ export interface ContainerQuery {
 const booleans: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
 /**
- * Puts filters into the engine's terms. To the engine no container is a task, and it has other names and IDs for the
- * swarm's networks.
- * @param url of `GET /containers/json`, without version.
+ * Translates the `is-task` and `network` filters for the engine. The engine does not know which containers are tasks,
+ * and has its own names and IDs for swarm networks.
+ * @param url the URL of `GET /containers/json`, without the version prefix.
  */
 export async function containerQuery(env: Env, engine: HostEngine, url: string): Promise<ContainerQuery> {
   const [pathname = '', search = ''] = url.split('?')
@@ -28,7 +28,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const filters = Filters.parse(parseQuery(search))
   const [word = '', another] = filters.get('is-task')
   const isTask = another === undefined && Object.hasOwn(booleans, word) ? booleans[word] : undefined
-  // What is no boolean the engine refuses.
+  // An invalid `is-task` value is passed on, so that the engine rejects it.
   if (isTask === undefined && !filters.has('network')) return { path: url }
   const all = await withEngineNetworks(env, engine, filters)
   const { 'is-task': _isTask, ...others } = all
@@ -36,7 +36,8 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   const desired = isTask === undefined ? all : isTask ? { ...others, label } : others
   parameters.set('filters', JSON.stringify(desired))
   if (isTask !== false) return { path: `${pathname}?${parameters.toString()}` }
-  // Engines cannot be asked for what lacks a label. They would count the tasks, too.
+  // Engines cannot filter by a missing label, so we filter here. We also apply `limit`, or tasks would count towards
+  // it.
   const limit = Number(parameters.get('limit') ?? 0)
   if (limit > 0) parameters.set('all', '1')
   parameters.delete('limit')
@@ -49,7 +50,7 @@ export async function containerQuery(env: Env, engine: HostEngine, url: string):
   }
 }
 
-/** All values by key; to those of `network` are added the engine's IDs of the swarm's networks. */
+/** Returns all filters, with the engine's IDs for matching swarm networks added to the `network` filter. */
 export async function withEngineNetworks(
   env: Env,
   engine: HostEngine,

@@ -96,7 +96,7 @@ async function info({ engine, swarm, daemon }: Backend): Promise<Json> {
   }
 }
 
-/** What clients print, where there is nobody to ask. */
+/** Placeholder values for the engine's part of `/info`, used while the engine is unreachable. */
 function withoutEngine({ version, dataRoot }: DaemonFacts): Json {
   return {
     ID: '',
@@ -127,7 +127,7 @@ const twoManagersWarning =
   '         Refer to https://docs.docker.com/engine/swarm/admin_guide/ to configure the\n' +
   '         Swarm for fault-tolerance.'
 
-/** This node's part in a swarm. Behaviour: moby daemon/cluster/swarm.go, Info. */
+/** Builds the `Swarm` section of `/info`. Behaviour: moby daemon/cluster/swarm.go, Info. */
 function swarmInfo(swarm: SwarmBackend): { readonly section: Json; readonly warnings: readonly string[] } {
   const status = swarm.status()
   const manager = status.controlAvailable ? swarm.localManager() : undefined

@@ -25,7 +25,7 @@ export function taskRoutes(app: FastifyInstance, context: RouteContext): void {
     const { view } = await swarm.manager()
     const filters = Filters.parse(request.query, filterKeys)
     if (filters.isEmpty) {
-      // A task's JSON repeats its networks.
+      // The cached response also depends on the networks, because a task's JSON embeds them.
       const sources = [view.tasks.list(), view.networks.list()] as const
       return wholeLists.send(reply, sources, () => selectTasks(view, filters), encoder(view))
     }
@@ -68,7 +68,7 @@ function selectTasks(view: View, filters: Filters): readonly Task[] {
   return filters.has('name') ? selected.sort(byName) : selected
 }
 
-/** By the shortest index: services have fewer tasks than nodes do, as a rule. */
+/** Narrows the tasks by index. Prefers the service index, because a service usually has fewer tasks than a node. */
 function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly string[]): readonly Task[] {
   if (serviceIds.length > 0) {
     const tasks = union(serviceIds.map((id) => view.tasks.by('service', id)))
@@ -78,7 +78,7 @@ function candidates(view: View, serviceIds: readonly string[], nodeIds: readonly
   return view.tasks.list()
 }
 
-/** A task has one service and one node, so lists of different ones share none. */
+/** Merges task lists into one list without duplicates, sorted by ID. */
 function union(lists: readonly (readonly Task[])[]): readonly Task[] {
   const [only = [], ...others] = lists
   if (others.length === 0) return only
@@ -92,7 +92,7 @@ function desiredStates(filters: Filters): readonly number[] {
     if (!(taskStates as readonly string[]).includes(name)) {
       throw new SwarmError('Unknown', `Invalid desired-state filter: '${value}'`)
     }
-    // Docker knows a name for a state that no task has here.
+    // Docker accepts a state name that Skep's tasks never have. It maps to -1, which matches nothing.
     return parseTaskState(name) ?? -1
   })
 }

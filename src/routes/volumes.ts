@@ -17,19 +17,19 @@ import { volumeOperations as operations } from './schema/volumes.js'
 import { viewIfManager } from './view-if-manager.js'
 
 interface WithPath extends Plain {
-  /** Names may hold slashes. */
+  /** A wildcard, because volume names may contain slashes. */
   Params: { '*': string }
 }
 
 const engineIsSilent = 'the container engine does not answer: its own volumes are missing'
-/** The first API version that knows volumes of the cluster. */
+/** The first API version that supports cluster volumes. */
 const since = '1.42'
-/** Filters of a list that volumes of the cluster understand; `dangling` they are by what mounts them. */
+/** The list filters that apply to cluster volumes. A cluster volume is dangling if no service mounts it. */
 const filterKeys = ['dangling', 'driver', 'label', 'name']
 
 /**
- * Volumes are this host's, which its engine knows, or the cluster's, which every manager knows. Requests
- * that cannot concern the cluster's go to the engine as they are.
+ * Registers the volume routes. They combine local volumes from the engine with cluster volumes from the store. Requests
+ * that cannot involve a cluster volume go to the engine unchanged.
  * Behaviour: moby daemon/server/router/volume, daemon/cluster/volumes.go.
  */
 export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): void {
@@ -67,7 +67,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     { schema: operations.remove, onRequest: unless(isShared) },
     async ({ url, query, params }, reply) => {
       const force = lenientBoolean(query, 'force')
-      // Asks first: a DELETE has no deadline, and with `force` it succeeds for volumes that the engine does not have.
+      // Inspect the volume first: DELETE has no timeout, and with `force` it succeeds even for unknown volumes.
       const [path = ''] = url.split('?')
       const { status } = await engine.ask(path)
       if (status !== 404) return relay(reply, await engine.call({ method: 'DELETE', path: url }))
@@ -77,7 +77,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     },
   )
 
-  /** Leaves a request to the engine, before anything of it is read, unless it concerns the cluster. */
+  /** Returns a hook that passes the unread request to the engine, unless it involves a cluster volume. */
   function unless(concerns: (view: View, request: FastifyRequest) => boolean) {
     return async (request: FastifyRequest, reply: FastifyReply) => {
       const view = await viewFor(request)
@@ -85,7 +85,7 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     }
   }
 
-  /** The cluster's objects, for requests that may concern its volumes. */
+  /** Returns the cluster's state, or undefined if the request cannot involve cluster volumes. */
   async function viewFor({ apiVersion }: FastifyRequest): Promise<View | undefined> {
     const mayConcern = !isOlderThan(apiVersion, since) && swarm.status().controlAvailable
     return mayConcern ? viewIfManager(swarm) : undefined
@@ -103,7 +103,7 @@ function createRoute(app: FastifyInstance, { engine, swarm }: Backend): void {
       }
       const { control } = await swarm.manager()
       const { id } = await control.createVolume({ options: body })
-      // What was committed is seen by those who ask after it.
+      // Call `manager()` again, so that the view includes the new volume.
       const { view } = await swarm.manager()
       return sendJson(reply, toVolume(findVolume(view, id)), 201)
     },
@@ -134,7 +134,7 @@ function updateRoute(app: FastifyInstance, { swarm }: Backend): void {
   )
 }
 
-/** Whether a path names volumes of the cluster, be it several. */
+/** True if the request's path matches at least one cluster volume. */
 function isShared(view: View, { params }: FastifyRequest): boolean {
   try {
     return findVolume(view, (params as WithPath['Params'])['*']) !== undefined
@@ -158,7 +158,7 @@ function selectVolumes(view: View, filters: Filters): readonly Volume[] {
   })
 }
 
-/** What the services' mounts of cluster volumes name. */
+/** Returns the sources of all cluster volume mounts in all services. */
 function mountedSources(view: View): ReadonlySet<string> {
   const mounts = view.services.list().flatMap(({ spec }) => spec.TaskTemplate?.ContainerSpec?.Mounts ?? [])
   return new Set(mounts.filter(({ Type }) => Type === 'cluster').map(({ Source = '' }) => Source))

@@ -13,10 +13,10 @@ import { parseQuery } from './http/query.js'
 import { prepareWatch, watchPath } from './watch/index.js'
 
 const execPath = /^\/skep\/v1\/exec\/([0-9a-f]+)\/ws$/
-/** Keys that a person presses, or pastes. */
+/** Size limit for incoming WebSocket messages, which carry typed or pasted terminal input. */
 const maxMessageBytes = 1024 * 1024
 
-/** Streams for browsers, which can take a connection over only as a WebSocket. */
+/** Serves watch and exec streams over WebSockets, because browsers cannot hijack an HTTP connection. */
 export class WebSockets {
   readonly #env: Env
   readonly #server: Server
@@ -24,7 +24,7 @@ export class WebSockets {
   readonly #guard: BrowserGuard | undefined
   readonly #sockets = new WebSocketServer({ noServer: true, maxPayload: maxMessageBytes })
 
-  /** @param server serves the rest of the API. */
+  /** @param server the HTTP server that serves the rest of the API. */
   constructor(env: Env, server: Server, swarm: SwarmBackend, guard: BrowserGuard | undefined) {
     this.#env = env
     this.#server = server
@@ -32,7 +32,10 @@ export class WebSockets {
     this.#guard = guard
   }
 
-  /** @param path without version. @returns false when the request is for somebody else. */
+  /**
+   * @param path the request path without the version prefix.
+   * @returns false if the request is not for one of these WebSocket routes.
+   */
   accept(request: IncomingMessage, socket: Duplex, head: Buffer, path: string): boolean {
     if (request.headers.upgrade?.toLowerCase() !== 'websocket') return false
     const [pathname = '', search = ''] = path.split('?')
@@ -62,11 +65,11 @@ export class WebSockets {
   }
 
   /**
-   * Starts an exec with a terminal. What its process writes becomes binary messages. The request goes through this server
-   * like any other, because the container can be on another node.
+   * Starts an exec with a terminal, and sends its output as binary messages. The start request goes through our own
+   * HTTP server, because the container may be on another node.
    */
   async #attachToExec(id: string, socket: WebSocket): Promise<void> {
-    // Keeps what comes before the process is there.
+    // Create the stream first, so that it buffers input that arrives before the process starts.
     const terminal = createWebSocketStream(socket).on('error', (error) => this.#note(error))
     const [near, far] = duplexPair()
     this.#guard?.trust(far)
@@ -105,7 +108,7 @@ export class WebSockets {
   }
 }
 
-/** Each line is a message. A slow client makes the lines wait. */
+/** Sends each line as one WebSocket message, and waits for a slow client. */
 function sendLines(linesUntil: (end: AbortSignal) => AsyncGenerator<string>) {
   return async (socket: WebSocket): Promise<void> => {
     const gone = new AbortController()

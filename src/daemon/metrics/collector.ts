@@ -2,10 +2,10 @@ import { Gauge, type Registry } from 'prom-client'
 import type { Env } from '../../env/env.js'
 import type { Backend } from '../../routes/backend.js'
 
-/** Brings gauges up to date, right before they are written out. */
+/** Updates gauges just before a scrape reads them. */
 export type Collect = (env: Env, backend: Backend) => void | Promise<void>
 
-/** Makes the gauges of one subject. */
+/** Creates a group of related gauges, and returns the function that updates them. */
 export type Collector = (newGauge: NewGauge) => Collect
 
 export type NewGauge = <const L extends string = never>(

@@ -1,7 +1,7 @@
 import { Histogram, type Registry } from 'prom-client'
 import type { Duration, Measure } from '../../env/measure.js'
 
-/** Docker's names, by what Skep measures. */
+/** Docker's histograms, each with the Skep duration that it records. */
 const measured: readonly (readonly [name: string, help: string, duration: Duration])[] = [
   [
     'swarm_dispatcher_scheduling_delay_seconds',
@@ -13,8 +13,9 @@ const measured: readonly (readonly [name: string, help: string, duration: Durati
 ]
 
 /**
- * Times that Docker's store waits for locks, look-ups and snapshots. Skep's has no lock, reads are plain look-ups, and
- * the state is in a database instead of snapshots. The histograms stay empty, so that boards find them.
+ * Docker's histograms for store locks, lookups and snapshots. Skep has nothing to measure here: its store has no lock,
+ * reads are plain lookups, and a database replaces snapshots. The histograms exist, empty, so that dashboards find
+ * them.
  */
 const neverHappens: readonly (readonly [name: string, help: string])[] = [
   ['swarm_raft_snapshot_latency_seconds', 'Raft snapshot create latency.'],
@@ -27,7 +28,7 @@ const neverHappens: readonly (readonly [name: string, help: string])[] = [
   ['swarm_store_read_tx_latency_seconds', 'Raft store read tx latency.'],
 ]
 
-/** Histograms with Prometheus' usual buckets, as Docker's have. */
+/** Registers the duration histograms. Like Docker's, they use the default buckets of Prometheus. */
 export function durationHistograms(registry: Registry): Measure {
   const newHistogram = (name: string, help: string) => new Histogram({ name, help, registers: [registry] })
   for (const [name, help] of neverHappens) newHistogram(name, help)

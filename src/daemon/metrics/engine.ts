@@ -3,9 +3,8 @@ import { contentOf, latestResponse } from '../../routes/http/engine.js'
 import type { Collector } from './collector.js'
 
 /**
- * Docker's names of what an engine says about itself. Boards join them with `swarm_node_info` by the address of the
- * scrape, so both must come from one.
- * Source: moby daemon/internal/metrics/metrics.go.
+ * Engine metrics under Docker's names. Skep serves them itself, because dashboards join them with `swarm_node_info` on
+ * the scrape address. Source: moby daemon/internal/metrics/metrics.go.
  */
 export const engineMetrics: Collector = (gauge) => {
   const engineInfo = gauge(
@@ -64,7 +63,7 @@ export const engineMetrics: Collector = (gauge) => {
   }
 }
 
-/** Empty while the engine is away: the swarm's metrics are wanted then most of all. */
+/** Returns an empty object while the engine is down, so that a scrape still delivers the swarm's metrics. */
 async function ask(engine: HostEngine, path: string): Promise<Readonly<Record<string, unknown>>> {
   const response = await latestResponse(engine, path)
   return response === undefined ? {} : (contentOf(response) as Readonly<Record<string, unknown>>)

@@ -11,13 +11,13 @@ import { serviceSeries } from './service-series.js'
 import { nodeMetrics, skepMetrics, subnetMetrics } from './skep.js'
 import { swarmMetrics } from './swarm.js'
 
-/** All that a daemon tells Prometheus: what dockerd tells in swarm mode, under its names, and more. */
+/** All Prometheus metrics of the daemon: those of dockerd in swarm mode, under the same names, and Skep's own. */
 export class Metrics {
   readonly measure: Measure
   readonly contentType: string
   readonly #registry = new Registry()
   readonly #collects
-  /** Scrapes share the gauges. */
+  /** Scrapes run one at a time, because they share the gauges. */
   readonly #scrapes = new SerialQueue()
 
   constructor() {
@@ -29,8 +29,8 @@ export class Metrics {
   }
 
   /**
-   * The page of a scrape, in Prometheus' text format.
-   * @param enginePage what the engine says itself, if it does.
+   * Returns all metrics in the Prometheus text format.
+   * @param enginePage fetches the engine's own metrics, if it has any.
    */
   text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
     return this.#scrapes.run(async () => {

@@ -1,13 +1,11 @@
-/**
- * One page of two, in Prometheus' text format. Where both have a metric of the same name, that of the first page counts.
- */
+/** Merges two pages in the Prometheus text format. If both contain the same metric, the first page wins. */
 export function mergePages(first: string, second: string): string {
   const known = new Set(familiesOf(first).map(nameOf))
   const more = familiesOf(second).filter((family) => !known.has(nameOf(family)))
   return [first.trimEnd(), ...more].join('\n') + '\n'
 }
 
-/** A metric with its help, type and samples. Every metric begins with its help. */
+/** Splits a page into metric families (help, type and samples). Each family starts with a `# HELP` line. */
 function familiesOf(page: string): readonly string[] {
   return page
     .split(/^(?=# HELP )/m)

@@ -7,9 +7,9 @@ import type { ManagerBackend } from '../../routes/backend.js'
 const never = new AbortController().signal
 
 /**
- * The metrics of each service, in Prometheus' text format. With prom-client, these thousands of series double the cost of
- * a scrape.
- * @param manager without one, there are no services.
+ * Returns the per-service metrics in the Prometheus text format. It formats them by hand, because prom-client doubles
+ * the cost of a scrape when there are thousands of series.
+ * @param manager undefined on a node that is not a manager, which reports no services.
  */
 export async function serviceSeries(
   env: Env,
@@ -46,7 +46,7 @@ export async function serviceSeries(
   ].join('\n')
 }
 
-/** Source: Prometheus' text format, label_value. */
+/** Escapes a label value. Source: the Prometheus text format, label_value. */
 function escaped(value = ''): string {
   return value.replaceAll(/[\\"\n]/g, (character) => (character === '\n' ? '\\n' : `\\${character}`))
 }

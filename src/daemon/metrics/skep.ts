@@ -10,7 +10,7 @@ const never = new AbortController().signal
 const nanosPerCpu = 1e9
 const ofNode = ['node_id', 'hostname'] as const
 
-/** Metrics that Docker lacks, for alerts that fire when users are affected. Every manager has them. */
+/** Metrics that Docker lacks, meant for alerts on problems that affect users. Every manager reports them. */
 export const skepMetrics: Collector = (gauge) => {
   const expiry = gauge(
     'skep_certificate_expiry_timestamp_seconds',
@@ -76,7 +76,7 @@ export const nodeMetrics: Collector = (gauge) => {
   }
 }
 
-/** How full the subnets of the cluster's networks are. */
+/** The number of used and free addresses in each subnet of the cluster's networks. */
 export const subnetMetrics: Collector = (gauge) => {
   const ofSubnet = ['network', 'subnet'] as const
   const used = gauge(

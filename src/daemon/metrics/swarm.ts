@@ -7,11 +7,11 @@ import type { Collector } from './collector.js'
 
 const nodeStates: readonly NodeState[] = ['unknown', 'down', 'ready', 'disconnected']
 const never = new AbortController().signal
-/** To ask for the time after each task would cost more than to count it. */
+/** Tasks are counted in batches, because reading the clock after each task would cost more than counting it. */
 const tasksAtOnce = 1000
 
 /**
- * Docker's names of what a manager knows. Every manager counts; a worker, and a node outside of a swarm, has zeros.
+ * Swarm metrics under Docker's names. Every manager reports the counts. Workers and nodes outside a swarm report zeros.
  * Source: moby/swarmkit manager/metrics/collector.go, manager/manager.go.
  */
 export const swarmMetrics: Collector = (gauge) => {

@@ -7,7 +7,7 @@ import { relay } from '../http/engine.js'
 import { createContainer, isBeyond } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
 
-/** `docker create`: the engine gets the body as the rewriters change it. */
+/** Handles `docker create`: applies the rewriters to the request body and sends it to the engine. */
 export function createRoute(
   app: FastifyInstance,
   { env, backend: { engine, swarm } }: RouteContext,

@@ -4,7 +4,7 @@ import type { ContainerRewriter, InspectedContainer, ListedContainer, NetworkSet
 
 type HostPorts = ReadonlyMap<string, readonly PortMapping[]>
 
-/** Adds the ports that the data path publishes, because engines show none for networks of a plugin. */
+/** Adds the ports that Skep publishes to container responses, because engines show no ports for plugin networks. */
 export function hostPortRewriter({ backend: { network } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => network.hostPorts().size > 0,
@@ -21,7 +21,7 @@ function portsOf(settings: NetworkSettings | null | undefined, ports: HostPorts)
   return addresses.flatMap((address) => ports.get(address) ?? []).filter(isFirst)
 }
 
-/** A container is in several networks, each of which leads to the same ports. */
+/** Filters out duplicates, which arise because each network of a container lists the same ports. */
 function isFirst(port: PortMapping, at: number, all: readonly PortMapping[]): boolean {
   return all.indexOf(port) === at
 }

@@ -7,9 +7,9 @@ import { lifeCycleRoutes } from './life-cycle.js'
 import { networkRewriter } from './networks.js'
 import { socketMountRewriter } from './socket-mounts.js'
 
-/** The engine's container routes in which Skep has a part. */
+/** Registers the container routes whose requests or responses Skep modifies. */
 export function containerRoutes(app: FastifyInstance, context: RouteContext): void {
-  // Host ports are found by the addresses that the network rewriter adds.
+  // Order matters: the host port rewriter needs the addresses that the network rewriter adds.
   const rewriters = [networkRewriter(context), hostPortRewriter(context), socketMountRewriter(context)]
   createRoute(app, context, rewriters)
   inspectRoutes(app, context, rewriters)

@@ -8,7 +8,7 @@ import { withTaskNetworking } from './remote-task.js'
 import { rewrite, type ContainerRewriter, type InspectedContainer, type ListedContainer } from './rewriter.js'
 import { withUserSources } from './socket-mounts.js'
 
-/** `docker ps` and `docker inspect`: the engine's responses, as the rewriters change them. */
+/** Handles `docker ps` and `docker inspect`: applies the rewriters to the engine's responses. */
 export function inspectRoutes(
   app: FastifyInstance,
   { env, backend: { engine, swarm }, remote }: RouteContext,

@@ -3,7 +3,7 @@ import type { RouteContext, WithId } from '../context.js'
 import { handOver } from '../engine.js'
 import { relay } from '../http/engine.js'
 
-/** Each request, and the method of `ContainerAttachments` that surrounds it. */
+/** Each route, with the method of `ContainerAttachments` that wraps the call to the engine. */
 const routes = [
   ['POST', '/containers/:id/start', 'start'],
   ['POST', '/containers/:id/restart', 'start'],
@@ -13,7 +13,10 @@ const routes = [
   ['DELETE', '/containers/:id', 'update'],
 ] as const
 
-/** Requests that change a container's addresses or names in networks of the swarm. For other containers, they pass. */
+/**
+ * Handles requests that change a container's addresses or names in swarm networks. Requests for containers outside
+ * these networks go straight to the engine.
+ */
 export function lifeCycleRoutes(app: FastifyInstance, { backend: { engine, swarm } }: RouteContext): void {
   for (const [method, url, around] of routes) {
     app.route<WithId>({

@@ -95,7 +95,7 @@ function shownEndpoint(
   return [request.network, shown]
 }
 
-/** Podman knows no networks of a container that starts in a prepared namespace. */
+/** Builds the endpoints of a container that starts in a prepared network namespace. Podman reports none for it. */
 function namespaceEndpoints(
   { endpoints }: ContainerRequest,
   held: AssignedTask['networks'],

@@ -4,7 +4,7 @@ import { compareVersions } from '../../model/api-version.js'
 import type { EngineResponse, HostEngine } from '../../worker/engine/interface.js'
 import type { ContainerCreateBody, EndpointSettings } from '../../worker/engine/types.js'
 
-/** From this version on, a container is created into several networks, each with its own MAC address. */
+/** From this API version on, a container can be created in several networks, each with its own MAC address. */
 const severalEndpointsSince = '1.44'
 
 type Endpoints = readonly (readonly [network: string, settings: EndpointSettings])[]
@@ -13,7 +13,10 @@ function endpointsOf({ NetworkingConfig: networking }: Partial<ContainerCreateBo
   return Object.entries(networking?.EndpointsConfig ?? {}).map(([name, settings]) => [name, settings ?? {}])
 }
 
-/** Whether the engine would refuse a container for its networks, or forget its MAC address. Podman does neither. */
+/**
+ * True if the engine is too old for this request: it would reject several networks, or ignore an endpoint's MAC
+ * address. Podman handles both.
+ */
 export function isBeyond(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
   if (engine.kind === 'podman' || compareVersions(engine.apiVersion, severalEndpointsSince) >= 0) return false
   const endpoints = endpointsOf(body)
@@ -21,8 +24,8 @@ export function isBeyond(engine: HostEngine, body: Partial<ContainerCreateBody>)
 }
 
 /**
- * Makes a container as current engines do. An older one makes it in its first network; it joins the others before anyone
- * can start it. If that fails, the container is removed again.
+ * Creates a container, and emulates a current engine on an older one: it creates the container in its first network,
+ * then connects the others before responding. If a connection fails, it removes the container.
  */
 export async function createContainer(
   engine: HostEngine,

@@ -6,7 +6,10 @@ import type { View } from '../../store/store.js'
 import { withBindings } from './host-ports.js'
 import type { InspectedContainer } from './rewriter.js'
 
-/** Shows the container of a task on another node as that node's rewriters would. The store replaces their knowledge. */
+/**
+ * Adds swarm networks and host ports to the container of a task on another node. It reads them from the store, because
+ * that node's rewriters do not run for remote requests.
+ */
 export function withTaskNetworking(
   container: InspectedContainer,
   view: View | undefined,

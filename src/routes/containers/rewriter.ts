@@ -13,7 +13,7 @@ export interface ShownEndpoint extends EndpointSettings {
 }
 
 export interface NetworkSettings {
-  /** By the name of the network. */
+  /** Keyed by network name. */
   readonly Networks?: Readonly<Record<string, ShownEndpoint>> | null
   readonly Ports?: Readonly<Record<string, unknown>> | null
 }
@@ -44,7 +44,7 @@ export interface InspectedContainer extends Pick<WithMounts, 'Mounts'> {
  * if it has nothing to change, and keeps the fields that it does not know.
  */
 export interface ContainerRewriter {
-  /** While no rewriter is active, responses pass byte for byte. `create` always runs. */
+  /** If no rewriter is active, responses pass through unchanged. `create` runs even if the rewriter is inactive. */
   isActive(): boolean
   create?(body: CreateBody): CreateBody | Promise<CreateBody>
   inspect(container: InspectedContainer): InspectedContainer | Promise<InspectedContainer>
@@ -53,7 +53,7 @@ export interface ContainerRewriter {
   ): readonly ListedContainer[] | Promise<readonly ListedContainer[]>
 }
 
-/** Passes a value through the rewriters, in their order. */
+/** Applies the rewriters to a value, in order. */
 export async function rewrite<T>(
   rewriters: readonly ContainerRewriter[],
   value: T,

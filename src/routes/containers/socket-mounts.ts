@@ -2,7 +2,7 @@ import { mapBindSources, mountsRelay, userSource } from '../../worker/executor/s
 import type { RouteContext } from '../context.js'
 import type { ContainerRewriter, InspectedContainer } from './rewriter.js'
 
-/** A container that mounts the engine's socket gets Skep's API there. Users still see the path that they gave. */
+/** Redirects mounts of the engine's socket to Skep's API. Responses still show the path that the user specified. */
 export function socketMountRewriter({ backend: { socketMounts } }: RouteContext): ContainerRewriter {
   return {
     isActive: () => socketMounts?.isUsed ?? false,
@@ -15,7 +15,7 @@ export function socketMountRewriter({ backend: { socketMounts } }: RouteContext)
   }
 }
 
-/** Works for containers of any node. */
+/** Replaces redirected socket mounts with the paths that the user specified. Also works for remote containers. */
 export function withUserSources(container: InspectedContainer): InspectedContainer {
   if (!mountsRelay(container)) return container
   return {

@@ -6,7 +6,7 @@ export function toPorts(ports: readonly PortConfig[] | undefined): readonly obje
   return (ports ?? []).map((port) => canonical(PortConfigSchema, port))
 }
 
-/** Docker's `Endpoint`: always there, empty before the allocator has seen the service. */
+/** Converts to Docker's `Endpoint`. The result is empty until the allocator has processed the service. */
 export function toEndpoint(endpoint: Endpoint | undefined): object {
   if (endpoint === undefined) return { Spec: {} }
   return {

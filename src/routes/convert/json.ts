@@ -3,13 +3,13 @@ const minInt64 = -(2n ** 63n)
 const maxUint64 = 2n ** 64n - 1n
 
 /**
- * `JSON.stringify` whose large whole numbers a Go client can read back: JavaScript writes 2^63 - 1, which
- * it holds as 2^63, as `9223372036854776000`, which no int64 can take. Here a number beyond 2^53 is
- * written with all its digits, and the largest as the limit that it stands for.
+ * Like `JSON.stringify`, but writes large integers so that Go clients can parse them. JavaScript stores 2^63 - 1 as
+ * 2^63 and prints it as `9223372036854776000`, which overflows an int64. This function prints integers above 2^53 with
+ * their exact digits, and maps 2^63 and 2^64 back to the int64 and uint64 limits.
  */
 export function stringifyExact(value: unknown): string {
   const text = JSON.stringify(value)
-  // Only text with so many digits in a row can hold such a number; most never does.
+  // Fast path: an integer this large shows up as 17 digits or an exponent, which is rare.
   return /\d{17}|\de\+\d/.test(text) ? write(value) : text
 }
 

@@ -1,12 +1,12 @@
 import type { Meta } from '../../model/objects.js'
 import { formatTime } from '../../model/time.js'
 
-/** A counter as Docker's `Version`: empty at 0. */
+/** Converts a counter to Docker's `Version` object, which is empty for 0. */
 export function versionObject(index: number): { readonly Index?: number } {
   return index === 0 ? {} : { Index: index }
 }
 
-/** What every object of a cluster begins with. */
+/** Returns the fields that the JSON of every cluster object starts with. */
 export function head({ id, version, createdAtMs, updatedAtMs }: Meta) {
   return {
     ID: id,
@@ -16,7 +16,7 @@ export function head({ id, version, createdAtMs, updatedAtMs }: Meta) {
   }
 }
 
-/** `{ [name]: value }`, or nothing where Go's `omitempty` leaves the value out. */
+/** Returns `{ [name]: value }`, or `{}` if Go's `omitempty` would omit the value. */
 export function unlessEmpty<N extends string, T>(name: N, value: T | undefined): { readonly [K in N]?: T } {
   const isEmpty =
     value === undefined ||
@@ -28,7 +28,7 @@ export function unlessEmpty<N extends string, T>(name: N, value: T | undefined):
   return (isEmpty ? {} : { [name]: value }) as { readonly [K in N]?: T }
 }
 
-/** JSON members of an object without its braces, for putting objects together out of encoded parts. */
+/** Strips the braces from an encoded JSON object, so that its fields can be spliced into another object. */
 export function membersOf(json: string): string {
   return json.slice(1, -1)
 }

@@ -7,7 +7,7 @@ import { head, unlessEmpty } from './meta.js'
 
 type StringMap = Readonly<Record<string, string>>
 
-/** A network as `GET /networks` shows it, with the members that a list leaves out. */
+/** A network in Docker's API, including the fields that only the inspect response has. */
 export interface NetworkInspect {
   readonly Name: string
   readonly Id: string
@@ -19,7 +19,7 @@ export interface NetworkInspect {
   readonly [member: string]: unknown
 }
 
-/** A network of the store, as an engine shows its own. Shape: moby api/types/network. */
+/** Converts a cluster network to the JSON that engines use for their own networks. Shape: moby api/types/network. */
 export const toNetworkInspect = cached((network: Network): NetworkInspect => {
   const { spec, driverState } = network
   return {
@@ -42,7 +42,7 @@ export const toNetworkInspect = cached((network: Network): NetworkInspect => {
   }
 })
 
-/** A network as it stands in a task. Shape: moby api/types/swarm/network.go. */
+/** Encodes a network as it appears in a task's attachments. Shape: moby api/types/swarm/network.go. */
 export const encodeAttachedNetwork = cached((network: Network) => {
   const { spec, driverState, ipam } = network
   return stringifyExact({
@@ -79,7 +79,7 @@ export const encodeAttachedNetwork = cached((network: Network) => {
   })
 })
 
-/** The ingress network that a cluster is born with names no driver. */
+/** The default ingress network, which is created with the cluster, shows no driver name. */
 function driverConfiguration({ spec }: Network): object {
   const isBornWith = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
   return isBornWith ? {} : unlessEmpty('Name', spec.Driver)
@@ -103,10 +103,10 @@ function desiredIpam({
   }
 }
 
-/** What the managers gave a network, and of its spec what they keep nowhere else. */
+/** Combines the subnets that the allocator assigned with the IPAM settings that exist only in the spec. */
 function toIpam({ spec: { IPAM: desired = {} }, ipam }: Network) {
   const { Driver = '', Options, Config: asked = [] } = desired
-  // The managers have not come to it yet, or each node makes the network by itself.
+  // Either the allocator has not processed the network yet, or each node allocates it locally.
   if (ipam === undefined) {
     return { Driver, Options: nullIfEmpty(Options), Config: asked.length === 0 ? null : asked }
   }

@@ -7,10 +7,10 @@ import { head, unlessEmpty } from './meta.js'
 
 const encodeWorker = cached((node: Node) => Buffer.from(`${withoutManager(node)}}`))
 
-/** Docker's JSON of a node. Shape: moby api/types/swarm/node.go. */
+/** Encodes a node as Docker's JSON. Shape: moby api/types/swarm/node.go. */
 export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buffer {
   if (manager === undefined) return encodeWorker(node)
-  // Leadership is no part of the object, so this is encoded again; there are few managers.
+  // The manager status is not cached, because it changes independently of the node object. Managers are few.
   const status = {
     ...unlessEmpty('Leader', manager.leader),
     Reachability: manager.reachability,
@@ -19,7 +19,7 @@ export function encodeNode(node: Node, manager: ManagerStatus | undefined): Buff
   return Buffer.from(`${withoutManager(node)},"ManagerStatus":${stringifyExact(status)}}`)
 }
 
-/** The JSON without its last brace. */
+/** Encodes a node without `ManagerStatus` and without the closing brace. */
 const withoutManager = cached((node: Node) => {
   const { state, message, addr } = node.status
   return stringifyExact({

@@ -4,13 +4,13 @@ import { canonical, ConfigSpecSchema, SecretSpecSchema } from '../../model/spec/
 import { stringifyExact } from './json.js'
 import { head } from './meta.js'
 
-/** Docker's JSON of a secret: never with its data. */
+/** Encodes a secret as Docker's JSON. The result never contains the secret's data. */
 export const encodeSecret = cached((secret: Secret) => {
   const { Data: _data, ...spec } = canonical(SecretSpecSchema, secret.spec)
   return Buffer.from(stringifyExact({ ...head(secret), Spec: spec }))
 })
 
-/** Docker's JSON of a config, with its data. */
+/** Encodes a config as Docker's JSON, including its data. */
 export const encodeConfig = cached((config: Config) =>
   Buffer.from(stringifyExact({ ...head(config), Spec: canonical(ConfigSpecSchema, config.spec) })),
 )

@@ -13,24 +13,24 @@ export interface ServiceStatus {
   readonly CompletedTasks: number
 }
 
-/** Docker's JSON of a service. Shape: moby api/types/swarm/service.go. */
+/** Encodes a service as Docker's JSON. Shape: moby api/types/swarm/service.go. */
 export const encodeService = cached((service: Service) => Buffer.concat(parts(service)))
 
-/** The same with `ServiceStatus` in its place. */
+/** Like `encodeService`, but includes the `ServiceStatus` field. */
 export function encodeServiceWithStatus(service: Service, status: ServiceStatus): Buffer {
   const [before, after] = parts(service)
   return Buffer.concat([before, Buffer.from(`,"ServiceStatus":${JSON.stringify(status)}`), after])
 }
 
-/** A service whose spec is shown with what is left open filled in. */
+/** Encodes a service with `spec` in place of its stored spec, to show the spec with defaults filled in. */
 export function encodeServiceWithSpec(service: Service, spec: ServiceSpec): Buffer {
   return Buffer.concat(encode({ ...service, spec: canonical(ServiceSpecSchema, spec) }))
 }
 
-/** The JSON up to where `ServiceStatus` belongs, and the rest. */
+/** A service's JSON, split at the position of the `ServiceStatus` field. */
 const parts = cached(encode)
 
-/** Specs are stored in canonical form: see src/manager/control. */
+/** The spec needs no conversion, because src/manager/control stores it in canonical form. */
 function encode(service: Service): readonly [before: Buffer, after: Buffer] {
   const first = {
     ...head(service),

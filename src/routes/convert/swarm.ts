@@ -4,10 +4,10 @@ import { zeroTime } from '../../model/time.js'
 import type { ManagerBackend } from '../backend.js'
 import { head } from './meta.js'
 
-/** What of a manager stands in the JSON of its swarm. */
+/** The manager's fields that appear in the JSON of the swarm. */
 export type SwarmFacts = Pick<ManagerBackend, 'tlsInfo' | 'rootRotationInProgress'>
 
-/** The cluster as `GET /info` shows it: all but the join tokens. Shape: moby api/types/swarm/swarm.go. */
+/** The cluster as `GET /info` shows it, without the join tokens. Shape: moby api/types/swarm/swarm.go. */
 export function toClusterInfo(cluster: Cluster, { tlsInfo, rootRotationInProgress }: SwarmFacts) {
   const pools = cluster.defaultAddressPools
   return {
@@ -31,7 +31,7 @@ export function toSwarm(cluster: Cluster, facts: SwarmFacts) {
   return { ...toClusterInfo(cluster, facts), JoinTokens: { Worker: worker, Manager: manager } }
 }
 
-/** What `GET /info` of a manager shows while it cannot ask the cluster. */
+/** The placeholder that a manager's `GET /info` shows while the cluster's state is unavailable. */
 export const unknownCluster = {
   ID: '',
   Version: {},

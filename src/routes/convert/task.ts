@@ -8,18 +8,18 @@ import { stringifyExact } from './json.js'
 import { head, membersOf, unlessEmpty, versionObject } from './meta.js'
 import { encodeAttachedNetwork } from './network.js'
 
-/** Finds a network by its ID: a task's JSON repeats its networks. */
+/** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
 export type FindNetwork = (id: string) => Network | undefined
 
 interface Encoded {
   readonly buffer: Buffer
-  /** The network versions in it. */
+  /** The network objects that were encoded into `buffer`. The cache entry is stale once one of them changes. */
   readonly networks: readonly (Network | undefined)[]
 }
 
 const encodings = new WeakMap<Task, Encoded>()
 
-/** Docker's JSON of a task. Shape: moby api/types/swarm/task.go. */
+/** Encodes a task as Docker's JSON. Shape: moby api/types/swarm/task.go. */
 export function encodeTask(task: Task, findNetwork: FindNetwork): Buffer {
   const known = encodings.get(task)
   const isFresh = known?.networks.every((network, at) => {
@@ -58,7 +58,7 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
   ].join(',')
 }
 
-/** Tasks of a service share one spec object, and so its encoded form. Docker shows no `container` here. */
+/** The tasks of a service share one spec object, so it is encoded once. Docker omits `Runtime: container` here. */
 const encodeTaskSpec = cached((spec: TaskSpec) => {
   const { Runtime: runtime, ...rest } = spec
   return stringifyExact(

@@ -4,8 +4,8 @@ import { formatTime } from '../../model/time.js'
 import { head, unlessEmpty } from './meta.js'
 
 /**
- * Docker's JSON of a volume of the cluster: one of the engine's, with what the cluster knows of it.
- * Shape: moby api/types/volume. It has no `Status`, as dockerd's have none.
+ * Converts a cluster volume to Docker's JSON: an ordinary volume with an extra `ClusterVolume` field. As in dockerd, it
+ * has no `Status`. Shape: moby api/types/volume.
  */
 export function toVolume(volume: Volume): object {
   const { spec, info, publishStatus } = volume

@@ -1,11 +1,11 @@
 const alphabet = /^[A-Za-z0-9+/]$/
 
 /**
- * Where Go's base64 decoder stumbles over `text`, or undefined where it does not. It skips line breaks.
- * Behaviour: encoding/base64, StdEncoding.
+ * Returns the byte offset at which Go's base64 decoder would fail, or undefined if `text` is valid. Line breaks are
+ * ignored. Behaviour: encoding/base64, StdEncoding.
  */
 export function base64Fault(text: string): number | undefined {
-  // Nearly always: then single characters need no look.
+  // Fast path: almost all input is canonical base64, and needs no check of each character.
   if (Buffer.from(text, 'base64').toString('base64') === text) return undefined
   let digits = 0
   for (let at = 0; at < text.length; at++) {
@@ -18,7 +18,7 @@ export function base64Fault(text: string): number | undefined {
   return digits % 4 === 0 ? undefined : text.length - (digits % 4)
 }
 
-/** The first `=` stands at `at`, after `digits` characters of a group of four. */
+/** Validates the padding. The first `=` is at index `at`, after `digits` characters of a four-character group. */
 function paddingFault(text: string, at: number, digits: number): number | undefined {
   if (digits < 2) return at
   let next = at + 1

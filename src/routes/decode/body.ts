@@ -4,7 +4,7 @@ import { DecodeError, decode } from './decode.js'
 import { JsonSyntaxError, hasMore, parseJson } from './json-syntax.js'
 
 /**
- * Reads a request's body by a schema. No body at all reads as an empty object.
+ * Decodes a request body according to a schema. A missing body decodes to an empty object.
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/httputils, ReadJSON.
  */
 export function decodeBody(schema: TSchema, body: Buffer | undefined): object {
@@ -31,8 +31,8 @@ export function decodeBody(schema: TSchema, body: Buffer | undefined): object {
 const token = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/
 
 /**
- * A body must say that it is JSON; parameters are fine.
- * @param contentType the header; empty where it is missing.
+ * Checks that a request with a body has the media type `application/json`. Parameters are allowed.
+ * @param contentType the header's value, or an empty string if it is missing.
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/httputils, CheckForJSON.
  */
 export function checkContentType(contentType: string, hasBody: boolean): void {
@@ -50,7 +50,7 @@ export function checkContentType(contentType: string, hasBody: boolean): void {
   }
 }
 
-/** What Go's mime.ParseMediaType says of a header that it cannot read. */
+/** Returns the error message of Go's mime.ParseMediaType for this header, or undefined if the header is valid. */
 export function mediaTypeFault(contentType: string): string | undefined {
   const [mediaType = '', ...parameters] = contentType.split(';')
   if (mediaType.trim() === '') return 'no media type'

@@ -3,14 +3,14 @@ import { asError } from '../../env/as-error.js'
 import type { TSchema } from 'typebox'
 import { decodeBody } from './body.js'
 
-/** Keeps Fastify from loading libraries of its own for what `useOwnCompilers` does. */
+/** Prevents Fastify from loading its default validator and serializer, which `useOwnCompilers` replaces. */
 export const schemaController = {
   compilersFactory: { buildValidator: () => notUsed, buildSerializer: () => notUsed },
 }
 
 /**
- * Makes an app read bodies by their schemas as Go does, and queries and paths not at all: each endpoint
- * has its own way with them. Answers come encoded; their schemas document them.
+ * Configures Fastify to decode request bodies as Go does. Queries and paths are not validated here, because each
+ * endpoint has its own rules. Routes encode their own responses, so response schemas serve only as documentation.
  */
 export function useOwnCompilers(app: FastifyInstance): void {
   app.setValidatorCompiler<TSchema>(({ schema, httpPart }) => {

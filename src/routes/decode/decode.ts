@@ -2,7 +2,7 @@ import type { TSchema } from 'typebox'
 import { base64Fault } from './base64.js'
 import { JsonNumber, JsonObject, type JsonValue } from './json-syntax.js'
 
-/** What of a schema of src/model/spec the decoder looks at. */
+/** The parts of a schema from src/model/spec that the decoder uses. */
 interface SchemaNode {
   readonly type?: string
   readonly format?: string
@@ -12,15 +12,14 @@ interface SchemaNode {
   readonly items?: SchemaNode
 }
 
-/** A value does not have the type that its place asks for. The message is Go's. */
+/** A JSON value has the wrong type for its field. The message matches Go's. */
 export class DecodeError extends Error {}
 
 /**
- * Reads a JSON value into a Go struct that a schema describes: names match whatever their case, unknown
- * members are dropped, null means absent, a member that comes twice is merged, and nothing is converted.
- * Members come out in the order of the schema.
- * @throws {DecodeError} with Go's text for the first value of a wrong type.
- * Behaviour: Go's encoding/json, decode.go.
+ * Decodes a JSON value as Go would decode it into the struct that `schema` describes. Field names are case-insensitive,
+ * unknown fields are dropped, null means absent, and duplicate fields are merged. Types are never coerced. The result
+ * has its fields in schema order. Behaviour: Go's encoding/json, decode.go.
+ * @throws {DecodeError} with Go's message for the first value that has the wrong type.
  */
 export function decode(schema: TSchema, value: JsonValue): object {
   const decoder = new Decoder()
@@ -29,7 +28,7 @@ export function decode(schema: TSchema, value: JsonValue): object {
   return decoded ?? {}
 }
 
-/** Where the decoder is: for its error texts. Undefined outside of any struct. */
+/** The path to the field being decoded, for error messages. Undefined outside any struct. */
 interface Place {
   readonly parent: Place | undefined
   /** Name of the outermost struct, if it has one. */
@@ -38,10 +37,13 @@ interface Place {
 }
 
 class Decoder {
-  /** Go decodes on after an error and reports the first. */
+  /** Like Go, the decoder continues after an error and reports only the first one. */
   firstError: DecodeError | undefined
 
-  /** Undefined where the value is null, or has the wrong type. `previous`: what the member had before. */
+  /**
+   * Decodes one value. Returns undefined if it is null or has the wrong type.
+   * @param previous the value from an earlier occurrence of the same field.
+   */
   read(schema: SchemaNode, value: JsonValue, place: Place | undefined, previous: unknown): unknown {
     if (value === null) return undefined
     if (schema.properties !== undefined) return this.#struct(schema, value, place, previous)
@@ -88,7 +90,7 @@ class Decoder {
       ([name, memberValue]) => [name, this.read(item, memberValue, place, undefined) ?? zero(item)] as const,
     )
     if (typeof previous !== 'object' || previous === null) return Object.fromEntries(entries)
-    // Added to, not copied: the member may come thousands of times.
+    // Extend the map in place. Copying would be quadratic if a request repeats the field thousands of times.
     const attributes = { enumerable: true, configurable: true, writable: true }
     for (const [name, decoded] of entries)
       Object.defineProperty(previous, name, { ...attributes, value: decoded })
@@ -108,11 +110,11 @@ class Decoder {
     const number = Number(value.text)
     const fits =
       schema.type === 'integer' ? isInRange(value.text, schema.format ?? 'int64') : Number.isFinite(number)
-    // -0 would come back as 0 and differ from what is stored.
+    // Adding 0 turns -0 into 0. Otherwise the value would differ from its stored JSON form.
     return fits ? number + 0 : this.#mismatch(schema, value, place, `number ${value.text}`)
   }
 
-  /** Kept as base64, in the one form that an encoder gives. */
+  /** Validates a base64 string and returns it in canonical form. */
   #bytes(schema: SchemaNode, text: string, place: Place | undefined): string | undefined {
     const fault = base64Fault(text)
     if (fault === undefined) return Buffer.from(text, 'base64').toString('base64')
@@ -136,7 +138,7 @@ class Decoder {
 }
 
 interface Members {
-  /** By their names in every case: exact ones first. */
+  /** Maps both the exact and the lower-case spelling to the field's name. An exact match wins. */
   readonly names: ReadonlyMap<string, string>
   readonly inOrder: readonly string[]
 }
@@ -156,7 +158,7 @@ function membersOf(schema: SchemaNode): Members {
   return members
 }
 
-/** In Go, null empties pointers, lists and maps, and leaves all else as it is. */
+/** In Go, null resets pointers, slices and maps, and leaves other types unchanged. */
 function isNullable(schema: SchemaNode): boolean {
   return schema.properties !== undefined || schema.type === 'array' || schema.type === 'object'
 }
@@ -165,7 +167,7 @@ function itemOf({ additionalProperties }: SchemaNode): SchemaNode {
   return typeof additionalProperties === 'object' ? additionalProperties : {}
 }
 
-/** What stands in a list or map where null was sent. */
+/** Returns Go's zero value for the type, which replaces null in a list or map. */
 function zero(schema: SchemaNode): unknown {
   if (schema.properties !== undefined) return {}
   const zeros: Readonly<Record<string, unknown>> = {
@@ -188,7 +190,7 @@ const ranges: Readonly<Record<string, readonly [min: bigint, max: bigint]>> = {
   uint16: [0n, 2n ** 16n - 1n],
 }
 
-/** Go reads a whole number only where it is written as one: neither `1.0` nor `1e3`. */
+/** Go accepts only plain digits for an integer: it rejects `1.0` and `1e3`. */
 function isInRange(text: string, format: string): boolean {
   if (!/^-?\d{1,20}$/.test(text)) return false
   const value = BigInt(text)
@@ -204,7 +206,7 @@ function kindOf(value: JsonValue): string {
   return value instanceof JsonObject ? 'object' : 'array'
 }
 
-/** Packages of the structs that are not in Docker's `swarm`. */
+/** The Go package of each struct that is not in Docker's `swarm` package. Error messages include it. */
 const goPackages: Readonly<Record<string, string>> = {
   CreateRequest: 'network',
   IPAM: 'network',

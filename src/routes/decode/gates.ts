@@ -1,11 +1,11 @@
 import { isOlderThan } from '../../model/api-version.js'
 import type { NetworkSpec, ServiceSpec, SwarmInitRequest } from '../../model/spec/index.js'
 
-/** Members that clients of older API versions did not know: what they send there means nothing. */
+/** Fields that an API version introduced. They are ignored in requests that use an older version. */
 interface Gate {
-  /** The first version that reads the members. */
+  /** The first API version that accepts the fields. */
   readonly since: string
-  /** Dotted; `[]` = each item of a list. */
+  /** Dot-separated field paths. `[]` stands for every item of a list. */
   readonly members: readonly string[]
 }
 
@@ -46,16 +46,16 @@ const serviceGates: readonly Gate[] = [
   },
 ]
 
-/** From this version on, networks stand in the task template alone. */
+/** From this API version on, a service's networks are read only from its task template. */
 const lastPlaceOfNetworks = '1.44'
 
-/** A service's spec as the given API version reads it. */
+/** Removes the fields of a service spec that the given API version does not support. */
 export function gateServiceSpec(spec: ServiceSpec, version: string): ServiceSpec {
   const gated = applyGates(spec, version, serviceGates)
   return isOlderThan(version, lastPlaceOfNetworks) ? gated : without(gated, ['Networks'])
 }
 
-/** The body of `POST /swarm/init` as the given API version reads it. */
+/** Removes the fields of a `POST /swarm/init` body that the given API version does not support. */
 export function gateSwarmInit(request: SwarmInitRequest, version: string): SwarmInitRequest {
   return applyGates(request, version, [
     { since: '1.40', members: ['DataPathPort'] },
@@ -63,7 +63,7 @@ export function gateSwarmInit(request: SwarmInitRequest, version: string): Swarm
   ])
 }
 
-/** The body of `POST /networks/create` as the given API version reads it. */
+/** Removes the fields of a `POST /networks/create` body that the given API version does not support. */
 export function gateNetworkSpec(spec: NetworkSpec, version: string): NetworkSpec {
   return applyGates(spec, version, [{ since: '1.48', members: ['EnableIPv4'] }])
 }
@@ -75,7 +75,7 @@ function applyGates<T extends object>(value: T, version: string, gates: readonly
     .reduce((left, member) => without(left, member.split('.')), value)
 }
 
-/** A copy without the member; the value itself where it is not there. */
+/** Returns a copy of `value` without the field at the given path, or `value` itself if the field is absent. */
 function without<T extends object>(value: T, [step = '', ...rest]: readonly string[]): T {
   const isList = step.endsWith('[]')
   const name = isList ? step.slice(0, -2) : step

@@ -1,10 +1,10 @@
 /**
- * JSON text as a tree that keeps what `JSON.parse` drops and Go's decoder sees: the digits of a number, and
- * members that come twice. Error texts are Go's (encoding/json, scanner.go).
+ * A JSON syntax tree. Unlike `JSON.parse`, it keeps the digits of numbers and duplicate fields, because Go's decoder
+ * sees them. Error messages match Go's (encoding/json, scanner.go).
  */
 export type JsonValue = null | boolean | string | JsonNumber | JsonObject | readonly JsonValue[]
 
-/** A number as it is written. */
+/** A JSON number, kept as its source text. */
 export class JsonNumber {
   readonly text: string
 
@@ -13,7 +13,7 @@ export class JsonNumber {
   }
 }
 
-/** The members in their order. */
+/** A JSON object, with its fields in source order and duplicates kept. */
 export class JsonObject {
   readonly members: readonly (readonly [name: string, value: JsonValue])[]
 
@@ -22,7 +22,7 @@ export class JsonObject {
   }
 }
 
-/** The text is no JSON. `truncated` where more text could have made it so. */
+/** The text is not valid JSON. `truncated` is true if the text ended in the middle of a value. */
 export class JsonSyntaxError extends Error {
   readonly truncated: boolean
 
@@ -32,17 +32,17 @@ export class JsonSyntaxError extends Error {
   }
 }
 
-/** Values nested deeper than this are refused; Go does so at 10,000, which would overflow the stack here. */
+/** Maximum nesting depth. Go allows 10,000 levels, but that would overflow the stack here. */
 const maxDepth = 1000
 
-/** Reads the first value of `text`. `end` is where it ends: what follows may be anything. */
+/** Parses the first JSON value in `text`, and returns it with the index where it ends. Ignores the remaining text. */
 export function parseJson(text: string): { readonly value: JsonValue; readonly end: number } {
   const parser = new Parser(text)
   const value = parser.value(0)
   return { value, end: parser.at }
 }
 
-/** Whether something other than white space and closing brackets follows, as Go's `Decoder.More` says. */
+/** True if another value follows `at`. As in Go's `Decoder.More`, white space and a closing bracket do not count. */
 export function hasMore(text: string, at: number): boolean {
   const rest = /[^ \t\r\n]/.exec(text.slice(at))?.[0]
   return rest !== undefined && rest !== ']' && rest !== '}'
@@ -112,7 +112,7 @@ class Parser {
 
   #string(): string {
     const start = this.at
-    // What needs no look at single characters is taken in one step: a secret is one long string.
+    // Skip a run of unescaped characters with one regex match, because a secret is one very long string.
     plainCharacters.lastIndex = start + 1
     plainCharacters.test(this.#text)
     this.at = Math.max(plainCharacters.lastIndex, start + 1)
@@ -192,14 +192,14 @@ class Parser {
 
 const spaces = /[ \t\n\r]+/y
 const plainCharacters = /[^"\\\p{Cc}]*/uy
-/** Bounded, because each repetition takes room on the stack of the regular expression. */
+/** The repetition is bounded, because each iteration uses stack space in the regex engine. */
 const validRun = /(?:\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}|[ !#-[\]-\uffff]){1,1000}/y
 
 function isDigit(char: string | undefined): boolean {
   return char !== undefined && char >= '0' && char <= '9'
 }
 
-/** A character as Go quotes it: of one outside ASCII it sees only the first byte. */
+/** Quotes a character as Go's error messages do. For a non-ASCII character, Go shows only the first byte. */
 function quote(char: string): string {
   if (char === "'") return `'\\''`
   if (char === '"') return `'"'`

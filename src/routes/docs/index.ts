@@ -3,7 +3,7 @@ import type { RouteContext } from '../context.js'
 import type { Documentation } from '../openapi.js'
 import { contentPolicy, pageFiles } from './page.js'
 
-/** `/openapi.json`, and a page about it below `/docs`. */
+/** Serves `/openapi.json`, and the documentation page under `/docs`. */
 export function docsRoutes(app: FastifyInstance, context: RouteContext): void {
   let made: Promise<Documentation> | undefined
   const documentation = () => {
@@ -25,7 +25,7 @@ export function docsRoutes(app: FastifyInstance, context: RouteContext): void {
       reply.headers({ 'Content-Type': type, 'Content-Security-Policy': contentPolicy }).send(content),
     )
   }
-  // The document for the page, and the library that shows it.
+  // Serves Swagger UI's static files and the OpenAPI document that the page displays.
   app.get('/docs/*', async (request, reply) => {
     const { page } = await documentation()
     reply.hijack()

@@ -2,7 +2,7 @@ import { style } from './style.js'
 
 /** The documentation page: Swagger UI, with Skep's name, logo and colours. */
 
-/** A skep: a beehive of coiled straw. */
+/** The logo shows a skep, which is a beehive of coiled straw. */
 const logo = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32">
   <style>
     path { fill: none; stroke: #b45309; stroke-width: 4.5; stroke-linecap: round }
@@ -42,14 +42,14 @@ const ui = SwaggerUIBundle({
   deepLinking: true,
   docExpansion: 'none',
   defaultModelsExpandDepth: 0,
-  // The page links to the document for generators, whose descriptions do not repeat the examples.
+  // Link to /openapi.json instead: that version is for code generators, and has no examples in its descriptions.
   onComplete: () => ui.specActions.updateUrl('/openapi.json'),
 })
 `
 
 /**
- * Nothing comes from elsewhere, and no other site can show the page in a frame, where it could trick a visitor into
- * sending requests. The library sets styles in attributes, and has images in its stylesheet.
+ * The page loads nothing from other origins, and other sites cannot frame it (clickjacking). Swagger UI needs inline
+ * styles and `data:` images.
  */
 export const contentPolicy =
   "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'"

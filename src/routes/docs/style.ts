@@ -1,4 +1,4 @@
-/** Skep's colours for Swagger UI. Selectors begin with an ID, which outweighs all of the library's own. */
+/** Skep's colours for Swagger UI. Selectors begin with an ID, so that they override the library's own rules. */
 export const style = `:root {
   color-scheme: light dark;
   --paper: light-dark(#fffcf5, #1c1813);

@@ -3,8 +3,8 @@ import { SwarmError } from '../../model/errors.js'
 import type { Query } from '../http/query.js'
 
 /**
- * Hands on the engine's own events, line by line, until they end or `signal` aborts.
- * @throws {SwarmError} Unavailable, or what the engine refused.
+ * Calls `onLine` for each of the engine's events, until the stream ends or `signal` aborts.
+ * @throws {SwarmError} Unavailable if the engine is unreachable; Unknown if it rejects the request.
  */
 export async function engineEvents(
   engine: HostEngine,

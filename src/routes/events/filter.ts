@@ -1,7 +1,7 @@
 import { matchesLabels, type Filters } from '../http/filters.js'
 import type { SwarmEvent } from '../../manager/events/event.js'
 
-/** Filter keys that name a kind of object: their values are beginnings of its ID or name. */
+/** Filter keys that name an object type. Their values match a prefix of the object's ID or name. */
 const objectKeys = [
   'daemon',
   'container',
@@ -15,13 +15,13 @@ const objectKeys = [
   'task',
 ]
 
-/** Events of tasks are for those who ask for them: no other client knows the type. */
+/** Task events are sent only if the filter asks for them, because Docker's clients do not know this event type. */
 export function wantsTasks(filters: Filters): boolean {
   return filters.get('type').includes('task')
 }
 
 /**
- * Whether an event is wanted. Unknown keys mean nothing. Tasks are found by their node and service, too.
+ * True if the event matches the filters. Unknown keys are ignored. Task events also match by their node and service.
  * Behaviour: moby daemon/events/filter.go.
  */
 export function isDesired(event: SwarmEvent, filters: Filters): boolean {

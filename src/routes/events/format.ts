@@ -1,17 +1,17 @@
 import { isOlderThan } from '../../model/api-version.js'
 
-/** From this version on, lines have a media type of their own and no members of old. */
+/** From this API version on, the event stream has its own media type, and events omit the legacy fields. */
 const currentFormSince = '1.52'
 const recordSeparator = '\u001e'
 
 const byAccept = ['application/jsonl', 'application/x-ndjson', 'application/json-seq'] as const
 
-/** How a client wants its events. */
+/** Encodes events in the format that a client's API version and `Accept` header require. */
 export class EventFormat {
   readonly contentType: string
   readonly #isLegacy: boolean
 
-  /** @param accept the request's header. */
+  /** @param accept the request's `Accept` header. */
   constructor(apiVersion: string, accept: string | undefined) {
     this.#isLegacy = isOlderThan(apiVersion, currentFormSince)
     const desired = (accept ?? '').split(',').map((part) => part.split(';')[0]?.trim().toLowerCase())
@@ -19,7 +19,7 @@ export class EventFormat {
     this.contentType = this.#isLegacy ? 'application/json' : (chosen ?? 'application/jsonl')
   }
 
-  /** @param line JSON without line end. */
+  /** @param line one event as JSON, without a trailing newline. */
   encode(line: string): string {
     const text = this.#isLegacy ? line : withoutLegacyMembers(line)
     return `${this.contentType === 'application/json-seq' ? recordSeparator : ''}${text}\n`
@@ -28,7 +28,7 @@ export class EventFormat {
 
 const legacyMembers = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
 
-/** Cuts in the text: parsing would round the nanoseconds. */
+/** Edits the JSON as text, because parsing it would round the nanosecond timestamp. */
 function withoutLegacyMembers(line: string): string {
   return line.replace(legacyMembers, '{')
 }

@@ -19,11 +19,11 @@ import { LineQueue } from './queue.js'
 import { taskHealth } from './task-health.js'
 
 const engineEndMs = 2000
-/** A client that is further behind is cut off. */
+/** A client that falls further behind than this is disconnected. */
 const maxWaitingLines = 10_000
 
 /**
- * `GET /events`: what happens to the cluster's objects, on a manager, and what the engine tells of its own.
+ * `GET /events`: streams the engine's events and, on a manager, the events of cluster objects.
  * Behaviour: moby daemon/server/router/system, daemon/events.go.
  */
 export function eventRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -52,10 +52,10 @@ async function streamEvents(
     if (event.type === 'task' && !tasks) return
     if (isWithin(event, range) && isDesired(event, filters)) queue.push(encodeEvent(event))
   }
-  // What happens while the past is read comes behind it.
+  // Buffer live events while the past events are read, so that the client gets them in order.
   let waiting: SwarmEvent[] | undefined = []
   const unlisten = events.listen((event) => (waiting === undefined ? offer(event) : waiting.push(event)))
-  // The past is told only to those who ask for a time.
+  // Past events are sent only if the request has `since` or `until`.
   const asksForPast = range.since !== undefined || range.until !== undefined
   try {
     const past = asksForPast ? await events.past({ ...range, tasks }) : []
@@ -69,7 +69,7 @@ async function streamEvents(
   const stream = new ResponseStream(request, reply, format.contentType, closing)
   const ended = new AbortController()
   const { signal } = anySignal([stream.signal, ended.signal])
-  // The cluster's own events go on without.
+  // If the engine's stream ends, the cluster's events continue.
   const onEngineEnd = (error: unknown) => {
     if (!signal.aborted) env.log.warn({ err: errorText(error) }, "the engine's event stream ended")
   }
@@ -92,7 +92,7 @@ async function streamEvents(
   stream.end()
   return reply
 
-  /** The engine ends its part at the same time, unless it hangs. */
+  /** Ends the stream at `until`. Waits briefly for the engine's last events, but not forever, in case it hangs. */
   function atTime(untilNs: bigint): () => void {
     const delayMs = Math.max(0, Number(untilNs / 1_000_000n) - env.nowMs())
     return env.after(delayMs, () => void inTime(env, engineEndMs, engineDone).then(end))

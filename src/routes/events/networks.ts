@@ -3,15 +3,16 @@ import type { Env } from '../../env/env.js'
 import type { NetworkInspect } from '../convert/network.js'
 import { localNetworks } from '../local-networks.js'
 
-/** The start of a network's event. Engines write the fields in this order. */
+/** Matches the start of a network event. Engines write the fields in this order. */
 const networkEvent = /^\{"Type":"network","Action":"\w+","Actor":\{"ID":"(\w+)"/
 
 /**
- * Returns a function that gives the engine's events the IDs, names and drivers of the swarm's networks. Proxies compare
- * these IDs with those in `docker inspect`. An event stays as it is if its network was gone before we could ask for it.
+ * Returns a function that rewrites the engine's network events to use the swarm's network IDs, names and drivers.
+ * Proxies compare these IDs with those in `docker inspect`. An event stays unchanged if its network was removed before
+ * we could look it up.
  */
 export function networkEventRewriter(env: Env, engine: HostEngine): (line: string) => Promise<string> {
-  /** By the engine's ID. A removed network stays until its last event. */
+  /** Networks by engine ID. A removed network stays in the map until its `destroy` event. */
   const known = new Map<string, NetworkInspect>()
   const learn = async () => {
     for (const { engineId, network } of await localNetworks(env, engine)) known.set(engineId, network)
@@ -25,7 +26,7 @@ export function networkEventRewriter(env: Env, engine: HostEngine): (line: strin
     const network = known.get(engineId)
     if (line.includes('"Action":"destroy"')) known.delete(engineId)
     if (network === undefined || network.Id === engineId) return line
-    // Parsing would round the nanoseconds.
+    // Edit the JSON as text, because parsing it would round the nanosecond timestamp.
     return line
       .replace(engineId, network.Id)
       .replace(/"name":"[^"]*"/, () => `"name":${JSON.stringify(network.Name)}`)

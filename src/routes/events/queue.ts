@@ -1,4 +1,4 @@
-/** Lines on their way to a client, who may be slower than they come. */
+/** A bounded queue of lines for a client that may read more slowly than they arrive. */
 export class LineQueue {
   readonly #limit: number
   readonly #onOverflow: () => void
@@ -6,7 +6,7 @@ export class LineQueue {
   #isClosed = false
   #wake: (() => void) | undefined
 
-  /** @param onOverflow called once when more than `limit` lines wait; the queue is closed then. */
+  /** @param onOverflow called once if more than `limit` lines are queued. The queue then closes. */
   constructor(limit: number, onOverflow: () => void) {
     this.#limit = limit
     this.#onOverflow = onOverflow
@@ -22,13 +22,13 @@ export class LineQueue {
     this.#wake?.()
   }
 
-  /** What is in it can still be taken; nothing more comes. */
+  /** Stops accepting lines. Lines that are already queued can still be taken. */
   close(): void {
     this.#isClosed = true
     this.#wake?.()
   }
 
-  /** All lines that wait, or the next ones; undefined at the end. */
+  /** Returns all queued lines, and waits if there are none. Returns undefined once the queue is closed and empty. */
   async take(): Promise<readonly string[] | undefined> {
     while (this.#lines.length === 0) {
       if (this.#isClosed) return undefined

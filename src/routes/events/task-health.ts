@@ -11,11 +11,10 @@ const query = {
   }),
 }
 
-/** What the engine writes, as far as it is needed. */
 /**
- * Tells how healthy the tasks of this node are, from now on: the cluster itself hears only of tasks that fail
- * for it.
- * @throws {SwarmError} as `engineEvents`.
+ * Streams health changes of this node's tasks from the engine. The cluster itself learns about health only when an
+ * unhealthy task fails.
+ * @throws {SwarmError} the errors of `engineEvents`.
  */
 export function taskHealth(
   engine: HostEngine,

@@ -3,7 +3,7 @@ import type { Env } from '../../env/env.js'
 import { SwarmError } from '../../model/errors.js'
 import { JsonValueCounter } from './json-values.js'
 
-/** A body over the limit. It has its own HTTP status, which no other error has. */
+/** The request body exceeds a limit. This is the only error with HTTP status 413. */
 export class BodyTooLargeError extends SwarmError {
   readonly statusCode = 413
 
@@ -12,25 +12,26 @@ export class BodyTooLargeError extends SwarmError {
   }
 }
 
-/** A client that sends nothing for so long in the middle of a body is cut off. */
+/** A client that pauses for this long in the middle of a body is disconnected. */
 const maxPauseMs = 60_000
 
-/** What is over the limit is read and dropped up to so many times the limit: see `readBody`. */
+/** An oversized body is read and discarded up to this multiple of the limit. See `readBody` for the reason. */
 const drainFactor = 16
 
-/** Each value costs time to parse, check and store. A service has about a hundred. */
+/** Limits the JSON values in a request body, because each costs time to parse and store. A service has about 100. */
 export const maxJsonValues = 10_000
-/** Clients turn a range of ports into some values for each port. */
+/** A higher limit for routes that accept ports, because clients expand a port range into several values per port. */
 const maxValuesWithPorts = 500_000
 const takesPorts = /^\/(containers\/create|services\/|skep\/v1\/stacks\/)/
 
-/** Tiny chunks are joined in such groups, because each costs far more memory than its bytes. */
+/** Chunks are concatenated in groups of this size, because a tiny chunk uses far more memory than its content. */
 const chunksPerGroup = 1024
 
 /**
- * Reads a request's body. One that is too large is read to its end all the same, unless it goes on and on:
- * a client that is still sending does not read answers, and would see a broken connection instead of why.
- * @throws {BodyTooLargeError} @throws {SwarmError} InvalidArgument when the client hangs up in the middle.
+ * Reads a request body. An oversized body is still read to its end, up to `drainFactor` times the limit. Otherwise a
+ * client that is still sending would see a broken connection instead of the error message.
+ * @throws {BodyTooLargeError} if the body has too many bytes or JSON values.
+ * @throws {SwarmError} InvalidArgument if the client disconnects midway.
  */
 export function readBody(
   env: Env,
@@ -84,7 +85,7 @@ export function readBody(
   })
 }
 
-/** The same request once more, for who wants to read a body that has been read. */
+/** Returns a copy of a request whose body was consumed, so that the body can be read again. */
 export function withBody(request: IncomingMessage, body: Buffer): IncomingMessage {
   const again = new IncomingMessage(request.socket)
   again.complete = true
@@ -97,7 +98,7 @@ export function withBody(request: IncomingMessage, body: Buffer): IncomingMessag
   return again
 }
 
-/** Parses a body that the engine validates. Returns an empty object for a malformed one, which the engine will refuse. */
+/** Parses a body that the engine validates later. Returns `{}` for malformed JSON, which the engine will reject. */
 export function parseForEngine<T extends object>(body: Buffer): Partial<T> {
   try {
     const parsed: unknown = JSON.parse(body.toString())

@@ -3,32 +3,31 @@ import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { SwarmError } from '../../model/errors.js'
 
-/** The host names that lead to this daemon, and the web sites that may use it. */
+/** The host names that clients may use for this daemon, and the web sites that may call it. */
 export interface BrowserRules {
   /** Names of this host. */
   readonly hosts: readonly string[]
-  /** The names in the server's certificate. */
+  /** True if the server's certificate is valid for this host name. */
   readonly isCertified: (host: string) => boolean
-  /** Accepts all names that exist only in private networks. For listeners beyond loopback. */
+  /** True to accept all names that exist only in private networks. Set if a listener is not on loopback. */
   readonly takesPrivateNames: boolean
-  /** `https://portainer.example.com` */
+  /** Web sites that may call the API, such as `https://portainer.example.com`. */
   readonly origins: readonly string[]
 }
 
 /**
- * The Docker CLI sends the first two over ssh: one since version 24, the other before. Containers of Docker Desktop reach
- * their host by the third.
+ * Fixed `Host` values that Docker's clients send. Over ssh, the CLI sends the first (since version 24) or the second.
+ * Containers in Docker Desktop use the third to reach their host.
  */
 const namesOfClients = ['docker.example.com', 'docker', 'host.docker.internal']
 const safeMethods = ['GET', 'HEAD', 'OPTIONS']
 
 /**
- * Stops web pages from using the API through a visitor's browser. Programs are not affected, because only browsers send
- * `Origin` and `Sec-Fetch-Site`.
+ * Prevents web pages from using the API through a visitor's browser. Other clients are not affected, because only
+ * browsers send `Origin` and `Sec-Fetch-Site`.
  *
- * The `Host` header is checked too: an attacker's domain can resolve to 127.0.0.1 (DNS rebinding), and the browser then
- * takes the API for a part of the attacker's site.
- * Behaviour: Go net/http.CrossOriginProtection.
+ * It also checks the `Host` header: an attacker's domain can resolve to 127.0.0.1 (DNS rebinding), and the browser then
+ * treats the API as part of the attacker's site. Behaviour: Go net/http.CrossOriginProtection.
  */
 export class BrowserGuard {
   readonly #rules: BrowserRules
@@ -38,13 +37,13 @@ export class BrowserGuard {
     this.#rules = rules
   }
 
-  /** Exempts a connection from all checks. For unix sockets, which browsers cannot open. */
+  /** Exempts a connection from all checks. Used for unix sockets, which browsers cannot open. */
   trust(socket: Duplex): void {
     this.#trusted.add(socket)
   }
 
   /**
-   * @param isUpgrade checks GET requests like writes, because pages can read and write WebSockets of other sites.
+   * @param isUpgrade true to check a GET request like a write, because any page can open a WebSocket to another site.
    * @throws {SwarmError} PermissionDenied. The message names the flag that allows the request.
    */
   check({ method = '', headers, socket }: IncomingMessage, isUpgrade: boolean): void {
@@ -73,7 +72,7 @@ export class BrowserGuard {
   #leadsHere(name: string): boolean {
     const { hosts, isCertified, takesPrivateNames } = this.#rules
     return (
-      // Browsers always send the header.
+      // A request without `Host` is safe, because browsers always send that header.
       name === '' ||
       isIP(name) !== 0 ||
       /^(.+\.)?localhost$/.test(name) ||

@@ -2,7 +2,7 @@ import type { FastifyReply } from 'fastify'
 import type { EngineResponse, HostEngine, LatestResponse } from '../../worker/engine/interface.js'
 import { isTransient, SwarmError } from '../../model/errors.js'
 
-/** An engine's refusal, to be handed on with its own status. */
+/** An error response from the engine. The client gets it with the engine's HTTP status. */
 export class EngineError extends Error {
   readonly statusCode: number
 
@@ -13,16 +13,17 @@ export class EngineError extends Error {
 }
 
 /**
- * Asks the engine for JSON.
- * @throws {EngineError} when it refuses. @throws {SwarmError} Unavailable when it cannot be reached.
+ * Sends a GET request to the engine and parses the JSON response.
+ * @throws {EngineError} if the engine responds with an error.
+ * @throws {SwarmError} Unavailable if the engine is unreachable.
  */
 export async function engineJson(engine: HostEngine, path: string): Promise<unknown> {
   return contentOf(await engine.call({ method: 'GET', path }))
 }
 
 /**
- * Asks the engine with a deadline. Returns the previous answer if the engine is slow, and undefined if there is none or
- * the engine is away.
+ * Queries the engine with a timeout. If the engine is slow, returns its previous response. Returns undefined if there
+ * is none, or the engine is down.
  */
 export async function latestResponse(engine: HostEngine, path: string): Promise<LatestResponse | undefined> {
   try {
@@ -33,7 +34,7 @@ export async function latestResponse(engine: HostEngine, path: string): Promise<
   }
 }
 
-/** Parses the JSON of an answer. @throws {EngineError} if the engine refused the request. */
+/** Parses the JSON body of an engine response. @throws {EngineError} if the response is an error. */
 export function contentOf(response: EngineResponse): unknown {
   if (response.status >= 400) throw new EngineError(response)
   try {
@@ -43,7 +44,7 @@ export function contentOf(response: EngineResponse): unknown {
   }
 }
 
-/** Answers with what the engine answered. */
+/** Sends the engine's response to the client. */
 export function relay(reply: FastifyReply, { status, headers, body }: EngineResponse): FastifyReply {
   const type = headers['content-type'] ?? headers['Content-Type']
   if (typeof type === 'string') reply.raw.setHeader('Content-Type', type)
@@ -55,7 +56,7 @@ function messageOf(body: Buffer): string {
     const { message } = JSON.parse(body.toString()) as { message?: unknown }
     if (typeof message === 'string') return message
   } catch {
-    // Not every engine answers in JSON: then the text is the message.
+    // Some engines send errors as plain text. The whole body is then the message.
   }
   return body.toString().trim()
 }

@@ -5,7 +5,7 @@ import { mediaTypeFault } from '../decode/body.js'
 import { BodyTooLargeError } from './body.js'
 import { hasPlainTextErrors } from './versions.js'
 
-/** Source: moby daemon/server/httpstatus. What is not in it is 500. */
+/** The HTTP status for each error code. All other codes map to 500. Source: moby daemon/server/httpstatus. */
 const statusOf: Partial<Record<ErrorCode, number>> = {
   InvalidArgument: 400,
   FailedPrecondition: 400,
@@ -14,7 +14,7 @@ const statusOf: Partial<Record<ErrorCode, number>> = {
   PermissionDenied: 403,
   NotFound: 404,
   AlreadyExists: 409,
-  // A plan that is out of date. Docker's API has no such call.
+  // Means that a deployment plan is out of date. Docker's API has no equivalent.
   Aborted: 409,
   Unimplemented: 501,
   Unavailable: 503,
@@ -22,17 +22,17 @@ const statusOf: Partial<Record<ErrorCode, number>> = {
 
 const internalError = 500
 
-/** HTTP status of anything that was thrown. */
+/** Returns the HTTP status for any thrown value. */
 export function httpStatus(error: unknown): number {
   if (error instanceof BodyTooLargeError) return error.statusCode
   if (error instanceof SwarmError) return statusOf[error.code] ?? internalError
   if (codeOf(error) === 'FST_ERR_CTP_INVALID_MEDIA_TYPE') return 400
-  // What Fastify itself refuses, such as a body over the limit, and what the engine did.
+  // Errors from Fastify (an oversized body, for example) and from the engine carry their own status.
   const status = error instanceof Error ? (error as { statusCode?: unknown }).statusCode : undefined
   return typeof status === 'number' && status >= 400 ? status : internalError
 }
 
-/** Answers a request that failed: the one place where an error becomes a response. */
+/** Sends the response for a failed request. This is the only place that turns errors into responses. */
 export function sendError(env: Env, error: unknown, request: FastifyRequest, reply: FastifyReply): void {
   const status = httpStatus(error)
   const text = readableText(error, request)
@@ -46,7 +46,7 @@ export function sendError(env: Env, error: unknown, request: FastifyRequest, rep
     reply.send(Buffer.from(`${text}\n`))
     return
   }
-  // Clients compare the whole value: with a charset they would not read the message.
+  // Add no charset: clients compare the whole header value, and would not parse the message.
   reply.raw.setHeader('Content-Type', 'application/json')
   reply.send(Buffer.from(`${JSON.stringify({ message: text })}\n`))
 }

@@ -1,10 +1,7 @@
 import { SwarmError } from '../../model/errors.js'
 import type { Query } from './query.js'
 
-/**
- * The `filters` argument: values by key. Behaviour: moby api/types/filters; moby/swarmkit
- * manager/controlapi.
- */
+/** The parsed `filters` query parameter. Behaviour: moby api/types/filters; moby/swarmkit manager/controlapi. */
 export class Filters {
   readonly #values: ReadonlyMap<string, readonly string[]>
 
@@ -13,9 +10,9 @@ export class Filters {
   }
 
   /**
-   * @param accepted the keys that the endpoint knows; absent = any.
-   * @throws {SwarmError} InvalidArgument `invalid filter` for what is no filter, `invalid filter 'zz'`
-   *   for an unknown key.
+   * @param accepted the keys that the endpoint supports. If omitted, all keys are accepted.
+   * @throws {SwarmError} InvalidArgument: `invalid filter` for malformed JSON, or `invalid filter 'zz'` for an unknown
+   * key.
    */
   static parse(query: Query, accepted?: readonly string[]): Filters {
     const values = readFilters(query.filters ?? '')
@@ -27,17 +24,16 @@ export class Filters {
     return new Filters(values)
   }
 
-  /** Whether all objects are asked for. */
+  /** True if the request has no filters. */
   get isEmpty(): boolean {
     return this.#values.size === 0
   }
 
-  /** All values by key. */
   get all(): Readonly<Record<string, readonly string[]>> {
     return Object.fromEntries(this.#values)
   }
 
-  /** The values of a key; empty where it is not given. */
+  /** Returns the values for a key, or an empty list if the key is absent. */
   get(key: string): readonly string[] {
     return this.#values.get(key) ?? []
   }
@@ -46,26 +42,26 @@ export class Filters {
     return this.#values.has(key)
   }
 
-  /** Whether no value is given, or one of them is `value`. */
+  /** True if the key has no values, or one of them equals `value`. */
   allows(key: string, value: string): boolean {
     const desired = this.get(key)
     return desired.length === 0 || desired.includes(value)
   }
 
-  /** Whether no value is given, or `text` starts with one of them. */
+  /** True if the key has no values, or `text` starts with one of them. */
   allowsPrefixOf(key: string, text: string): boolean {
     const desired = this.get(key)
     return desired.length === 0 || desired.some((prefix) => text.startsWith(prefix))
   }
 
-  /** Whether the labels match all that the key asks for: `k` or `k=v`. */
+  /** True if `labels` match all of the key's values, each of the form `k` or `k=v`. */
   allowsLabels(key: string, labels: Readonly<Record<string, string>> | undefined): boolean {
     return matchesLabels(this.get(key), labels ?? {})
   }
 
   /**
-   * Values of a few words, in lower case, without empty ones.
-   * @throws {SwarmError} Unknown (HTTP 500, as in Docker) `Invalid role filter: 'a'`.
+   * Returns the key's non-empty values in lower case, and checks that each is one of `known`.
+   * @throws {SwarmError} Unknown (HTTP 500, as in Docker), such as `Invalid role filter: 'a'`.
    */
   words(key: string, known: readonly string[]): readonly string[] {
     const given = this.get(key).filter((value) => value !== '')
@@ -77,8 +73,8 @@ export class Filters {
   }
 
   /**
-   * As an engine reads them, of the given keys only. Empty where none is given.
-   * @param defaults for keys that are not given.
+   * Encodes the filters with the given keys as a query string for the engine. Returns '' if there are none.
+   * @param defaults values for keys that the request does not set.
    */
   toQuery(keys: readonly string[], defaults: Readonly<Record<string, readonly string[]>> = {}): string {
     const given = keys.filter((key) => this.has(key)).map((key) => [key, this.get(key)])
@@ -87,9 +83,9 @@ export class Filters {
   }
 }
 
-/** `k` asks for presence; so does `k=`, since an empty value compares with nothing. */
+/** True if `labels` match all label filters. Both `k` and `k=` only require that the label exists. */
 export function matchesLabels(desired: readonly string[], labels: Readonly<Record<string, string>>): boolean {
-  // Of two values with the same key one is dropped.
+  // If two filters name the same label, only the last one applies.
   const pairs = new Map(desired.map((text) => splitLabel(text)))
   for (const [name, value] of pairs) {
     if (!Object.hasOwn(labels, name) || (value !== '' && labels[name] !== value)) return false
@@ -110,7 +106,7 @@ function readFilters(text: string): Map<string, readonly string[]> {
   return new Map(Object.entries(parsed).map(([key, value]) => [key, readValues(value)]))
 }
 
-/** `{"v1": true, "v2": true}`, whose booleans mean nothing, or the older `["v1", "v2"]`. */
+/** Reads a filter's values: `{"v1": true, "v2": true}` (the booleans are ignored), or the older `["v1", "v2"]`. */
 function readValues(value: unknown): readonly string[] {
   if (value === null) return []
   if (Array.isArray(value)) {

@@ -1,8 +1,8 @@
 const [quote, backslash, comma, bracket, brace] = Buffer.from('"\\,[{')
-/** The share of a value's time that an escape in a string takes. */
+/** The cost of parsing one escape sequence in a string, as a fraction of the cost of one JSON value. */
 const escapeCost = 0.25
 
-/** Estimates the number of values in JSON text while it arrives. Parsing costs time for each value, not for each byte. */
+/** Estimates the number of values in JSON text as it arrives. Parsing time depends on values, not on bytes. */
 export class JsonValueCounter {
   count = 0
   #isInString = false

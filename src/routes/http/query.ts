@@ -1,9 +1,9 @@
 import { SwarmError, errorText } from '../../model/errors.js'
 
-/** Arguments of a URL. Of a repeated one the first counts, as in Go's `FormValue`. */
+/** Query parameters. If one is repeated, the first value wins, as in Go's `FormValue`. */
 export type Query = Readonly<Record<string, string | undefined>>
 
-/** Reads a query string. Malformed escapes stay as they are. */
+/** Parses a query string. Malformed percent escapes are left unchanged. */
 export function parseQuery(text: string): Query {
   const query: Record<string, string | undefined> = Object.create(null) as Record<string, string>
   for (const [name, value] of new URLSearchParams(text)) query[name] ??= value
@@ -14,13 +14,13 @@ const lenientlyFalse: ReadonlySet<string> = new Set(['', '0', 'no', 'false', 'no
 const strictlyTrue: ReadonlySet<string> = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const strictlyFalse: ReadonlySet<string> = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-/** For `force`, `follow` and the like: whatever is not plainly false is true. */
+/** Parses a boolean parameter such as `force` or `follow`. Any value that is not clearly false counts as true. */
 export function lenientBoolean(query: Query, name: string): boolean {
   return !lenientlyFalse.has((query[name] ?? '').trim().toLowerCase())
 }
 
 /**
- * For `status`, `verbose` and the like.
+ * Parses a boolean parameter such as `status` or `verbose`, and rejects values that Go's strconv.ParseBool rejects.
  * @throws {SwarmError} InvalidArgument `invalid value for status: zz: strconv.ParseBool: …`.
  */
 export function strictBoolean(query: Query, name: string): boolean {
@@ -34,7 +34,10 @@ export function strictBoolean(query: Query, name: string): boolean {
   )
 }
 
-/** The same with the shorter text of the `rotate…` arguments. @throws {SwarmError} InvalidArgument. */
+/**
+ * Like `strictBoolean`, with the shorter error message that Docker uses for the `rotate…` parameters.
+ * @throws {SwarmError} InvalidArgument.
+ */
 export function rotateFlag(query: Query, name: string): boolean {
   const value = query[name] ?? ''
   if (value === '') return false
@@ -49,7 +52,7 @@ function parseGoBoolean(value: string): boolean | undefined {
 }
 
 /**
- * The version of the object that an update starts from.
+ * Parses the `version` parameter: the object version that an update is based on.
  * @throws {SwarmError} InvalidArgument `invalid service version 'x': strconv.ParseUint: …`.
  */
 export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm'): number {
@@ -61,7 +64,7 @@ export function objectVersion(query: Query, kind: 'service' | 'node' | 'swarm'):
   }
 }
 
-/** As `objectVersion`, with the text of secrets and configs. @throws {SwarmError} InvalidArgument. */
+/** Like `objectVersion`, with Docker's error message for secrets and configs. @throws {SwarmError} InvalidArgument. */
 export function dataVersion(query: Query, kind: 'secret' | 'config'): number {
   try {
     return parseUint64(query.version ?? '')
@@ -70,7 +73,7 @@ export function dataVersion(query: Query, kind: 'secret' | 'config'): number {
   }
 }
 
-/** As `objectVersion`, with the text of volumes. @throws {SwarmError} InvalidArgument. */
+/** Like `objectVersion`, with Docker's error message for volumes. @throws {SwarmError} InvalidArgument. */
 export function volumeVersion(query: Query): number {
   const text = query.version ?? ''
   try {
@@ -80,7 +83,7 @@ export function volumeVersion(query: Query): number {
   }
 }
 
-/** Texts: Go's strconv.ParseUint. Beyond 2^53 the nearest number: no object has such a version. */
+/** Rounds values above 2^53, which is harmless because no object has such a version. Texts: Go's strconv.ParseUint. */
 function parseUint64(text: string): number {
   const quoted = JSON.stringify(text)
   if (!/^\d+$/.test(text)) throw new Error(`strconv.ParseUint: parsing ${quoted}: invalid syntax`)

@@ -2,26 +2,26 @@ import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import { stringifyExact } from '../convert/json.js'
 
-/** Objects that are encoded and written in one turn of the event loop: some milliseconds at the first time. */
+/** The number of objects to encode per turn of the event loop. A slice takes a few milliseconds if it is not cached. */
 const sliceLength = 200
 
-/** JSON as Docker writes it: no HTML escapes, a newline at the end, no charset in the type. */
+/** Sends JSON as Docker does: no HTML escapes, a trailing newline, and no charset in the content type. */
 export function sendJson(reply: FastifyReply, value: unknown, status = 200): FastifyReply {
   return sendEncoded(reply, `${stringifyExact(value)}\n`, status)
 }
 
-/** The same for JSON that is encoded already. */
+/** Like `sendJson`, for JSON that is already encoded. */
 export function sendEncoded(reply: FastifyReply, json: string | Buffer, status = 200): FastifyReply {
   reply.raw.setHeader('Content-Type', 'application/json')
   return reply.code(status).send(typeof json === 'string' ? Buffer.from(json) : json)
 }
 
-/** One object, encoded with `encode`. */
+/** Sends one object, encoded with `encode`. */
 export function sendObject<T>(reply: FastifyReply, object: T, encode: (object: T) => Buffer): FastifyReply {
   return sendEncoded(reply, Buffer.concat([encode(object), newline]))
 }
 
-/** Success that has nothing to say: no body, no type. */
+/** Sends a success response without a body or content type. */
 export function sendNothing(reply: FastifyReply, status = 200): FastifyReply {
   return reply.code(status).send()
 }
@@ -32,8 +32,8 @@ const close = Buffer.from(']\n')
 const newline = Buffer.from('\n')
 
 /**
- * A list out of its objects' encoded forms. A long one is encoded and written in slices, so that it
- * neither stalls the process nor fills its memory when the client reads slowly.
+ * Sends a JSON array. A long array is encoded and written in slices, so that it neither blocks the event loop nor fills
+ * memory when the client reads slowly.
  */
 export function sendList<T>(
   reply: FastifyReply,
@@ -45,7 +45,7 @@ export function sendList<T>(
   return reply.code(200).send(Readable.from(slices(objects, encode), { objectMode: false }))
 }
 
-/** A list as one piece, for answers that are given more than once. Long ones are put together in slices, too. */
+/** Encodes a JSON array into one buffer, for a response that is cached. Yields to the event loop between slices. */
 export async function assembleList<T>(objects: readonly T[], encode: (object: T) => Buffer): Promise<Buffer> {
   if (objects.length <= sliceLength) return Buffer.concat(slice(objects, 0, encode))
   const sliced: (readonly Buffer[])[] = []
@@ -72,7 +72,7 @@ async function* slices<T>(objects: readonly T[], encode: (object: T) => Buffer):
   }
 }
 
-/** The JSON of the slice at `start`, with the brackets of the list if it is the first or last one. */
+/** Encodes the slice that begins at `start`. The first and last slices include the array's brackets. */
 function slice<T>(objects: readonly T[], start: number, encode: (object: T) => Buffer): readonly Buffer[] {
   const parts: Buffer[] = [start === 0 ? open : comma]
   for (const object of objects.slice(start, start + sliceLength)) {

@@ -1,15 +1,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { anySignal } from '../../env/any-signal.js'
 
-/**
- * A response that is written bit by bit. Its head goes out at once; writing waits for slow clients.
- */
+/** A streaming response. It sends the headers immediately, and applies backpressure if the client is slow. */
 export class ResponseStream {
-  /** Aborts when the client is gone, or the server closes. */
+  /** Aborts when the client disconnects or the server closes. */
   readonly signal: AbortSignal
   readonly #response: FastifyReply['raw']
 
-  /** Takes the response over from Fastify; standard headers are set on it already. */
+  /** Takes over the response from Fastify, which has already set the standard headers. */
   constructor(request: FastifyRequest, reply: FastifyReply, contentType: string, closing: AbortSignal) {
     const gone = new AbortController()
     const hangUp = () => gone.abort()
@@ -18,17 +16,17 @@ export class ResponseStream {
     reply.hijack()
     reply.raw.once('close', hangUp)
     reply.raw.on('error', hangUp)
-    // A client that closes its side only is gone, too: Go's server sees it so.
+    // Like Go's server, treat a client that half-closes the connection as disconnected.
     const { socket } = request.raw
     socket.once('end', hangUp)
     reply.raw.once('close', () => socket.off('end', hangUp))
-    // The client may have gone while the route prepared its answer.
+    // The client may have disconnected while the route prepared its response.
     if (socket.readableEnded || socket.destroyed) hangUp()
     reply.raw.writeHead(200, { 'Content-Type': contentType })
     reply.raw.flushHeaders()
   }
 
-  /** Resolves when more may be written. Does nothing once the client is gone. */
+  /** Writes a chunk, and resolves when the client can accept more. Does nothing after the client has disconnected. */
   async write(chunk: string | Buffer): Promise<void> {
     if (this.signal.aborted || this.#response.write(chunk)) return
     await new Promise<void>((resolve) => {

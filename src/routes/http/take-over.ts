@@ -1,6 +1,6 @@
 import type { FastifyReply } from 'fastify'
 
-/** From here on the answer, its headers included, is somebody else's: Fastify and Skep add nothing. */
+/** Detaches the response from Fastify and removes Skep's headers, so that the caller controls all of it. */
 export function takeOver(reply: FastifyReply): void {
   reply.hijack()
   for (const name of reply.raw.getHeaderNames()) reply.raw.removeHeader(name)

@@ -2,10 +2,10 @@ import { SwarmError } from '../../model/errors.js'
 import type { Query } from './query.js'
 
 /**
- * Reads an argument that is a Unix time: `1700000000` or `1700000000.123456789`.
- * @returns nanoseconds; undefined where it is absent.
- * @throws {SwarmError} InvalidArgument, beginning with `what`.
+ * Parses a query parameter that holds a Unix time, such as `1700000000` or `1700000000.123456789`.
  * Behaviour: moby api/types/time, ParseTimestamps.
+ * @returns nanoseconds, or undefined if the parameter is absent.
+ * @throws {SwarmError} InvalidArgument, with a message that begins with `what`.
  */
 export function timestampNs(query: Query, name: string, what: string): bigint | undefined {
   const text = query[name] ?? ''

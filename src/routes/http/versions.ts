@@ -1,12 +1,12 @@
 import { isOlderThan } from '../../model/api-version.js'
 import { SwarmError } from '../../model/errors.js'
 
-/** The newest API version that Skep speaks; what a request without a version gets. */
+/** The newest API version that Skep supports. It is the default for requests without a version. */
 export const maxApiVersion = '1.56'
-/** The oldest one. Docker's own default is newer; its daemon can be told to go down to this. */
+/** The oldest API version that Skep supports. dockerd's default minimum is newer, but can be lowered to this one. */
 export const minApiVersion = '1.24'
 
-/** Errors of older versions are plain text. */
+/** Older API versions get their errors as plain text. */
 const firstVersionWithJsonErrors = '1.24'
 
 export function hasPlainTextErrors(version: string): boolean {
@@ -14,7 +14,7 @@ export function hasPlainTextErrors(version: string): boolean {
 }
 
 /**
- * Refuses a version that Skep does not speak.
+ * Rejects an API version that Skep does not support.
  * @throws {SwarmError} InvalidArgument. Texts: moby daemon/server/middleware/version.go.
  */
 export function checkVersionRange(version: string): void {
@@ -33,7 +33,7 @@ export function checkVersionRange(version: string): void {
   }
 }
 
-/** Splits `/v1.41/nodes?x=y` into version and the rest; a path without a version gets the newest. */
+/** Splits a URL such as `/v1.41/nodes?x=y` into API version and path. The version defaults to the newest. */
 export function splitVersion(url: string): { readonly version: string; readonly path: string } {
   const target = url.replace(/^https?:\/\/[^/?]*/i, '')
   const match = /^\/v([0-9.]+)(\/.*)$/s.exec(target)

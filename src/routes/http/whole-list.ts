@@ -1,10 +1,10 @@
 import type { FastifyReply } from 'fastify'
 import { assembleList, sendEncoded, sendList } from './response.js'
 
-/** Longer lists are not kept: 100,000 tasks are 130 MB. They go out in slices each time. */
+/** Longer lists are streamed instead of cached, because they are too large: 100,000 tasks take 130 MB. */
 const keptLength = 20_000
 
-/** Lists of the store. Each is the same object for as long as nothing in it changes. */
+/** Lists from the store. Each list keeps its identity until one of its objects changes. */
 type Sources = readonly [readonly object[], ...(readonly object[])[]]
 
 interface Kept {
@@ -13,14 +13,15 @@ interface Kept {
 }
 
 /**
- * Answers with all objects of a kind, which is what most clients ask for: put together once for all who ask
- * until something changes, and gone with the list that they show.
+ * Caches the responses to unfiltered list requests, which are the most common ones. A response is encoded once, shared
+ * by all clients until the list changes, and garbage-collected with that list.
  */
 export class WholeLists {
   readonly #kept = new WeakMap<readonly object[], Kept>()
 
   /**
-   * @param sources all that the answer is made of. @param select the objects in it.
+   * @param sources all store lists that the response depends on.
+   * @param select returns the objects to send.
    */
   async send<T>(
     reply: FastifyReply,

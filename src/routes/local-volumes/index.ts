@@ -14,10 +14,10 @@ import { strictBoolean, type Query } from '../http/query.js'
 import { localVolumeOperations as operations, type VolumeMoveResponse } from '../schema/local-volumes.js'
 import { listVolumes } from './list.js'
 
-/** The routes behind `skep volume`. On any manager. */
+/** The routes behind `skep volume`. They work on any manager. */
 export function localVolumeRoutes(app: FastifyInstance, context: RouteContext): void {
   const { swarm } = context.backend
-  // After a write, `manager()` waits until a follower has applied it.
+  // Call `manager()` again after a write, because it waits until a follower has applied the write.
   const readMove = async (id: string) => moveResponse((await swarm.manager()).view, id)
 
   app.get('/skep/v1/volumes', { schema: operations.list }, async (_request, reply) =>
@@ -59,7 +59,7 @@ function required(query: Query, name: string): string {
   return value
 }
 
-/** The node of a volume that no task has used. Undefined if the leader can decide by itself. */
+/** Finds the node that holds a volume which no task has used. Returns undefined if the leader needs no hint. */
 async function findUnrecorded(context: RouteContext, view: View, name: string): Promise<string | undefined> {
   if (!volumeNamePattern.test(name) || copiesOf(view, namedVolume(name)).length > 0) return undefined
   requireFeature(view, 'volumeMoves')

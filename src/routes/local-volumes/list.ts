@@ -12,7 +12,7 @@ import type { RouteContext } from '../context.js'
 import { inTurns } from '../in-turns.js'
 import type { NodeVolumeList } from '../schema/local-volumes.js'
 
-/** Longer than a node takes to measure its volumes. */
+/** Must be longer than a node takes to measure the size of its volumes. */
 const nodeTimeoutMs = 25_000
 const nodesAtOnce = 100
 
@@ -22,11 +22,11 @@ interface NodeReport {
   readonly nodeId: string
   readonly hostname: string
   readonly volumes: readonly NodeVolume[]
-  /** Why the node did not respond. */
+  /** The reason why the node did not respond, if it did not. */
   readonly warning?: string
 }
 
-/** The volumes that nodes report, and the records that no node confirms. */
+/** Lists the volumes that the nodes report, plus recorded volumes that no node reports. */
 export async function listVolumes(context: RouteContext, view: View): Promise<NodeVolumeList> {
   const nodes = view.nodes.list().filter(({ witness }) => witness !== true)
   const reports = await Promise.all(inTurns(nodes, nodesAtOnce, (node) => askNode(context, node)))
@@ -99,7 +99,7 @@ function useOf(view: View, volume: VolumeName, nodeId: string) {
   return { users, leftBy, recorded: copy !== undefined, status }
 }
 
-/** Why the node's report lacks a recorded volume. Empty if that is normal. */
+/** Explains why a recorded volume is missing from its node's report. Returns '' if that is expected. */
 function absenceOf(copy: LocalVolume, report: NodeReport | undefined): string {
   if (report === undefined) return 'node removed'
   if (report.warning !== undefined) return 'node unreachable'

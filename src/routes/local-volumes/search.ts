@@ -16,13 +16,13 @@ const nodeTimeoutMs = 10_000
 const nodesAtOnce = 100
 
 export interface VolumeSearch {
-  /** Volumes that exactly one node has. That node takes tasks. */
+  /** Volumes that exist on exactly one node, if that node accepts tasks. */
   readonly found: readonly { readonly name: string; readonly nodeId: string }[]
-  /** Sentences for the plan. */
+  /** Messages to show in the deployment plan. */
   readonly notes: readonly string[]
 }
 
-/** Asks the nodes for the volumes of a stack that no task has used, such as those of `docker compose up`. */
+/** Searches the nodes for a stack's volumes that no task has used yet, such as those from `docker compose up`. */
 export async function searchVolumes(
   context: RouteContext,
   view: View,
@@ -48,7 +48,7 @@ export async function searchVolumes(
   return { found, notes }
 }
 
-/** Names of the volumes that must be one set of files, and that have neither a record nor a task. */
+/** Returns the names of volumes that must exist only once, and that have neither a record nor a task. */
 function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] {
   const mounts = services
     .filter(({ Labels }) => placementOf(Labels).volumeCopies === 'one')
@@ -60,7 +60,7 @@ function unknownVolumes(view: View, services: readonly ServiceSpec[]): string[] 
   return [...new Set(mounts.map(({ source }) => source))]
 }
 
-/** @returns the names that the node has, or undefined if it cannot say. */
+/** @returns those of `names` that exist on the node, or undefined if the node cannot be queried. */
 async function findOn(
   { env, backend }: RouteContext,
   node: Node,

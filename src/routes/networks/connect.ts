@@ -10,9 +10,9 @@ import { networkOperations } from '../schema/networks.js'
 import { findNetworkToInspect } from '../find-network.js'
 import { localNetworks } from '../local-networks.js'
 
-/** `docker network connect` and `disconnect`. The engine handles its own networks, and refuses malformed requests. */
+/** `docker network connect` and `disconnect`. The engine handles its own networks, and rejects malformed requests. */
 export function connectRoutes(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
-  /** The engine's ID for a network of the swarm. The engine explains what is wrong with other values. */
+  /** Returns the engine's ID for a swarm network. Returns undefined for any other `ref`, which the engine handles. */
   const carrierOf = async (ref: string): Promise<string | undefined> => {
     if (swarm.attachments === undefined) return undefined
     try {

@@ -18,7 +18,9 @@ import { reachWarning } from './reach.js'
 
 const notManagerText = 'This node is not a swarm manager.'
 
-/** A new network belongs to the cluster or to this host. Its driver and scope decide. */
+/**
+ * Handles `docker network create`. The driver and scope decide whether the network belongs to the cluster or this host.
+ */
 export function createRoute(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
   const creations = new SerialQueue()
 
@@ -41,7 +43,7 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
     },
   )
 
-  /** Clients of today leave it to the engine to refuse a name that is taken. Older engines do so only when told to. */
+  /** Creates a network on the engine. Sets `CheckDuplicate`, because older engines otherwise allow duplicate names. */
   function createLocally(
     reply: FastifyReply,
     rawBody: Buffer | undefined,
@@ -50,10 +52,10 @@ export function createRoute(app: FastifyInstance, { env, backend: { engine, swar
     const sent = Object.entries(JSON.parse(rawBody?.toString() || '{}') as object)
     const others = sent.filter(([name]) => name.toLowerCase() !== 'checkduplicate')
     const body = { ...Object.fromEntries(others), CheckDuplicate: true }
-    // Engines look for the name before they make the network: two requests at one time would both find it free.
+    // Create one network at a time: the engine's name check is not atomic, so concurrent requests could both pass it.
     return creations.run(async () => {
       const response = await engine.call({ method: 'POST', path: '/networks/create', body })
-      // Docker 20.10 says so of plugins whose networks span hosts. Here it would be wrong.
+      // Docker 20.10 responds "not a swarm manager" for multi-host plugins. Inside a swarm, report the real cause.
       if (swarm.status().state !== 'inactive' && response.body.includes(notManagerText))
         await isNetworkPlugin(engine, driver)
       return relay(reply, response)
@@ -65,7 +67,7 @@ function belongsToSwarm({ Driver: driver, Scope: scope }: NetworkSpec): boolean 
   return driver === 'overlay' || scope === 'swarm'
 }
 
-/** Names that networks have, by their owner. A worker knows those of the cluster that its engine carries. */
+/** Returns the network names in use, by owner. A worker knows only the cluster networks that exist on its engine. */
 export function takenNames(
   local: readonly LocalNetwork[],
   view: View | undefined,
@@ -76,14 +78,14 @@ export function takenNames(
   return { swarm: shared, engine: namesIn(false) }
 }
 
-/** A network of this host and one of the cluster never share a name. @throws {SwarmError} AlreadyExists. */
+/** Rejects a name in use. Host and cluster networks never share a name. @throws {SwarmError} AlreadyExists. */
 function checkNameIsFree(taken: readonly string[], name = ''): void {
   if (name !== '' && taken.includes(name)) {
     throw new SwarmError('AlreadyExists', `network with name ${name} already exists`)
   }
 }
 
-/** @throws {SwarmError} PermissionDenied. */
+/** @throws {SwarmError} PermissionDenied for a predefined name, on a worker, or outside a swarm. */
 function checkMayCreate(swarm: SwarmBackend, { Name: name = '', Driver: driver }: NetworkSpec): void {
   const { state, controlAvailable } = swarm.status()
   if (predefinedNames.has(name)) {

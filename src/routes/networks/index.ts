@@ -17,12 +17,12 @@ import { ipamStatusOf, membersOf } from './members.js'
 import { pruneNetworks } from './prune.js'
 
 interface WithPath extends Plain {
-  /** Names may hold slashes. */
+  /** A wildcard, because network names may contain slashes. */
   Params: { '*': string }
 }
 
 /**
- * Networks are the cluster's, which every manager knows, or this host's, which its engine knows.
+ * Registers the network routes. They combine cluster networks from the store with local networks from the engine.
  * Behaviour: moby daemon/server/router/network, daemon/cluster/networks.go.
  */
 export function networkRoutes(app: FastifyInstance, context: RouteContext): void {
@@ -37,7 +37,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
         const filters = Filters.parse(query, listFilterKeys)
         const dangling = wantsDangling(filters)
         const local = await localNetworks(env, engine, filters.toQuery(['dangling']))
-        // This host does not know containers on other hosts. Docker counts all these networks as unused.
+        // As in Docker, a cluster network that is not on this engine counts as dangling, even if other hosts use it.
         const all = union(local, await viewIfManager(swarm))
           .filter(({ engineId }) => engineId !== undefined || dangling !== false)
           .map(({ network }) => network)
@@ -59,7 +59,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
     if (view === undefined || stored?.ipam === undefined)
       return sendJson(reply, { ...network, Containers: own?.Containers ?? network.Containers })
     const members = membersOf(view, stored, swarm.status().nodeId, verbose)
-    // The engine knows more of a container that it has, and containers that are no tasks.
+    // The engine's entries win: they have more detail, and include standalone containers.
     const containers = { ...members.Containers, ...(own?.Containers as object | undefined) }
     const isHere = own !== undefined || Object.keys(containers).length > 0
     return sendJson(reply, {
@@ -94,7 +94,7 @@ export function networkRoutes(app: FastifyInstance, context: RouteContext): void
   connectRoutes(app, context)
 }
 
-/** A list says nothing of containers. */
+/** Removes the `Containers` field, which network lists do not include. */
 function toSummary({ Containers: _containers, ...summary }: NetworkInspect): Partial<NetworkInspect> {
   return summary
 }

@@ -10,13 +10,13 @@ export const predefinedNames: ReadonlySet<string> = new Set(['bridge', 'host', '
 
 const danglingWords: Readonly<Record<string, boolean>> = { true: true, '1': true, false: false, '0': false }
 
-/** Time in which a pattern must have been tried. */
+/** Time limit for matching one regular expression from a filter. */
 const patternTimeoutMs = 50
 
 /**
- * Which of the wanted networks are in `networks`. All but `dangling`, which only their owner can tell.
- * @throws {SwarmError} Unknown `invalid filter: 'type'='zz'`.
+ * Returns the networks that match the filters. Ignores `dangling`, which the caller must evaluate.
  * Behaviour: moby daemon/network/filter.go.
+ * @throws {SwarmError} Unknown `invalid filter: 'type'='zz'`.
  */
 export function selectNetworks(
   networks: readonly NetworkInspect[],
@@ -41,7 +41,7 @@ export function selectNetworks(
   )
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Parses the `dangling` filter. @throws {SwarmError} InvalidArgument unless it is a single boolean. */
 export function wantsDangling(filters: Filters): boolean | undefined {
   const values = filters.get('dangling')
   if (values.length === 0) return undefined
@@ -56,7 +56,7 @@ export function wantsDangling(filters: Filters): boolean | undefined {
   return desired
 }
 
-/** Whether a text matches one of the regular expressions, or there is none. */
+/** Returns a predicate that matches any of the regular expressions. With no expressions, it matches everything. */
 function patterns(sources: readonly string[]): (text: string) => boolean {
   if (sources.length === 0) return () => true
   const tests = sources.map(pattern)
@@ -71,7 +71,9 @@ function pattern(source: string): (text: string) => boolean {
   return (text) => matchesWithin(source, text)
 }
 
-/** Go's patterns take linear time, JavaScript's may take forever: those of strangers get a limit. */
+/**
+ * Matches a client's pattern with a timeout. Unlike Go's, JavaScript's regular expressions can take exponential time.
+ */
 function matchesWithin(source: string, text: string): boolean {
   try {
     return (
@@ -79,7 +81,7 @@ function matchesWithin(source: string, text: string): boolean {
       true
     )
   } catch {
-    // A pattern that is none matches nothing, as in Docker.
+    // As in Docker, an invalid pattern matches nothing.
     return false
   }
 }

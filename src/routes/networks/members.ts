@@ -5,18 +5,18 @@ import { taskName, type Network, type Node, type Task } from '../../model/object
 import { TaskState } from '../../model/task-state.js'
 import type { View } from '../../store/store.js'
 
-/** What `docker network inspect` shows of a network of the cluster besides its settings. */
+/** The containers, peers and services that `docker network inspect` shows for a cluster network. */
 export interface NetworkMembers {
-  /** Containers of this node by ID. Docker shows no others here. */
+  /** This node's containers, by ID. Docker also omits the containers of other nodes. */
   readonly Containers: Readonly<Record<string, object>>
   readonly Peers?: readonly { readonly Name: string; readonly IP: string }[]
   readonly Services?: Readonly<Record<string, object>>
 }
 
 /**
- * From the store alone, so also on managers that have no container in the network.
- * @param nodeId this node.
+ * Lists a network's members from the store, so it also works on managers that have no container in the network.
  * Shapes: moby api/types/network; texts: daemon/libnetwork/agent.go, Services.
+ * @param nodeId the ID of this node.
  */
 export function membersOf(view: View, network: Network, nodeId: string, verbose: boolean): NetworkMembers {
   const tasks = view.tasks
@@ -33,7 +33,7 @@ export function membersOf(view: View, network: Network, nodeId: string, verbose:
   }
 }
 
-/** How many addresses are taken and left, by subnet. */
+/** Returns the number of used and available addresses in each subnet. */
 export function ipamStatusOf(view: View, network: Network): object {
   const subnets = addressUseOf(view, network).map(({ subnet, inUse, available }) => [
     subnet,
@@ -42,7 +42,7 @@ export function ipamStatusOf(view: View, network: Network): object {
   return { IPAM: { Subnets: Object.fromEntries(subnets) as Readonly<Record<string, object>> } }
 }
 
-/** Every node takes part in the routing mesh; in other networks those that have containers there. */
+/** Returns a network's peers: all live nodes for the ingress network, otherwise the nodes with a container in it. */
 function peersOf(view: View, { spec }: Network, tasks: readonly Task[]): readonly Node[] {
   if (spec.Ingress === true)
     return view.nodes
@@ -105,14 +105,14 @@ function taskInfo(view: View, task: Task, network: Network) {
   }
 }
 
-/** IPv4, IPv6; empty where there is none. */
+/** Returns the task's IPv4 and IPv6 addresses in a network. A missing address is an empty string. */
 function addressesOf({ networks }: Task, { id }: Network): readonly [string, string] {
   const addresses = networks.find(({ networkId }) => networkId === id)?.addresses ?? []
   const isIPv6 = (address: string) => address.includes(':')
   return [addresses.find((address) => !isIPv6(address)) ?? '', addresses.find(isIPv6) ?? '']
 }
 
-/** Containers of overlay networks get theirs from their IPv4 address. */
+/** Derives a container's MAC address in an overlay network from its IPv4 address. */
 function macOf(address: string): string {
   if (address === '') return ''
   const bytes = withoutPrefix(address)

@@ -13,15 +13,15 @@ const builtInDrivers: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Whether `driver` is a plugin of the engine with which each node can make a network of the swarm by itself.
- * @throws {EngineError} when the engine does not have it, or has disabled it. @throws {SwarmError} InvalidArgument for a
- *   legacy plugin; Unimplemented for one whose networks span hosts.
+ * True if `driver` is a local-scope engine plugin, with which each node can create a swarm network on its own.
  * Behaviour: dockerd 28.5 in swarm mode.
+ * @throws {EngineError} if the plugin is missing or disabled.
+ * @throws {SwarmError} InvalidArgument for a legacy plugin; Unimplemented for a multi-host plugin.
  */
 export async function isNetworkPlugin(engine: HostEngine, driver: string): Promise<boolean> {
   if (builtInDrivers.has(driver) || engine.kind !== 'docker') return false
-  // Engines only tell the scope of a driver when they refuse a network. They always refuse this one, since it names a
-  // configuration that does not exist.
+  // Engines reveal a driver's scope only in error messages. This probe request always fails, because it refers to a
+  // configuration network that does not exist.
   const body = { Name: 'skep-probe', Driver: driver, Scope: 'local', ConfigFrom: { Network: 'skep-none' } }
   const refusal = new EngineError(await engine.call({ method: 'POST', path: '/networks/create', body }))
   const spansHosts = refusal.message.startsWith('cannot downgrade network scope')
@@ -32,7 +32,7 @@ export async function isNetworkPlugin(engine: HostEngine, driver: string): Promi
     throw clusterError('InvalidArgument', text)
   }
   if (spansHosts) {
-    // All engines would give the same addresses.
+    // Without coordination, all engines would assign the same addresses.
     const text = `networks of plugin ${JSON.stringify(driver)} span hosts, which Skep only supports with the overlay driver`
     throw new SwarmError('Unimplemented', text)
   }

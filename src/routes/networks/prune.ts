@@ -15,7 +15,7 @@ import { visibleNetworks } from '../find-network.js'
 const filterKeys = ['label', 'label!', 'until']
 
 /**
- * Removes networks that nothing uses: first the cluster's, never the ingress network, then this host's.
+ * Removes unused networks: first the cluster's (except the ingress network), then this host's.
  * Behaviour: moby daemon/prune.go, NetworksPrune.
  */
 export async function pruneNetworks(
@@ -27,7 +27,7 @@ export async function pruneNetworks(
   await swarm.attachments?.releaseStopped()
   const manager = swarm.localManager()
   const deleted = manager === undefined ? [] : await pruneSwarm(env, manager, filters, untilMs)
-  // What carries a network of the cluster here stays until no task needs it.
+  // Exclude engine networks that implement a cluster network. They are removed once no task needs them.
   const path = `/networks/prune${filters.toQuery(filterKeys, { 'label!': [swarmNetworkIdLabel] })}`
   const response = await engine.call({ method: 'POST', path })
   if (response.status >= 400) throw new EngineError(response)
@@ -66,7 +66,7 @@ function isDesired({ spec, createdAtMs }: Network, filters: Filters, untilMs: nu
   )
 }
 
-/** A time, or how long ago. @throws {SwarmError} InvalidArgument. */
+/** Parses the `until` filter, a timestamp or a duration before now, to Unix ms. @throws {SwarmError} InvalidArgument. */
 function parseUntil(env: Env, filters: Filters): number {
   const [text, ...others] = filters.get('until')
   if (text === undefined) return Infinity

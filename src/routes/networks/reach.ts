@@ -3,8 +3,8 @@ import { isOnDataPath } from '../../model/data-path.js'
 import type { View } from '../../store/store.js'
 
 /**
- * Warning for users who create an overlay network, or a service in one, while no node can carry them: the scheduler
- * then ignores the network. Undefined if there is none.
+ * Returns a warning if the cluster has several nodes but none supports overlay networks. The scheduler then ignores
+ * networks when it places tasks. Returns undefined otherwise.
  */
 export function reachWarning({ nodes }: Pick<View, 'nodes'>): string | undefined {
   const all = nodes.list()
@@ -15,7 +15,7 @@ export function reachWarning({ nodes }: Pick<View, 'nodes'>): string | undefined
   return `no node can carry traffic to other nodes${problem === undefined ? '' : ` (${problem})`}: containers reach each other only on the same node, and ports published in ingress mode do not answer`
 }
 
-/** The same for a service that has just been created. */
+/** Returns `reachWarning` for a new service that uses an overlay network or publishes an ingress port, or else null. */
 export function serviceReachWarnings(view: View, spec: ServiceSpec): readonly string[] | null {
   const targets = [...(spec.TaskTemplate?.Networks ?? []), ...(spec.Networks ?? [])]
   const isReached =

@@ -5,14 +5,16 @@ import type { View } from '../../store/store.js'
 export interface TaskContainer {
   readonly nodeId: string
   readonly taskId: string
-  /** The full one. */
+  /** The full container ID, never a prefix. */
   readonly containerId: string
 }
 
-/** What `docker ps` shows of an ID. Less could be the start of something that only the local engine knows. */
+/**
+ * The ID length that `docker ps` shows. A shorter prefix might also match a container that only the local engine knows.
+ */
 const leastDigits = 12
 
-/** The container of a task that `reference` names: its name, or its ID with 12 digits or more. */
+/** Finds a task's container by its name, or by an ID prefix of at least 12 digits. */
 export function locate(view: View, reference: string): TaskContainer | undefined {
   const name = reference.replace(/^\//, '')
   const byName = view.tasks.get(name.slice(name.lastIndexOf('.') + 1))

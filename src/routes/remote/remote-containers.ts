@@ -14,11 +14,11 @@ import { readBody } from '../http/body.js'
 import { takeOver } from '../http/take-over.js'
 import { locate, type TaskContainer } from './locate.js'
 
-/** A request about a container of another node. */
+/** A request for a container on another node. */
 export interface RemoteCall {
   readonly container: TaskContainer
   readonly verb: string
-  /** For that node's engine, without version. */
+  /** The request path for that node's engine, without the version prefix. */
   readonly path: string
 }
 
@@ -28,21 +28,18 @@ const containerVerbs: Readonly<Record<string, readonly string[]>> = {
   GET: ['json', 'logs', 'top', 'stats', 'changes'],
   POST: ['exec', 'attach', 'resize'],
 }
-/** An exec that was made long ago is over, or its client is. */
+/** The number of exec IDs to remember. The oldest are dropped, because they have almost certainly finished. */
 const maxExecs = 10_000
 const maxExecBytes = 1024 * 1024
-/** A worker must not be able to fill a manager's memory. */
+/** Limits a worker's response, so that a worker cannot fill a manager's memory. */
 const maxResponseBytes = 8 * 1024 * 1024
 const longestPurpose = 500
 
-/**
- * Containers of tasks on other nodes, as far as a manager's API reaches them: the node's engine answers, through a
- * tunnel for each request.
- */
+/** Gives a manager's API access to task containers on other nodes. Each request is tunnelled to that node's engine. */
 export class RemoteContainers {
   readonly #env: Env
   readonly #swarm: SwarmBackend
-  /** By ID, the container of each exec that was made here. */
+  /** Maps the ID of each remote exec that this node created to its container. */
   readonly #execs = new Map<string, TaskContainer>()
 
   constructor(env: Env, swarm: SwarmBackend) {
@@ -50,7 +47,10 @@ export class RemoteContainers {
     this.#swarm = swarm
   }
 
-  /** @param path without version. @returns undefined for what the local engine has to answer. */
+  /**
+   * @param path the request path without the version prefix.
+   * @returns the remote call, or undefined if the local engine should handle the request.
+   */
   find(method: string, path: string): RemoteCall | undefined {
     const exec = execPath.exec(path)
     if (exec !== null) {
@@ -65,13 +65,16 @@ export class RemoteContainers {
     return { container, verb, path: `/containers/${container.containerId}/${verb}${query}` }
   }
 
-  /** @throws {SwarmError} PermissionDenied where the swarm does not want it. */
+  /** @throws {SwarmError} PermissionDenied if the swarm has disabled access to remote containers. */
   mustBeAllowed(): void {
     const view = this.#swarm.localManager()?.view
     if (view !== undefined) mustAllowRemoteAccess(view)
   }
 
-  /** Answers a request whose body nobody has read yet. @throws {SwarmError} before anything was answered. */
+  /**
+   * Forwards a request, whose body must still be unread, to the container's node and relays the response.
+   * @throws {SwarmError} only before the response has started.
+   */
   async answer(call: RemoteCall, request: FastifyRequest, reply: FastifyReply): Promise<void> {
     this.mustBeAllowed()
     const path = `/v${request.apiVersion}${call.path}`
@@ -83,7 +86,7 @@ export class RemoteContainers {
     passThrough(this.#env, this.#dialer(call, request.raw, ''), request.raw, reply.raw, path, () => undefined)
   }
 
-  /** The same where the connection is taken over. It has to be allowed. */
+  /** Forwards a request that hijacks the connection. The caller must call `mustBeAllowed` first. */
   upgrade(
     call: RemoteCall,
     request: IncomingMessage,
@@ -94,7 +97,7 @@ export class RemoteContainers {
     upgrade(this.#env, this.#dialer(call, request, ''), request, socket, head, `/v${apiVersion}${call.path}`)
   }
 
-  /** The whole response to a GET request. @throws {SwarmError} PermissionDenied; Unavailable. */
+  /** Forwards a GET request and returns the complete response. @throws {SwarmError} PermissionDenied; Unavailable. */
   async get(call: RemoteCall, { request, raw }: FastifyReply): Promise<EngineResponse> {
     this.mustBeAllowed()
     const dialer = this.#dialer(call, request.raw, '')
@@ -109,7 +112,7 @@ export class RemoteContainers {
     }
   }
 
-  /** Read here, as its answer says what the next requests will be about. */
+  /** Creates an exec and remembers its ID, so that later requests for that exec go to the same node. */
   async #createExec(
     call: RemoteCall,
     request: IncomingMessage,
@@ -133,7 +136,7 @@ export class RemoteContainers {
     if (this.#execs.size > maxExecs && oldest !== undefined) this.#execs.delete(oldest)
   }
 
-  /** Logs every client that talks to the processes of a container, here and on its node. */
+  /** Returns a dialer for the container's node. Each exec and attach is logged for audit, here and on that node. */
   #dialer({ container, verb }: RemoteCall, request: IncomingMessage, command: string): EngineDialer {
     const { nodeId, taskId, containerId } = container
     const isAudited = verb === 'exec' || verb === 'attach'
@@ -156,7 +159,7 @@ export class RemoteContainers {
   }
 }
 
-/** A malformed reference names nothing here; what is wrong with it the engine says. */
+/** Decodes a URL-encoded container reference. A malformed one matches nothing, so the local engine reports the error. */
 function decode(reference: string): string {
   try {
     return decodeURIComponent(reference)
@@ -185,7 +188,7 @@ function commandOf(body: unknown): string {
   return Array.isArray(command) ? command.join(' ') : ''
 }
 
-/** The name in its certificate, else its address. */
+/** Identifies a client for the log: by the common name in its certificate, or else by its address. */
 function clientOf({ socket }: IncomingMessage): string {
   const name = socket instanceof TLSSocket ? socket.getPeerCertificate().subject?.CN : undefined
   return name?.toString() ?? socket.remoteAddress ?? 'a local user'

@@ -2,14 +2,14 @@ import { componentName } from '../../model/spec/index.js'
 
 type Json = Readonly<Record<string, unknown>>
 
-/** Annotations of src/model/spec that mean nothing to readers of the document. */
+/** Schema annotations from src/model/spec that are internal, and omitted from the OpenAPI document. */
 const ownAnnotations: ReadonlySet<string> = new Set(['presence', 'componentName', 'examples', '$id'])
-/** Number formats as OpenAPI names them, of Go types. */
+/** Maps Go integer types to OpenAPI number formats. */
 const formats: Readonly<Record<string, string>> = { int: 'int64', uint32: 'int64', uint64: 'int64' }
 
 /**
- * Puts every named struct of a document among its components, once, with references in its place, and
- * turns what only Skep's decoder understands into words.
+ * Moves every named struct of an OpenAPI document into `components`, and replaces it with a reference. Also turns
+ * Skep's internal annotations into description text.
  */
 export function hoistComponents<T extends object>(document: T): T {
   const hoist = new Hoist()
@@ -31,7 +31,7 @@ class Hoist {
     const name = isStruct(value) ? componentName(value) : undefined
     if (name === undefined) return this.#members(value)
     if (!this.#components.has(name)) {
-      // Reserved first: a struct may hold itself.
+      // Reserve the name first, because a struct may refer to itself.
       this.#components.set(name, undefined)
       const { title: _title, nullable: _nullable, ...rest } = value as Json
       this.#components.set(name, this.#members(rest))
@@ -47,7 +47,7 @@ class Hoist {
 
   #member(name: string, member: unknown): unknown {
     if (name === 'format' && typeof member === 'string') return formats[member] ?? member
-    // Below `properties` stand names of users' members, which may be called like an annotation.
+    // The keys under `properties` are field names. Keep them all, even one that is named like an annotation.
     if (name === 'properties' && typeof member === 'object' && member !== null) {
       return Object.fromEntries(Object.entries(member).map(([key, schema]) => [key, this.value(schema)]))
     }
@@ -55,7 +55,10 @@ class Hoist {
   }
 }
 
-/** The words that a text may be: not as `enum`, since the empty text is one as well, and more may come. */
+/**
+ * Lists a string's known values in its description. An `enum` would be too strict: the empty string is valid too, and
+ * later versions may add values.
+ */
 function withWords(schema: object): object {
   if (!('examples' in schema) || !Array.isArray(schema.examples)) return schema
   const { description = '' } = schema as { readonly description?: string }

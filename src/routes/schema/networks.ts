@@ -112,7 +112,7 @@ export const SubnetStatusSchema = answer(
   'SubnetStatus',
   {
     IPsInUse: uint64('Number of addresses in use, including those that are always reserved.'),
-    // In a large IPv6 subnet, up to 2^64 - 1: more than clients can read as int64.
+    // A float, because a large IPv6 subnet has up to 2^64 - 1 addresses, which overflows an int64.
     DynamicIPsAvailable: float64('Number of addresses left for containers.'),
   },
   'Use of a subnet.',

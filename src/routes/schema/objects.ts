@@ -28,7 +28,7 @@ import {
 } from '../../model/spec/schema.js'
 import { answer, nullable, oneOf, optional, time } from './response.js'
 
-/** What the API shows of objects, for the OpenAPI document and for tests. */
+/** Response schemas of the swarm's objects, for the OpenAPI document and for tests. */
 
 export const ObjectVersionSchema = answer(
   'ObjectVersion',
@@ -40,14 +40,14 @@ export const ObjectVersionSchema = answer(
   'Version of an object. An update names the version that it is based on.',
 )
 
-/** A counter that Docker writes as a version, and leaves empty at 0. */
+/** A counter that Docker encodes like a version. The object is empty if the counter is 0. */
 export const CounterSchema = answer(
   'Counter',
   { Index: optional(uint64('Value of the counter. Absent if it is 0.')) },
   'A counter that starts at 0.',
 )
 
-/** @param kind `node` for `ID of the node.` */
+/** @param kind the object type for the description, such as `node`. */
 const id = (kind: string) => example('u2q9s3hof154wdbu28p3uwgxf', text(`ID of the ${kind}.`))
 
 export const networkId = id('network')
@@ -387,7 +387,7 @@ export const ClusterInfoSchema = answer(
   'ClusterInfo',
   {
     ...clusterInfo,
-    // Empty while the manager cannot ask the cluster.
+    // Empty while the manager cannot read the cluster's state.
     Version: CounterSchema,
   },
   'The swarm without its join tokens.',

@@ -3,7 +3,7 @@ import { Type, type TSchema } from 'typebox'
 import { text } from '../../model/spec/schema.js'
 import { answer } from './response.js'
 
-/** The parts of the API, as the document groups them. */
+/** The tags that group operations in the OpenAPI document. */
 export type Tag =
   | 'Swarm'
   | 'Node'
@@ -23,29 +23,29 @@ export interface Operation {
   readonly tag: Tag
   /** Name of the function in generated clients, and of the example in `examples/`. */
   readonly id: string
-  /** One line. */
+  /** A one-line summary. */
   readonly summary: string
   readonly description?: string
   readonly params?: TSchema
   readonly query?: Readonly<Record<string, TSchema>>
   readonly headers?: Readonly<Record<string, TSchema>>
-  /** Names in `query` and `headers` that a request must have, besides `version` and `revision`. */
+  /** The required parameters in `query` and `headers`. `version` and `revision` are always required. */
   readonly required?: readonly string[]
   readonly body?: TSchema
-  /** By status. A text = no body. Errors come by themselves. */
+  /** Successful responses by HTTP status. A plain string describes a response without a body. */
   readonly responses: Readonly<Record<number, Answer>>
-  /** Statuses of expected errors. */
+  /** The HTTP statuses of expected errors. */
   readonly errors?: readonly number[]
 }
 
-/** What an answer means, and its body: JSON by a schema, or something else by its media type. */
+/** A documented response: only a description, or a description with a body schema. The media type defaults to JSON. */
 export type Answer =
   | string
   | {
       readonly description: string
       readonly schema: TSchema
       readonly mediaTypes?: readonly string[]
-      /** Schema of each value in a stream of JSON. Generated clients hand out the stream itself. */
+      /** The schema of each value in a JSON stream. Generated clients return the raw stream. */
       readonly itemSchema?: TSchema
     }
 
@@ -66,11 +66,11 @@ const errorTexts: Readonly<Record<number, string>> = {
   503: 'This node is not in the required state. For most operations, it must be a manager of a running swarm.',
 }
 
-/** Where an update names the version that it starts from. */
+/** Describes status 500 for updates that have a `version` parameter. */
 const staleText =
   'The operation failed. With the message `update out of sequence`, the object has changed since it was read: read it again and repeat the update.'
 
-/** The schema of a route: what Fastify checks of a request and what the OpenAPI document says. */
+/** Builds a route's schema, which Fastify uses to decode requests and to generate the OpenAPI document. */
 export function operation(op: Operation): FastifySchema {
   const responses: Record<number, unknown> = {}
   for (const [status, given] of Object.entries(op.responses)) responses[Number(status)] = responseOf(given)
@@ -95,13 +95,13 @@ export function operation(op: Operation): FastifySchema {
 function responseOf(given: Answer): unknown {
   if (typeof given === 'string') return { description: given, type: 'null' }
   const { description, schema, mediaTypes, itemSchema } = given
-  // OpenAPI 3.2 has `itemSchema` for this. In 3.0, only extensions may be added.
+  // OpenAPI 3.2 has `itemSchema` for streams. Our document is version 3.0, so it uses an `x-` extension.
   const body = { schema, ...(itemSchema !== undefined && { 'x-itemSchema': itemSchema }) }
   const content = (mediaTypes ?? ['application/json']).map((type) => [type, body] as const)
   return { description, content: Object.fromEntries(content) }
 }
 
-/** The arguments that a request is refused without. */
+/** Parameters that are required in every operation that has them. */
 const required: ReadonlySet<string> = new Set(['version', 'revision'])
 
 function argumentsOf(members: Readonly<Record<string, TSchema>>, more: readonly string[] = []): TSchema {
@@ -112,14 +112,14 @@ function argumentsOf(members: Readonly<Record<string, TSchema>>, more: readonly 
   return Type.Object(Object.fromEntries(entries))
 }
 
-/** The object that a path names. */
+/** Returns the schema of the `{id}` path parameter for an object type. */
 export function idParams(kind: string): TSchema {
   return Type.Object({
     id: Type.String({ description: `ID or name of the ${kind}, or an unambiguous beginning of its ID.` }),
   })
 }
 
-/** How lists of the swarm's objects are sorted. */
+/** The sentence that documents the sort order of object lists. */
 export const listOrder = 'The list is sorted by ID or, with the filter `name`, by name.'
 
 export const filtersArgument = (keys: string) =>
@@ -127,7 +127,7 @@ export const filtersArgument = (keys: string) =>
     description: `Selects objects, by JSON in the form \`{"key": ["value"]}\`. An object must match every key, with one of its values. Labels have the form \`name\` or \`name=value\`, and must all match. Keys: ${keys}.`,
   })
 
-/** A lenient boolean of a query. */
+/** A boolean query parameter. */
 export const flagArgument = (description: string) => Type.Boolean({ description })
 
 export const versionArgument = Type.Integer({

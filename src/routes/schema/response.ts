@@ -1,8 +1,8 @@
 import { Type, type TProperties, type TSchema } from 'typebox'
 
-/** Building blocks of what the API answers. Requests: src/model/spec. */
+/** Building blocks for response schemas. Request schemas are in src/model/spec. */
 
-/** A struct of answers: every answer holds each member that is not `optional`. */
+/** The schema of a response struct. Every field is always present unless it is marked `optional`. */
 export const answer = <P extends TProperties>(title: string, members: P, description: string) =>
   Type.Object(members, { title, description })
 
@@ -13,11 +13,11 @@ export const nullable = <S extends TSchema>(schema: S): S => ({ ...schema, nulla
 export const time = (description?: string) =>
   Type.String({ format: 'date-time', ...(description !== undefined && { description }) })
 
-/** One of a closed set, where there always is one. Else `word`. */
+/** A string that always has one of a fixed set of values. For a string that may be empty, use `word`. */
 export const oneOf = (words: readonly string[], description?: string) =>
   Type.String({ enum: words, ...(description !== undefined && { description }) })
 
-/** Members with names of their own, all alike. */
+/** An object with arbitrary keys, whose values all have the same schema. */
 export const mapOf = (schema: object, description?: string) =>
   Type.Unsafe<Readonly<Record<string, object>>>({
     type: 'object',

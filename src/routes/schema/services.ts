@@ -35,7 +35,7 @@ const registryAuth = {
   }),
 }
 
-/** Arguments of both log endpoints. */
+/** Query parameters of the service and task log endpoints. */
 export const logArguments = {
   details: flagArgument('Adds the IDs of node, service and task to each message.'),
   follow: flagArgument('Keeps the connection open and sends new messages as they are written.'),

@@ -4,7 +4,7 @@ import { example, flag, int64, list, stringMap, text, texts } from '../../model/
 import { answer, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { SwarmInfoSchema } from './objects.js'
 
-/** Names and values, for people. */
+/** A list of name-value pairs, meant for display. */
 const pairs = (description: string) => nullable(list(texts(), `${description} Each is a name and a value.`))
 
 const PluginsInfoSchema = answer(
@@ -113,7 +113,7 @@ const ContainerdInfoSchema = answer(
   'The containerd that the engine uses.',
 )
 
-/** What containers can be limited in. */
+/** The resource limits that the engine supports. */
 const limits = {
   MemoryLimit: optional(flag('Containers can have a memory limit.')),
   SwapLimit: optional(flag('Containers can have a swap limit.')),

@@ -9,7 +9,7 @@ const updateDefaults: UpdateConfig = {
   Order: 'stop-first',
 }
 
-/** The spec with Docker's defaults where it is silent. Source: moby/swarmkit api/defaults/service.go. */
+/** Returns the spec with Docker's defaults for unset fields. Source: moby/swarmkit api/defaults/service.go. */
 export function withDefaults(spec: ServiceSpec): ServiceSpec {
   const { TaskTemplate: task = {} } = spec
   return {

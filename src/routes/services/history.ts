@@ -7,7 +7,7 @@ import { sendJson } from '../http/response.js'
 import { historyOperations as operations } from '../schema/history.js'
 import { revisionEntries } from './revision-entries.js'
 
-/** Skep's own routes about the specs that a service had, and the way back to them. */
+/** Skep's own routes that list a service's earlier specs and roll back to one of them. */
 export function historyRoutes(app: FastifyInstance, { backend }: RouteContext): void {
   const { swarm } = backend
 
@@ -43,7 +43,7 @@ export function historyRoutes(app: FastifyInstance, { backend }: RouteContext): 
   )
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Parses the `revision` parameter. @throws {SwarmError} InvalidArgument unless it is a positive integer. */
 function revisionNumber(query: unknown): number {
   const { revision: text = '' } = query as { readonly revision?: string }
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)

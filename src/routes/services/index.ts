@@ -73,7 +73,7 @@ export function serviceRoutes(app: FastifyInstance, context: RouteContext): void
   )
 }
 
-/** Credentials for the nodes' pulls. They are passed on as they came: only an engine reads them. */
+/** Returns the registry credentials for image pulls. Skep passes them on unchanged; only engines decode them. */
 export function registryAuth({ headers }: Pick<FastifyRequest, 'headers'>): {
   readonly registryAuth?: string
 } {

@@ -40,7 +40,7 @@ interface Encoding {
   readonly buffer: Buffer
 }
 
-/** By the list of a service's tasks, which is the same object for as long as none of them changes. */
+/** Caches each service's JSON, keyed by its task list. The list keeps its identity until one of the tasks changes. */
 const encodings = new WeakMap<readonly Task[], Encoding>()
 
 function encodeWithStatus(service: Service, view: View): Buffer {
@@ -79,8 +79,8 @@ function byName(a: Service, b: Service): number {
 }
 
 /**
- * How far a service is. Jobs count their present iteration only. Unlike in Docker, what ran on a node that is down does
- * not count as running.
+ * Counts a service's running, desired and completed tasks. Jobs count only their current iteration. Unlike in Docker, a
+ * task on a node that is down does not count as running.
  * Behaviour: moby/swarmkit manager/controlapi/service.go, ListServiceStatuses.
  */
 function statusOf(service: Service, tasks: readonly Task[], view: View): ServiceStatus {

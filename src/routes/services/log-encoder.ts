@@ -4,7 +4,7 @@ import { formatTime } from '../../model/time.js'
 export interface LineFormat {
   readonly timestamps: boolean
   readonly details: boolean
-  /** False with a terminal: then nothing tells the streams apart. */
+  /** True to add frame headers that separate stdout from stderr. False for a task with a terminal. */
   readonly framed: boolean
 }
 
@@ -12,12 +12,12 @@ const frameHeadBytes = 8
 const nanosPerSecond = 1_000_000_000n
 
 /**
- * Writes messages as clients read them: time and details if asked for, then the text with its own line end.
+ * Encodes log messages for clients: an optional timestamp and details, then the text with its original line ending.
  * Behaviour: moby daemon/server/httputils/logstream.
  */
 export class LogEncoder {
   readonly #format: LineFormat
-  /** Of the message before: the same for many in a row. */
+  /** These fields cache parts of the previous message's prefix, because consecutive messages usually share them. */
   #source: LogSource | undefined
   #details = ''
   #second = -1n
@@ -47,7 +47,7 @@ export class LogEncoder {
     return encoded
   }
 
-  /** What went wrong, for the client's user. */
+  /** Encodes an error message for the client to show to its user. */
   error(text: string): Buffer {
     const payload = Buffer.from(text)
     if (!this.#format.framed) return payload
@@ -56,13 +56,13 @@ export class LogEncoder {
     return Buffer.concat([head, payload])
   }
 
-  /** All of it is ASCII. */
+  /** Returns the timestamp and details of a line. The result is ASCII, so its length equals its size in bytes. */
   #prefix({ source, timestampNs }: TaskLogMessage): string {
     const { timestamps, details } = this.#format
     return (timestamps ? `${this.#time(timestampNs)} ` : '') + (details ? `${this.#detailsOf(source)} ` : '')
   }
 
-  /** Always with nine digits after the point, so that lines stay below each other. */
+  /** Formats a timestamp with exactly nine fractional digits, so that log lines align. */
   #time(ns: bigint): string {
     const second = ns / nanosPerSecond
     if (second !== this.#second) {
@@ -81,7 +81,7 @@ export class LogEncoder {
   }
 }
 
-/** The stream, three zeros, the length. */
+/** Writes the 8-byte frame header: the stream number, three zero bytes, and the payload length. */
 function writeHead(buffer: Buffer, at: number, stream: 1 | 2 | 3, length: number): void {
   buffer.writeUInt32BE(stream * 0x1000000, at)
   buffer.writeUInt32BE(length, at + 4)
@@ -100,7 +100,7 @@ function formatDetails({ attrs, nodeId, serviceId, taskId }: LogSource): string 
     .join(',')
 }
 
-/** As Go's url.QueryEscape. */
+/** Escapes text like Go's url.QueryEscape. */
 function queryEscape(text: string): string {
   return encodeURIComponent(text)
     .replaceAll('%20', '+')

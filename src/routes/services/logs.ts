@@ -11,7 +11,7 @@ import { ResponseStream } from '../http/stream.js'
 import { timestampNs } from '../http/timestamps.js'
 import { LogEncoder } from './log-encoder.js'
 
-/** Whose logs are wanted. */
+/** The service or task whose logs are requested. */
 export type LogTarget = { readonly service: Service } | { readonly task: Task }
 
 const multiplexedStream = 'application/vnd.docker.multiplexed-stream'
@@ -19,7 +19,7 @@ const rawStream = 'application/vnd.docker.raw-stream'
 const multiplexedSince = '1.42'
 
 /**
- * Streams logs as they arrive. Errors after the head of the answer are sent inside the stream.
+ * Streams logs as they arrive. An error that occurs after the response headers is sent inside the stream.
  * Behaviour: moby daemon/server/router/swarm/helpers.go, daemon/cluster/services.go.
  */
 export async function streamLogs(
@@ -49,7 +49,7 @@ export async function streamLogs(
   try {
     for await (const { messages, absent = [] } of manager.logs(selectorOf(target), options, stream.signal)) {
       if (stream.signal.aborted) break
-      // A terminal's stream has no place for what the task did not say.
+      // Notices go to stderr. A terminal's raw stream gets none, because they would look like the task's output.
       const notices = framed && stderr ? absent.map((place) => absenceNotice(env, manager.view, place)) : []
       await stream.write(encoder.encode([...notices, ...messages]))
     }
@@ -64,8 +64,8 @@ export async function streamLogs(
 }
 
 /**
- * Notice for followers about a node that is away: a line on stderr of one of its tasks. The stock CLI ends its stream
- * at any other kind of frame, and at one without a task.
+ * Builds a log line that reports an unavailable node. It poses as stderr output of one of the node's tasks, because the
+ * Docker CLI ends the stream on an error frame or on a line without a task.
  */
 function absenceNotice(env: Env, view: View, place: TaskLocation): TaskLogMessage {
   const name = view.nodes.get(place.nodeId)?.description?.Hostname ?? place.nodeId
@@ -86,7 +86,7 @@ function logOptions(query: Query): Pick<LogOptions, 'follow' | 'sinceMs' | 'tail
   }
 }
 
-/** @throws {SwarmError} Unknown, which Docker answers with 500, too. */
+/** Parses the `tail` parameter. @throws {SwarmError} Unknown, because Docker also responds with status 500. */
 function parseTail(text: string): number {
   if (!/^[+-]?\d+$/.test(text)) {
     throw new SwarmError('Unknown', 'tail value must be a positive integer or "all"')

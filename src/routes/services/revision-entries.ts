@@ -4,19 +4,19 @@ import { currentRevision, revisionsOf } from '../../store/revisions.js'
 import type { View } from '../../store/store.js'
 import { specChanges, type SpecChange } from './spec-changes.js'
 
-/** A spec that a service has or had. */
+/** A current or former spec of a service. */
 export interface RevisionEntry {
   readonly number: number
-  /** Unix ms. */
+  /** When the service got this spec, in Unix ms. */
   readonly setAtMs: number
-  /** Why the service got it: `create`, `update`, `rollback`, `failure`. Absent where that is forgotten. */
+  /** The reason for this revision: `create`, `update`, `rollback` or `failure`. Absent if it is no longer known. */
   readonly cause?: string
   readonly spec: ServiceSpec
-  /** Since the revision before; null for the oldest one that is kept. */
+  /** The differences from the previous revision. Null for the oldest revision that is kept. */
   readonly changes: readonly SpecChange[] | null
 }
 
-/** Former specs and the present one, the newest first. */
+/** Returns the current spec and all former specs of a service, newest first. */
 export function revisionEntries(view: View, service: Service): readonly RevisionEntry[] {
   const kept = revisionsOf(view, service.id)
   const all = [...kept, { ...currentRevision(view, service), spec: service.spec }]

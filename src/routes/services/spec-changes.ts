@@ -1,19 +1,19 @@
 import type { ServiceSpec } from '../../model/spec/index.js'
 
-/** One member of a spec that is not as it was. A side is absent where the spec has no such member there. */
+/** A field that differs between two specs. `before` or `after` is absent if that spec lacks the field. */
 export interface SpecChange {
-  /** `TaskTemplate.ContainerSpec.Image`; a label or a variable is `…Labels[name]`, `…Env[NAME]`. */
+  /** The field's path, such as `TaskTemplate.ContainerSpec.Image`, `…Labels[name]` or `…Env[NAME]`. */
   readonly path: string
   readonly before?: unknown
   readonly after?: unknown
 }
 
-/** What stands for the value of an environment variable: it may be a password. */
+/** The placeholder for the value of an environment variable, which may be a password. */
 const hidden = '(hidden)'
 
 /**
- * Differences between two specs, member by member in the order of their paths. Lists are compared as a whole, except
- * the environment, whose values are never shown.
+ * Returns the fields that differ between two specs, sorted by path. Lists are compared as a whole. The exception is the
+ * environment, which is compared by variable and whose values are never shown.
  */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): readonly SpecChange[] {
   const left = flatten(before)
@@ -51,10 +51,10 @@ function visit(value: unknown, path: string, leaves: Map<string, Leaf>): void {
 }
 
 function visitMembers(value: object, path: string, leaves: Map<string, Leaf>): void {
-  // The keys of a map are the user's own, and may have dots in them.
+  // Map keys go in brackets, because users choose them and they may contain dots.
   const isMap = /(Labels|Options|Sysctls)$/.test(path)
   const members = Object.entries(value)
-  // Present but empty differs from absent: a mode, for one.
+  // An empty object differs from a missing one, as in `Mode: { Global: {} }`.
   if (members.length === 0 && !isMap) leaves.set(path, { compared: '{}', shown: {} })
   for (const [name, member] of members) {
     const below = path === '' ? name : `${path}.${name}`

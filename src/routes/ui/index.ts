@@ -2,16 +2,16 @@ import type { FastifyInstance, FastifyReply } from 'fastify'
 import { errorText, SwarmError } from '../../model/errors.js'
 import { readPage, type Asset, type Page } from './page.js'
 
-/** `read` shows no actions, and `skep ui` then refuses them. It does not limit what the API allows. */
+/** In `read` mode, the dashboard hides all actions and `skep ui` rejects them. The API itself is not restricted. */
 export type UiMode = 'read' | 'full'
 
 export interface UiOptions {
   readonly mode: UiMode
-  /** The output of scripts/bundle.mjs for `dashboard/`. */
+  /** The directory that contains the dashboard, as built by scripts/bundle.mjs. */
   readonly folder: string
 }
 
-/** Nothing comes from elsewhere, and no other site can show the page in a frame. */
+/** Security headers: the page loads nothing from other origins, and other sites cannot frame it. */
 const headers = {
   'Content-Security-Policy': "default-src 'self'; frame-ancestors 'none'",
   'X-Content-Type-Options': 'nosniff',
@@ -19,7 +19,7 @@ const headers = {
   'Referrer-Policy': 'no-referrer',
 }
 
-/** The dashboard. Every path below `/ui` that is no file belongs to the page itself. */
+/** Serves the dashboard. Every path under `/ui` that is not an asset returns the page, which does its own routing. */
 export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): void {
   let read: Page | undefined
   const page = () => {
@@ -39,7 +39,7 @@ export function uiRoutes(app: FastifyInstance, { mode, folder }: UiOptions): voi
   }
   app.get<{ Params: { name: string } }>('/ui/assets/:name', ({ params }, reply) => {
     const asset = page().assets.get(params.name)
-    // A page of another build asks for it: the browser has to load the page again.
+    // An unknown asset means that the page is from another build. The browser must reload it.
     if (asset === undefined) return reply.code(404).headers(headers).send('')
     return send(reply, asset, 'public, max-age=31536000, immutable')
   })

@@ -4,15 +4,15 @@ import { gunzipSync, gzipSync } from 'node:zlib'
 
 export interface Asset {
   readonly type: string
-  /** gzip */
+  /** The content, compressed with gzip. */
   readonly compressed: Buffer
-  /** For the few clients that read no gzip. */
+  /** Returns the uncompressed content, for the few clients that do not accept gzip. */
   readonly plain: () => Buffer
 }
 
 export interface Page {
   readonly document: Asset
-  /** By file name, which changes with the content. */
+  /** Assets by file name. A file's name changes whenever its content does. */
   readonly assets: ReadonlyMap<string, Asset>
 }
 

@@ -3,11 +3,11 @@ import type { Changed, WatchedTable } from '../../manager/events/change-feed.js'
 import type { ManagerBackend } from '../backend.js'
 import { encodeObject } from './encode.js'
 
-/** Changes within this time go out together. */
+/** Changes within this interval are sent in one batch. */
 const collectMs = 100
-/** A client that hears nothing for longer has lost its connection. */
+/** An idle stream gets a line at this interval, so that the client can detect a lost connection. */
 const heartbeatMs = 5000
-/** Objects that are encoded in one turn of the event loop. */
+/** The number of objects to encode per line, and so per turn of the event loop. */
 const objectsPerLine = 200
 
 const kinds: Readonly<Record<WatchedTable, string>> = {
@@ -21,16 +21,16 @@ const kinds: Readonly<Record<WatchedTable, string>> = {
 }
 
 export interface WatchRequest {
-  /** `version` of the last line that the client has. */
+  /** The `version` of the last line that the client received. */
   readonly since: number | undefined
   readonly signal: AbortSignal
-  /** Whether this node still has the same manager. */
+  /** Returns false once this node's manager has stopped or restarted, which ends the stream. */
   readonly isCurrent: () => boolean
 }
 
 /**
- * Changed objects, as lines of JSON. A client has seen everything up to the `version` of its last line. A slow client
- * gets only the newest form of each object, so that it never has to catch up with more than a list.
+ * Streams changed objects as JSON lines. After each line, the client has seen everything up to that line's `version`. A
+ * slow client gets only the latest state of each object, so its backlog never exceeds a full list.
  */
 export async function* changeLines(
   env: Env,
@@ -38,7 +38,7 @@ export async function* changeLines(
   { since, signal, isCurrent }: WatchRequest,
 ): AsyncGenerator<string> {
   const feed = manager.changes
-  /** By object, in the order of their versions. */
+  /** The latest unsent change of each object, in version order. */
   const pending = new Map<string, Changed>()
   let wake: () => void = () => undefined
   const note = (changed: Changed) => {
@@ -68,7 +68,7 @@ export async function* changeLines(
   }
 }
 
-/** The oldest changes. Those of one version stay together, because a client goes on behind a version. */
+/** Removes and returns the oldest changes. Never splits one version, because clients resume after a whole version. */
 function takeFirst(pending: Map<string, Changed>, count: number): readonly Changed[] {
   const taken: Changed[] = []
   for (const [key, changed] of pending) {
@@ -88,7 +88,7 @@ function encodeChange(manager: ManagerBackend, { table, id }: Changed): string {
   return `{"kind":"${kinds[table]}","id":${JSON.stringify(id)},"object":${object}}`
 }
 
-/** Ends early when the signal aborts, or by the function that `onStart` is given. */
+/** Waits for `delayMs`. Ends early if the signal aborts or the `resume` callback is called. */
 function pause(
   env: Env,
   delayMs: number,

@@ -9,7 +9,7 @@ import { encodeTask } from '../convert/task.js'
 import { toVolume } from '../convert/volume.js'
 import { isVisibleNetwork } from '../find-network.js'
 
-/** The JSON that lists have for an object. Undefined where they do not have it. */
+/** Encodes an object as its list endpoint does. Returns undefined if the list would not include it. */
 export function encodeObject(manager: ManagerBackend, table: WatchedTable, id: string): string | undefined {
   const { view } = manager
   switch (table) {
@@ -23,7 +23,7 @@ export function encodeObject(manager: ManagerBackend, table: WatchedTable, id: s
     }
     case 'tasks': {
       const task = view.tasks.get(id)
-      // Lists leave out tasks that stand for a container in a network.
+      // Task lists omit network attachment tasks, which represent standalone containers.
       if (task === undefined || (task.spec.Runtime ?? 'container') !== 'container') return undefined
       return encodeTask(task, (networkId) => view.networks.get(networkId)).toString()
     }

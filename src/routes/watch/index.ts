@@ -11,7 +11,7 @@ import { changeLines } from './changes.js'
 
 export const watchPath = '/skep/v1/watch'
 
-/** `GET /skep/v1/watch`: what changes in the swarm, on any manager. */
+/** `GET /skep/v1/watch`: streams changes to the swarm's objects. Works on any manager. */
 export function watchRoute(app: FastifyInstance, { env, backend, closing }: RouteContext): void {
   app.get<Plain>(watchPath, { schema: watchOperation }, async (request, reply) => {
     const timeoutSeconds = wholeNumber(request.query, 'timeout')
@@ -29,8 +29,8 @@ export function watchRoute(app: FastifyInstance, { env, backend, closing }: Rout
 }
 
 /**
- * The changes from now on, or since the version that the client has, until a signal aborts.
- * @throws {SwarmError} when the arguments are malformed or this node is no manager.
+ * Validates a watch request, and returns a function that streams the changes after `since` (by default, from now on).
+ * @throws {SwarmError} if a parameter is malformed or this node is not a manager.
  */
 export async function prepareWatch(
   env: Env,
@@ -43,7 +43,7 @@ export async function prepareWatch(
   return (signal) => changeLines(env, manager, { since, signal, isCurrent })
 }
 
-/** @throws {SwarmError} InvalidArgument. */
+/** Parses an optional query parameter. @throws {SwarmError} InvalidArgument unless it is a whole number. */
 function wholeNumber(query: Query, name: string): number | undefined {
   const text = query[name] ?? ''
   if (text === '') return undefined

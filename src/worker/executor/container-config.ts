@@ -16,13 +16,13 @@ import { asTaskError, imageRequiredText } from './task-errors.js'
 export const taskIdLabel = 'com.docker.swarm.task.id'
 export const nodeIdLabel = 'com.docker.swarm.node.id'
 
-/** A file of the host that shows up in the container, read-only: a secret or a config. */
+/** A host file that is mounted read-only into the container: a secret or a config. */
 export interface FileMount {
   readonly source: string
   readonly target: string
 }
 
-/** @throws {TaskError} where the task has no container spec, as with plugins. */
+/** @throws {TaskError} if the task has no image or no container spec (a plugin task, for example). */
 export function containerSpecOf(task: Pick<AssignedTask, 'spec'>): ContainerSpec {
   const spec = task.spec.ContainerSpec
   if (spec === undefined) throw new TaskError('dockerexec: unsupported runtime: only containers can run here')
@@ -34,10 +34,7 @@ export function templateContext(task: AssignedTask, { node }: Dependencies): Tem
   return taskTemplateContext(task, node)
 }
 
-/**
- * The body for a task's container.
- * @throws {TaskError} for what no engine could make of the spec.
- */
+/** Builds the create request for a task's container. @throws {TaskError} if the spec is invalid for every engine. */
 export function containerConfig(
   task: AssignedTask,
   dependencies: Dependencies,
@@ -75,7 +72,7 @@ export function containerConfig(
   }
 }
 
-/** `['']` clears the entrypoint, but also the image's command. `[]` keeps that command. */
+/** `['']` clears the entrypoint, but also the image's command. `[]` clears only the entrypoint. */
 function entrypoint({ Command = [], Args = [] }: ContainerSpec): readonly string[] {
   return Command.length === 1 && Command[0] === '' && Args.length === 0 ? [] : Command
 }
@@ -112,12 +109,12 @@ function hostConfig(
     ExtraHosts: orNull(extraHosts(spec.Hosts ?? [])),
     SecurityOpt: orNull([...securityOptions(spec.Privileges), ...SecurityOpt]),
     ...(spec.OomScoreAdj !== undefined && { OomScoreAdj: spec.OomScoreAdj }),
-    // Options without a driver are for the engine's default driver, which it takes where the type is empty.
+    // If the spec has log options but no driver, an empty `Type` makes the engine use its default driver.
     ...(log !== undefined && { LogConfig: { Type: log.Name ?? '', Config: log.Options ?? {} } }),
   }
 }
 
-/** The engine shows an empty list as it came, and one that nobody asked for as null. */
+/** Turns an empty list into null, so that `docker inspect` shows the field as unset rather than as `[]`. */
 function orNull(list: readonly string[] | undefined): readonly string[] | null {
   return list === undefined || list.length === 0 ? null : list
 }
@@ -139,7 +136,9 @@ export function engineImageOf(task: AssignedTask): string {
   return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
 }
 
-/** As Docker's CLI shows an image: without `docker.io/library/`, with `:latest` where no tag is given. */
+/**
+ * Formats an image name like Docker's CLI: without `docker.io/library/`, and with `:latest` if it has no tag or digest.
+ */
 export function familiarImage(image: string): string {
   const reference = parseImageReference(image)
   if (reference === undefined) return image
@@ -150,7 +149,9 @@ export function familiarImage(image: string): string {
   return digest === undefined ? withTag : `${withTag}@${digest}`
 }
 
-/** `DOCKER_RESOURCE_GPU=uuid1,uuid2`. Behaviour: moby/swarmkit api/genericresource/helpers.go. */
+/**
+ * Returns variables such as `DOCKER_RESOURCE_GPU=uuid1,uuid2`. Behaviour: moby/swarmkit api/genericresource/helpers.go.
+ */
 function genericResourceEnv(assigned: readonly GenericResource[]): readonly string[] {
   const values = new Map<string, string[]>()
   for (const { NamedResourceSpec: named, DiscreteResourceSpec: discrete } of assigned) {
@@ -214,8 +215,8 @@ function mounts(all: readonly Mount[]): readonly EngineMount[] {
 }
 
 /**
- * `Tmpfs` takes all mount options, on every engine. `Mounts` takes only `exec` and `noexec`, and only since API 1.46.
- * Behaviour: moby volume/mounts/linux_parser.go.
+ * Converts a tmpfs mount to a `Tmpfs` entry, which accepts all mount options on every engine. `Mounts` accepts only
+ * `exec` and `noexec`, and only since API 1.46. Behaviour: moby volume/mounts/linux_parser.go.
  */
 function tmpfsEntry({ Target = '', ReadOnly, TmpfsOptions = {} }: Mount): readonly [string, string] {
   const { SizeBytes = 0, Mode = 0, Options = [] } = TmpfsOptions
@@ -261,7 +262,7 @@ function fileMount({ source, target }: FileMount): EngineMount {
   return { Type: 'bind', Source: source, Target: target, ReadOnly: true }
 }
 
-/** `IP name alias` as in `/etc/hosts` becomes `name:IP`, `alias:IP`. */
+/** Converts `/etc/hosts` lines (`IP name alias`) to the engine's format (`name:IP`, `alias:IP`). */
 function extraHosts(hosts: readonly string[]): readonly string[] {
   return hosts.flatMap((line) => {
     const [ip = '', ...names] = line.trim().split(/\s+/)
@@ -295,10 +296,10 @@ function securityOptions(privileges: Privileges | undefined): readonly string[] 
   return options
 }
 
-/** Docker's default grace period. Podman's API would kill at once. */
+/** Docker's default grace period. Skep passes it explicitly, because Podman's API would otherwise kill immediately. */
 const defaultStopSeconds = 10
 
-/** Whole seconds for the engine's stop call. */
+/** Returns the task's stop grace period, rounded up to whole seconds for the engine's stop call. */
 export function stopTimeoutSeconds(task: Pick<AssignedTask, 'spec'>): number {
   const graceNs = task.spec.ContainerSpec?.StopGracePeriod
   return graceNs === undefined ? defaultStopSeconds : Math.ceil(graceNs / 1e9)

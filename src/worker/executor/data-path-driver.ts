@@ -12,21 +12,21 @@ import type { AssignedTask } from './interface.js'
 import { isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
 
 /**
- * Docker attaches containers to this network by itself when no other one leads out of the host: its swarm mode has
- * made one of this name since the beginning.
+ * Docker automatically attaches a container to the network with this name if none of its other networks has a gateway.
  */
 export const gatewayNetworkName = 'docker_gwbridge'
 
 /**
- * Carries an overlay network to all nodes. Containers get no aliases: the engine's DNS would answer them with one
- * address. Skep's DNS server answers them instead.
+ * The driver for overlay networks that span nodes. It registers no aliases with the engine, whose DNS server would
+ * resolve them to a single address. Skep's DNS server resolves them instead.
  */
 export const dataPathDriver: OverlayDriver = {
   name: driverName,
   sharesRoutes: false,
   gatewayNetwork: gatewayNetworkName,
   network: (network) => ({
-    // The engine would never add the gateway endpoint, which the routing mesh needs. The driver decides instead.
+    // Never mark the network internal: the engine would then omit the gateway endpoint, which the routing mesh needs.
+    // Skep's driver enforces the isolation instead.
     Internal: false,
     Options: driverOptions({ kind: 'overlay', network: dataPathNetwork(network) }),
   }),
@@ -43,9 +43,9 @@ export const dataPathDriver: OverlayDriver = {
 }
 
 /**
- * The same beside the bridge network that stood in for the overlay network before this node had a data path, while
- * containers use that. The engine refuses a second network with its subnet, so it is told of none, and our driver
- * says the address.
+ * Like `dataPathDriver`, for a node that has just gained a data path while containers still use the old fallback
+ * bridge. The engine rejects a second network with the same subnet, so this driver hides the subnet and sets the
+ * address itself.
  */
 export const successorDriver: OverlayDriver = {
   ...dataPathDriver,
@@ -57,8 +57,8 @@ export const successorDriver: OverlayDriver = {
 }
 
 /**
- * Whether a running container lacks the networks between the nodes, though this node could give it all that its task
- * needs: it started before the node had a data path, for example while nftables was missing.
+ * True if a running container is not connected to its overlay networks although this node now supports them. This
+ * happens if it started before the node had a data path, for example while nftables was missing.
  */
 export function isIsolated(
   task: Pick<AssignedTask, 'id' | 'networks'>,
@@ -72,6 +72,6 @@ export function isIsolated(
   return !dataPath.endpoints().some(({ taskId }) => taskId === task.id)
 }
 
-/** Asked for names that the swarm does not have. */
+/** The task's own DNS servers, which resolve the names that the swarm does not know. */
 export const userDnsServers = (task: Pick<AssignedTask, 'spec'>): readonly string[] =>
   task.spec.ContainerSpec?.DNSConfig?.Nameservers ?? []

@@ -1,8 +1,9 @@
 import type { GenericResource } from '../../model/spec/index.js'
 
 /**
- * Reads `--node-generic-resource` values: `GPU=uuid1` (a named one) or `SSD=3` (a number of them).
- * @throws {Error} for what is neither. Behaviour: moby/swarmkit api/genericresource/parse.go.
+ * Parses `--node-generic-resource` values: `GPU=uuid1` (a named resource) or `SSD=3` (a count).
+ * Behaviour: moby/swarmkit api/genericresource/parse.go.
+ * @throws {Error} if a value has neither form.
  */
 export function parseGenericResources(texts: readonly string[]): readonly GenericResource[] {
   return texts
@@ -17,7 +18,7 @@ export function parseGenericResources(texts: readonly string[]): readonly Generi
     })
 }
 
-/** `key=value` texts as a record; the last one of a key wins. */
+/** Parses `key=value` strings into a record. If a key is repeated, the last value wins. */
 export function parseLabels(labels: readonly string[]): Record<string, string> {
   return Object.fromEntries(
     labels.map((label) => {

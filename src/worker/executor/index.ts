@@ -19,12 +19,12 @@ export interface ExecutorOptions {
   readonly hostname: string
   /** Engine labels, `key=value`. */
   readonly labels: readonly string[]
-  /** `KIND=VALUE` */
+  /** The node's generic resources, each as `KIND=VALUE`. */
   readonly genericResources: readonly string[]
   readonly dataRoot: string
-  /** The network between the nodes. Absent: this node is not part of it. */
+  /** The network between containers on different nodes. Absent if this node has none. */
   readonly dataPath?: DataPath
-  /** Absent: tasks that mount the engine's socket reach the engine. */
+  /** Redirects mounts of the engine's socket to Skep's API. If absent, such mounts reach the engine itself. */
   readonly socketMounts?: SocketMounts | undefined
 }
 

@@ -14,13 +14,13 @@ export interface Executor {
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
   describe(): Promise<NodeDescription>
   /**
-   * The controller of one task. Cheap, touches nothing; a container left by an earlier run of the daemon
-   * is found (by its `com.docker.swarm.task.id` label) and adopted by `prepare`, `start` and `wait`.
+   * Creates the controller for one task, without side effects. `prepare`, `start` and `wait` adopt a container from an
+   * earlier run of the daemon, which they recognize by its `com.docker.swarm.task.id` label.
    */
   controller(task: AssignedTask, dependencies: Dependencies): Controller
   /**
-   * Task IDs of all containers of the swarm node `nodeId` that exist here, so that those without a task
-   * can be removed at start.
+   * Lists all task containers on this engine that belong to the swarm node `nodeId`. At startup, the agent removes
+   * those whose task no longer exists.
    */
   listTaskContainers(
     nodeId: string,
@@ -28,37 +28,34 @@ export interface Executor {
   /** Force-removes the container of a task that the agent no longer knows. */
   removeTaskContainer(containerId: string): Promise<void>
   /**
-   * Calls `listener` with the ID of each task whose container starts, whoever starts it, and of each that runs when
-   * starts may have been missed.
-   * @returns a function that ends it.
+   * Calls `listener` with a task's ID whenever its container starts, even if a user started it. If start events may
+   * have been missed, calls it for every running task. @returns a function that unsubscribes.
    */
   onRunning?(listener: (taskId: string) => void): () => void
-  /**
-   * Rejects when the engine does not answer. Absent where the engine cannot be away while its daemon lives.
-   */
+  /** Rejects if the engine does not respond. Absent for the simulated engine, which cannot go down on its own. */
   ping?(signal: AbortSignal): Promise<void>
   /**
-   * Why containers of this engine cannot reach those of other nodes, as a sentence for users. Undefined: they can.
-   * Absent where containers are simulated.
+   * Explains to users why this engine's containers cannot reach other nodes, or returns undefined if they can. The
+   * simulated engine omits this method.
    */
   dataPathProblem?(signal: AbortSignal): Promise<string | undefined>
   /**
-   * Removes the engine's networks that skepd made, after the node has left its swarm and before the data path is
-   * removed. Disconnects standalone containers from them first.
+   * Removes the engine networks that skepd created, after disconnecting standalone containers from them. Called after
+   * the node has left its swarm and before the data path is removed.
    */
   removeNetworks?(): Promise<void>
   /**
-   * Makes what a container needs that no task made, but that joins networks of the swarm, and says how it joins them.
-   * @param attachment the task that holds its addresses.
+   * Prepares the swarm networks for a standalone container, and returns its network settings.
+   * @param attachment the attachment task that holds the container's addresses.
    * @throws {TaskError}
    */
   planNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
-  /** The container of `planNetworks` has stopped, or has left the network. */
+  /** Undoes `planNetworks` after the container has stopped or left the network. */
   releaseNetworks(attachment: AssignedTask, signal: AbortSignal): Promise<void>
   close(): Promise<void>
 }
 
-/** The secrets and configs that a task references, and its node. It can read nothing else. */
+/** The secrets, configs and node facts that a task may read. Other secrets and configs are not accessible. */
 export interface Dependencies {
   secret(
     id: string,
@@ -78,60 +75,59 @@ export interface Dependencies {
 }
 
 /**
- * Steps one task's container through its life. Every method is idempotent: the agent may have died after
- * the effect and before it noted it. All may reject with a `TaskError`; with `signal` aborted they reject
- * soon and leave a state from which they can be called again.
- * Behaviour: moby/swarmkit agent/exec/controller.go.
+ * Controls the life cycle of one task's container. Every method is idempotent, because the agent may crash after a step
+ * and before recording it. Any method may reject with a `TaskError`. If `signal` aborts, the method rejects promptly
+ * and can safely be called again. Behaviour: moby/swarmkit agent/exec/controller.go.
  */
 export interface Controller {
-  /** A newer version of the task (desired state, labels). Never changes what the container is made of. */
+  /** Accepts a newer version of the task (desired state, labels). It never changes the container's configuration. */
   update(task: AssignedTask): Promise<void>
-  /** Image, networks, volumes, container: after it `start` can only fail for the process's own reasons. */
+  /** Pulls the image, and creates the networks, volumes and container. After this, only the process can fail `start`. */
   prepare(signal: AbortSignal): Promise<void>
-  /** Resolves when the container runs and, with a health check, is healthy. */
+  /** Starts the container. Resolves when it is running and, if it has a health check, healthy. */
   start(signal: AbortSignal): Promise<void>
   /**
-   * Resolves when the container accepts connections, or at once if it has a health check. For a container that never
-   * listens, it stays pending until `signal` aborts. Absent: containers accept connections as soon as they run.
+   * Resolves when the container accepts connections, or immediately if it has a health check. If the container never
+   * listens, it stays pending until `signal` aborts. Without this method, a running container counts as listening.
    */
   listening?(signal: AbortSignal): Promise<void>
   /**
-   * Whether the container runs without the networks between the nodes, though its node has them: it started before the
-   * node had a data path. Absent: never.
+   * True if the container is not connected to its overlay networks because it started before the node had a data path.
+   * Without this method, containers are never isolated.
    */
   isIsolated?(): boolean
   /**
-   * Resolves when the container ended with 0; rejects with a fatal `TaskError` such as
-   * `task: non-zero exit (1)` otherwise.
+   * Resolves when the container exits with 0. Otherwise rejects with a fatal `TaskError`, such as `task: non-zero exit
+   * (1)`.
    */
   wait(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>
-  /** Removes all that the task left on the node. */
+  /** Removes the task's container and everything else that the task left on the node. */
   remove(signal: AbortSignal): Promise<void>
-  /** ID, pid and exit code, now or at the end of the last step. */
+  /** Returns the container's ID, pid and exit code. The values may date from the end of the last step. */
   containerStatus(): Promise<ContainerStatus | undefined>
-  /** After `prepare`: see `TaskStatus.localMounts`. Absent where the spec alone decides. */
+  /** Returns `TaskStatus.localMounts`; call it after `prepare`. Without this method, the spec alone decides. */
   localMounts?(signal: AbortSignal): Promise<readonly number[]>
-  /** Host-mode ports with their real numbers. */
+  /** Returns the host-mode ports, with the port numbers that were actually assigned. */
   portStatus(): Promise<readonly PortConfig[]>
   /**
-   * Lines of the container's log, oldest first, as many at a time as are at hand; ends when the log ends, or with
-   * `signal`. Logs that nobody can read (log driver `none`) are empty, as in Docker.
+   * Streams the container's log in batches, oldest first, until the log ends or `signal` aborts. As in Docker, the log
+   * is empty if the log driver (`none`) cannot be read.
    */
   logs(options: LogOptions, signal: AbortSignal): AsyncIterable<readonly LogMessage[]>
-  /** Forgets the task without touching its container. */
+  /** Releases the controller without touching the task's container. */
   close(): Promise<void>
 }
 
 /**
- * A step failed. `temporary`: to be tried again after a while. Else the task ends: REJECTED before
- * STARTING, FAILED from there on; `message` becomes `Status.Err`.
+ * A step of a task failed. If `temporary` is set, the agent retries it later. Otherwise the task ends as REJECTED
+ * (before STARTING) or FAILED, and `message` becomes its `Status.Err`.
  */
 export class TaskError extends Error {
   override readonly name = 'TaskError'
   readonly temporary: boolean
-  /** Exit code where the container had one. */
+  /** The container's exit code, if it has exited. */
   readonly exitCode: number | undefined
 
   constructor(message: string, options: { temporary?: boolean; exitCode?: number; cause?: unknown } = {}) {

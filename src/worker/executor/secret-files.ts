@@ -9,7 +9,7 @@ import { TaskError, type AssignedTask, type Dependencies } from './interface.js'
 /** A secret or config as the container sees it. */
 export interface PlannedFile {
   readonly kind: 'secret' | 'config'
-  /** Of the secret or config; different references to one ID are different files. */
+  /** The ID of the secret or config. Each reference to the same ID becomes a separate file. */
   readonly id: string
   /** Absolute path in the container. */
   readonly target: string
@@ -17,15 +17,15 @@ export interface PlannedFile {
   readonly gid: number
   readonly mode: number
   readonly data: Buffer
-  /** The data is an archive: see `shippedFilesLabel`. */
+  /** Set if `data` is an archive to unpack. See `shippedFilesLabel`. */
   readonly isArchive?: true
 }
 
 type Payload = ReturnType<Dependencies['secret']>
 
 /**
- * The files of a task's secrets and configs, templates expanded.
- * @throws {TaskError} where one is missing on this node or its template cannot be expanded.
+ * Returns the files for a task's secrets and configs, with their templates expanded.
+ * @throws {TaskError} if one is missing on this node, or its template cannot be expanded.
  */
 export function planFiles(task: AssignedTask, dependencies: Dependencies): readonly PlannedFile[] {
   const spec = containerSpecOf(task)
@@ -68,13 +68,13 @@ export function planFiles(task: AssignedTask, dependencies: Dependencies): reado
     plan('secret', '/run/secrets/', SecretID, SecretName, File ?? {}),
   )
   const configs = (spec.Configs ?? [])
-    // One without a file is read by the engine itself (`credentialspec`).
+    // Skip configs without a file target. The engine reads those itself (`credentialspec`).
     .filter(({ File }) => File !== undefined)
     .map(({ ConfigID = '', ConfigName = '', File }) => plan('config', '/', ConfigID, ConfigName, File ?? {}))
   return [...secrets, ...configs]
 }
 
-/** Files that templates may read, by target name, and the environment as written. */
+/** Returns the data that templates may read: secrets and configs by target name, and the unexpanded environment. */
 function payloadSources(spec: ContainerSpec, dependencies: Dependencies): PayloadSources {
   const secrets: Record<string, string> = {}
   for (const { SecretID = '', SecretName = '', File } of spec.Secrets ?? []) {

@@ -1,7 +1,10 @@
 import { errorText } from '../../model/errors.js'
 import { TaskError } from './interface.js'
 
-/** Texts of moby daemon/cluster/executor/container/errors.go, which users search for. */
+/**
+ * These messages match Docker's, because users search for them. Source: moby
+ * daemon/cluster/executor/container/errors.go.
+ */
 export const unhealthyText = 'dockerexec: unhealthy container'
 export const destroyedText = 'dockerexec: container destroyed'
 export const imageRequiredText = 'dockerexec: image required'
@@ -9,11 +12,9 @@ export const imageRequiredText = 'dockerexec: image required'
 export const interruptedText = 'the container stopped while its engine or its host restarted'
 
 /**
- * How a container's end is reported: undefined for a good one.
- * @param cause why it ended, where that is known: `dockerexec: unhealthy container`.
- *
- * An unhealthy container that was stopped and then ended with 0 has still failed: Docker reports it as
- * complete, so that `on-failure` leaves the service without its task.
+ * Returns the error for a container's exit, or undefined if it succeeded. A container that was stopped as unhealthy has
+ * failed even if it exits with 0. Docker reports it as complete, so `on-failure` does not replace it there.
+ * @param cause the reason for the exit, if known, such as `dockerexec: unhealthy container`.
  */
 export function exitError(exitCode: number, cause = ''): TaskError | undefined {
   if (exitCode === 0) return cause === unhealthyText ? new TaskError(cause, { exitCode }) : undefined
@@ -25,13 +26,13 @@ export function startError(text: string, options: { cause?: unknown; temporary?:
   return new TaskError(`starting container failed: ${text}`, options)
 }
 
-/** @param reason why it could not be pulled; Docker leaves it to the daemon's log. */
+/** @param reason why the pull failed. Docker writes this only to the daemon's log. */
 export function noSuchImage(image: string, reason?: string, cause?: unknown): TaskError {
   const text = `No such image: ${image}`
   return new TaskError(reason === undefined ? text : `${text} (${reason})`, { cause })
 }
 
-/** Runs a step of the task's own; what it throws becomes the task's error. */
+/** Runs a function, and turns anything that it throws into a `TaskError`. */
 export function asTaskError<T>(run: () => T): T {
   try {
     return run()

@@ -9,20 +9,20 @@ import type { AssignedTask } from './interface.js'
 
 export type AssignedNetwork = AssignedTask['networks'][number]
 
-/** How the engine carries overlay networks: by which of its drivers, and what containers are told. */
+/** A way to implement overlay networks on the engine: the driver's name, and the network and endpoint settings. */
 export interface OverlayDriver {
   readonly name: string
-  /** Other networks and interfaces of the host must not have an overlay network's subnet. */
+  /** True if the driver uses the host's routing table, so its subnets must not overlap with the host's. */
   readonly sharesRoutes: boolean
-  /** The engine knows neither subnets nor addresses. */
+  /** Set if the engine is not told the network's subnets or the containers' addresses. */
   readonly hidesSubnets?: true
-  /** Network of the engine for containers that publish ports and are in no overlay network. */
+  /** The engine network for containers that publish ports but are in no overlay network. */
   readonly gatewayNetwork?: string
   network(network: AssignedNetwork['network']): Pick<NetworkCreateBody, 'Internal' | 'Options'>
   endpoint(task: AssignedTask, place?: AssignedNetwork): EndpointSettings
 }
 
-/** Carries an overlay network as far as this node reaches. */
+/** The fallback for a node without a data path: an overlay network becomes a bridge for this node's containers. */
 export const bridgeDriver: OverlayDriver = {
   name: 'bridge',
   sharesRoutes: true,
@@ -31,7 +31,7 @@ export const bridgeDriver: OverlayDriver = {
     return { Internal: spec.Internal ?? false, Options: mtu === undefined ? {} : { [mtuOption]: mtu } }
   },
   /**
-   * The names that Docker's DNS knows. The engine adds the name of the container, which is the task's.
+   * Registers the service's names as aliases in Docker's DNS. The engine itself adds the container's name.
    * Behaviour: moby daemon/libnetwork/service_common.go, addEndpointNameResolution.
    */
   endpoint(task, place) {
@@ -40,7 +40,7 @@ export const bridgeDriver: OverlayDriver = {
   },
 }
 
-/** The networks of a task that the engine has to carry. The routing mesh is none of them. */
+/** Returns the task's overlay networks, excluding the ingress network. */
 export function overlayNetworks(task: Pick<AssignedTask, 'networks'>): readonly AssignedNetwork[] {
   return task.networks.filter(
     ({ network: { spec, driverState } }) =>
@@ -51,22 +51,22 @@ export function overlayNetworks(task: Pick<AssignedTask, 'networks'>): readonly 
 }
 
 /**
- * Networks of the swarm that each node makes by itself, with a driver of its engine: macvlan, for one. The engine's
- * own, such as `host`, are none of them.
+ * True for a swarm network that each node creates on its own with an engine driver, such as macvlan. False for
+ * predefined networks such as `host`.
  */
 export function isNodeLocal({ network: { spec, driverState } }: AssignedNetwork): boolean {
   const driver = driverState?.name ?? spec.Driver ?? 'overlay'
   return driver !== 'overlay' && spec.Labels?.[predefinedNetworkLabel] !== 'true'
 }
 
-/** Whether the routing mesh leads to the task. */
+/** True if the task publishes a port through the routing mesh. */
 export function isPublished({ networks }: Pick<AssignedTask, 'networks'>): boolean {
   return networks.some(({ network }) => network.spec.Ingress === true)
 }
 
 /**
- * The engine's network for one of the swarm. The engine itself has no address to give away in it: all come from
- * the managers.
+ * Builds the request that creates the engine network for a swarm network. The IP range leaves the engine no addresses
+ * to assign, because the managers assign them all.
  */
 export function engineNetwork(
   network: AssignedNetwork['network'],
@@ -98,9 +98,9 @@ export function engineNetwork(
 }
 
 /**
- * The same for a network that each node makes by itself. Engines refuse labels beside `ConfigFrom`, so the configuration
- * is written out.
- * @param config the engine's network that the configuration is to be taken from.
+ * Like `engineNetwork`, for a node-local network. It copies the settings instead of using `ConfigFrom`, because engines
+ * reject labels together with `ConfigFrom`.
+ * @param config the engine's config-only network to copy the settings from.
  */
 export function nodeLocalNetwork(
   { id, spec, driverState }: AssignedNetwork['network'],
@@ -119,7 +119,7 @@ export function nodeLocalNetwork(
   }
 }
 
-/** A task's place in one of its networks, with the addresses from the managers. */
+/** Builds the endpoint settings for one of a task's networks, with the addresses that the managers assigned. */
 export function endpointSettings(
   task: AssignedTask,
   place: AssignedNetwork,

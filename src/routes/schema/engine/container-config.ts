@@ -4,13 +4,13 @@ import { mapOf, nullable } from '../response.js'
 import { NetworkingConfigSchema } from './endpoint.js'
 import { HostConfigSchema } from './host-config.js'
 
-/** What runs in a container. Requests and answers have the same form; engines write `null` for empty lists. */
+/** Schemas of a container's configuration, for both requests and responses. Engines write `null` for empty lists. */
 
-/** Go writes sets as maps of empty objects. */
+/** Go encodes a set as a map of empty objects. */
 const setOf = (description: string) =>
   nullable(mapOf({ type: 'object' }, `${description} Each value is an empty object.`))
 
-/** What an image can define, too. */
+/** Fields that both a container and an image can set. */
 const program = {
   User: text('User and group that run the command: `user[:group]`, as names or IDs.'),
   ExposedPorts: setOf('Ports that the container listens on, such as `80/tcp`.'),

@@ -56,7 +56,7 @@ const signal = (description: string) =>
   text(`${description} A name or a number, such as \`SIGINT\` or \`2\`.`)
 const grace = int('Seconds before the engine kills the container. -1 means no limit.')
 
-/** The life of a container, from create to remove. */
+/** The operations of a container's life cycle, from create to remove. */
 export const containerOperations: EngineOperations = {
   'GET /containers/json': operation({
     tag: 'Container',

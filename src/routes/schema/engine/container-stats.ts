@@ -1,7 +1,7 @@
 import { list, text, uint32, uint64 } from '../../../model/spec/schema.js'
 import { answer, mapOf, nullable, optional, time } from '../response.js'
 
-/** What a container uses. Which counters there are depends on the engine, the kernel and the cgroup version. */
+/** Schemas of a container's resource usage. The available counters depend on the engine, kernel and cgroup version. */
 
 const counter = (description: string) => optional(nullable(uint64(description)))
 

@@ -26,7 +26,7 @@ const streams = {
   stderr: flagArgument('Include stderr.'),
 }
 
-/** What goes into and out of a container: output, files, figures. */
+/** Operations that move data into or out of a container: output, files and statistics. */
 export const containerStreamOperations: EngineOperations = {
   'GET /containers/{id}/logs': operation({
     tag: 'Container',

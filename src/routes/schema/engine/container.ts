@@ -4,7 +4,7 @@ import { ContainerConfigSchema } from './container-config.js'
 import { EndpointSettingsSchema, portMap } from './endpoint.js'
 import { HostConfigSchema } from './host-config.js'
 
-/** What engines say about containers. Only members that every supported engine sends are required. */
+/** Schemas of the engine's container responses. A field is required only if every supported engine sends it. */
 
 const MountPointSchema = answer(
   'MountPoint',

@@ -1,7 +1,7 @@
 import { int, list, stringMap, struct, text, texts } from '../../../model/spec/schema.js'
 import { mapOf, nullable } from '../response.js'
 
-/** A container's part in a network. Clients send the upper half, engines add the rest. */
+/** Schemas of a container's network endpoints. Clients send the settings, and engines add the runtime state. */
 
 const EndpointIPAMConfigSchema = struct(
   'EndpointIPAMConfig',

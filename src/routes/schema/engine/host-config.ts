@@ -4,8 +4,8 @@ import { nullable } from '../response.js'
 import { portMap } from './endpoint.js'
 
 /**
- * A container's use of its host. Requests and answers have the same form; engines write `null` for empty lists. Members
- * for Windows are left out.
+ * Schemas of a container's `HostConfig`, for both requests and responses. Engines write `null` for empty lists.
+ * Windows-only fields are omitted.
  */
 
 const nullableTexts = (description: string) => nullable(texts(description))

@@ -2,7 +2,7 @@ import { int, int64, stringMap, text, texts } from '../../../model/spec/schema.j
 import { answer, nullable, optional, time } from '../response.js'
 import { ImageConfigSchema } from './container-config.js'
 
-/** What engines say about images. Only members that every supported engine sends are required. */
+/** Schemas of the engine's image responses. A field is required only if every supported engine sends it. */
 
 const names = {
   RepoTags: nullable(texts('References of the image, such as `busybox:latest`.')),

@@ -7,8 +7,8 @@ import type { EngineOperations } from './operation.js'
 import { registryOperations } from './registry.js'
 
 /**
- * Requests to the host's engine, for the OpenAPI document only: `../../engine.ts` passes them on unchanged. Covers what
- * a program needs besides the swarm, not every request of the engine.
+ * The engine's operations, for the OpenAPI document only; `../../engine.ts` passes the requests through. The list
+ * covers the operations that programs commonly need, not the whole engine API.
  */
 export const engineOperations: EngineOperations = {
   ...registryOperations,

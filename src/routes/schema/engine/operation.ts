@@ -2,7 +2,7 @@ import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import type { Answer } from '../operation.js'
 
-/** Operations by method and path, as the document shows them: `GET /containers/{id}/json`. */
+/** Operations keyed by method and path, such as `GET /containers/{id}/json`. */
 export type EngineOperations = Readonly<Record<string, FastifySchema>>
 
 const tarType = 'application/x-tar'
@@ -17,7 +17,7 @@ export const tarResponse = (description: string): Answer => ({
   mediaTypes: [tarType],
 })
 
-/** Output of a process: frames that tell stdout from stderr, or one raw stream with a terminal. */
+/** A response with process output: framed to separate stdout from stderr, or raw if the process has a terminal. */
 export const outputResponse = (description: string): Answer => ({
   description,
   schema: bytes,
@@ -25,8 +25,8 @@ export const outputResponse = (description: string): Answer => ({
 })
 
 /**
- * One JSON object per line while the engine works. Engines call that `application/json`. The document does not, because
- * generated clients would then parse the whole answer as one object, and fail.
+ * A progress stream with one JSON object per line. Engines label it `application/json`, but the document does not,
+ * because generated clients would then try to parse the whole response as one object.
  */
 export const progressResponse = (description: string): Answer => ({
   description: `${description} One JSON object per line, with members such as \`status\`, \`id\`, \`progressDetail\` and \`stream\`. The status is 200 even if the engine fails later: the last line then has \`error\`.`,

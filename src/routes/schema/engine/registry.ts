@@ -23,7 +23,7 @@ const AuthResultSchema = answer(
   'Result of a login.',
 )
 
-/** The header of calls that reach a registry. */
+/** The credentials header of requests that contact a registry. */
 export const registryAuth = {
   'X-Registry-Auth': text(
     'Credentials for the registry: the same JSON object as for `SystemAuth`, in base64url. Without credentials: `e30=`, which is `{}`.',

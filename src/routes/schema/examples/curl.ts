@@ -1,11 +1,11 @@
 import { exampleHost, type Example } from './example.js'
 
-/** The shell command that sends an example. */
+/** Returns the curl command that sends an example request. */
 export function curlCommand(method: string, path: string, example: Example): string {
   const { id = '', query = {}, headers = {}, reads = {}, prepare, body, upload, output } = example
   const isGet = method === 'get'
   const valueOf = (name: string, value: unknown) => (name in reads ? `$${name}` : String(value))
-  // Only GET can leave the encoding of arguments to curl.
+  // curl can URL-encode query parameters only for GET requests.
   const search = Object.entries(query).map(
     ([name, value]) =>
       `${name}=${isGet || name in reads ? valueOf(name, value) : encodeURIComponent(String(value))}`,
@@ -31,11 +31,11 @@ export function curlCommand(method: string, path: string, example: Example): str
 
 const verbs: Readonly<Record<string, string>> = { head: '--head ' }
 
-/** In double quotes where the shell must fill in a variable. */
+/** Quotes text for the shell. Uses double quotes if the shell must expand a variable. */
 const quoted = (text: string) =>
   /^\w+=\$\w+$/.test(text) ? `"${text}"` : `'${text.replaceAll("'", `'\\''`)}'`
 
-/** Members that `reads` names stand outside the quotes, as variables of the shell. */
+/** Quotes a JSON body for the shell. Fields named in `reads` become shell variables outside the quotes. */
 function bodyText(body: object, reads: object): string {
   const json = JSON.stringify(body, (name, value: unknown) => (name in reads ? `$${name}` : value), 2)
   return quoted(json).replaceAll(/"\$(\w+)"/g, `"'$$$1'"`)

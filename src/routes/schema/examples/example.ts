@@ -1,41 +1,41 @@
 /**
- * Example of one operation. All examples together are one session, which `test/e2e/examples.test.ts` runs in order:
- * they may name objects of earlier ones (secret `db-password`, config `web-config`, network `backend`, service `web`,
- * container `toolbox`).
+ * An example of one operation. `test/e2e/examples.test.ts` runs all examples in order, so an example may use objects
+ * that earlier ones created (secret `db-password`, config `web-config`, network `backend`, service `web`, container
+ * `toolbox`).
  */
 export interface Example {
-  /** The `{id}` of the path. A name, where the object has one: an ID is not known before the object exists. */
+  /** The value for `{id}` in the path. Examples prefer names, because IDs are not known in advance. */
   readonly id?: string
   readonly query?: Readonly<Record<string, string | number | boolean>>
   readonly headers?: Readonly<Record<string, string>>
-  /** Sent as JSON. */
+  /** The request body, sent as JSON. */
   readonly body?: object
-  /** The successful answer, where that is JSON. */
+  /** The body of the successful response, if it is JSON. */
   readonly answer?: unknown
   /**
-   * Shell commands that print what is not known beforehand, such as the `version` of an object, by the name of
-   * the argument. The curl command runs them first. The document shows the value in `id` or `query`.
+   * Maps a parameter name to a shell command that prints its value, for values not known in advance (such as an
+   * object's `version`). The curl sample runs these first. The document shows the fixed value from `id` or `query`.
    */
   readonly reads?: Readonly<Record<string, string>>
-  /** Shell command that runs before the request, after `reads`: it makes the file to send, for example. */
+  /** A shell command that runs after `reads` and before the request, for example to create the file to upload. */
   readonly prepare?: string
-  /** File that is sent as it is, in place of `body`. */
+  /** A file to send as the request body, instead of `body`. */
   readonly upload?: string
-  /** File for an answer that is not text. `-` prints it. */
+  /** The file that receives a binary response. `-` prints the response. */
   readonly output?: string
 }
 
-/** By `operationId`. */
+/** Examples keyed by `operationId`. */
 export type Examples = Readonly<Record<string, Example>>
 
-/** Where the curl commands find the daemon: the address that `npm start` uses. */
+/** The daemon's address in the curl samples. `npm start` listens on the same address. */
 export const exampleHost = 'http://127.0.0.1:2375'
 
-/** For `reads`: the version that an update of this object must name. */
+/** Returns a shell command for `reads` that prints an object's current version. */
 export const versionOf = (path: string) =>
   `curl -s ${exampleHost}${path} | sed -E 's/.*"Version":\\{"Index":([0-9]+).*/\\1/'`
 
-/** For `reads`: the ID of an object, or of the first one in a list. */
+/** Returns a shell command for `reads` that prints the ID of an object, or of the first object in a list. */
 export const idOf = (path: string, filters?: string) => {
   const search = filters === undefined ? '' : ` --get --data-urlencode 'filters=${filters}'`
   return `curl -s ${exampleHost}${path}${search} | cut -d '"' -f 4`

@@ -1,4 +1,4 @@
-/** What several answers show: the objects of the session, with the IDs that one run of it gave them. */
+/** The IDs of the objects that the example responses share, taken from one real run. */
 
 export const ids = {
   swarm: 'u2q9s3hof154wdbu28p3uwgxf',
@@ -13,7 +13,7 @@ export const ids = {
 
 export const at = (time: string) => `2026-01-15T${time}Z`
 
-/** Members that every object of the swarm begins with. */
+/** The fields that every swarm object begins with. */
 export const head = (id: string, index: number, created: string, updated = created) => ({
   ID: id,
   Version: { Index: index },

@@ -20,7 +20,7 @@ export const secretExamples: Examples = {
 const configSpec = {
   Name: 'web-config',
   Labels: { tier: 'front' },
-  // server { listen 80; }
+  // Base64 of `server { listen 80; }`.
   Data: 'c2VydmVyIHsgbGlzdGVuIDgwOyB9Cg==',
 }
 const config = { ...head(ids.config, 11, '09:30:04.088'), Spec: configSpec }

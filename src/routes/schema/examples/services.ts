@@ -29,7 +29,7 @@ const specOf = (replicas: number) => ({
   EndpointSpec: { Ports: [port] },
 })
 
-/** The same as the swarm stores it: IDs in place of names, and what was left open filled in. */
+/** The task template as the swarm stores it: names are resolved to IDs, and defaults are filled in. */
 const storedTemplate = {
   ...template,
   ContainerSpec: { ...containerSpec, Isolation: 'default' },
@@ -124,7 +124,7 @@ const task = {
 }
 
 const runningTasks = '{"service":["web"],"desired-state":["running"]}'
-/** Tasks have no name that a user could know. */
+/** Task examples look up an ID, because a task's name is not known in advance. */
 export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
 
 export const taskExamples: Examples = {

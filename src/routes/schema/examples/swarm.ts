@@ -1,7 +1,7 @@
 import { versionOf, type Examples } from './example.js'
 import { head, ids, tlsInfo } from './objects.js'
 
-/** An update replaces the whole spec, so this one has all of it. */
+/** The example spec is complete, because an update replaces the whole spec. */
 const spec = {
   Name: 'default',
   Labels: { site: 'berlin' },
@@ -32,7 +32,7 @@ const swarm = {
 const unlockKey = 'SWMKEY-1-7ol7WBUpAjzyqLRBYzBAzHC4wRvCK2tR0mJJ2VUXNXA'
 const joinToken = 'SWMTKN-1-59pbz1xhpdcjrkgpoylgp88nx7drggwmwf7sb1igfmsqz2quqn-bxs43lnowircd1ek1fo7jssmr'
 
-/** As `GET /info` shows it. */
+/** The `Swarm` section of the `GET /info` response. */
 export const swarmOfInfo = {
   NodeID: ids.node,
   NodeAddr: '192.0.2.10',

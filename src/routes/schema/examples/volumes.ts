@@ -18,7 +18,7 @@ export const volumeExamples: Examples = {
     answer: { Volumes: [volume], Warnings: null },
   },
   VolumeInspect: { id: 'data', answer: volume },
-  // `shared` is a volume of the swarm, which a CSI plugin has made.
+  // `shared` is a cluster volume that a CSI plugin has created.
   VolumeUpdate: {
     id: 'shared',
     query: { version: 30 },

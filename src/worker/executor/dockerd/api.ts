@@ -36,8 +36,8 @@ const codes: Readonly<Record<number, ErrorCode>> = {
 }
 
 /**
- * The engine calls that tasks need. All throw `SwarmError` with the engine's text: Unavailable when it
- * cannot be reached, NotFound, AlreadyExists (a conflict) and so on by its status.
+ * The engine calls that tasks need. Every method throws a `SwarmError` with the engine's message. Its code is
+ * Unavailable if the engine is unreachable, and otherwise follows the HTTP status (NotFound, AlreadyExists and so on).
  */
 export class EngineApi {
   readonly engine: DockerEngine
@@ -50,7 +50,7 @@ export class EngineApi {
     await this.#done({ method: 'GET', path: '/_ping' }, signal)
   }
 
-  /** Returns the previous answer if the engine is slow. */
+  /** Returns the engine's `/info`, or its previous response if the engine is slow. */
   async info(): Promise<EngineInfo> {
     const { status, body } = await this.engine.lastingInfo()
     if (status >= 400) throw refusal(status, body)
@@ -65,7 +65,7 @@ export class EngineApi {
     )
   }
 
-  /** Containers in every state. @param label those that carry it, `key` or `key=value`; else all. */
+  /** Lists running and stopped containers. @param label an optional filter, `key` or `key=value`. */
   listContainers(label?: string): Promise<readonly ContainerSummary[]> {
     return this.#json(containersShape, {
       method: 'GET',
@@ -88,17 +88,17 @@ export class EngineApi {
     await this.#done({ method: 'POST', path: `/containers/${id}/start` }, signal)
   }
 
-  /** @param timeout seconds until the kill. */
+  /** @param timeout seconds to wait before the engine kills the container. */
   async stopContainer(id: string, timeout: number, signal: AbortSignal): Promise<void> {
     await this.#done({ method: 'POST', path: `/containers/${id}/stop?t=${timeout}` }, signal)
   }
 
-  /** Runs a container's health check now, which only Podman has a call for. Answers when the check is over. */
+  /** Runs a container's health check now, and resolves when it has finished. Only Podman has this call. */
   async runHealthCheck(id: string, signal: AbortSignal): Promise<void> {
     await this.#done({ method: 'GET', path: `/libpod/containers/${id}/healthcheck` }, signal)
   }
 
-  /** Kills it and takes its anonymous volumes along. */
+  /** Kills and removes a container, together with its anonymous volumes. */
   async removeContainer(id: string, signal?: AbortSignal): Promise<void> {
     await this.#done({ method: 'DELETE', path: `/containers/${id}?force=1&v=1` }, signal)
   }
@@ -113,7 +113,7 @@ export class EngineApi {
     }
   }
 
-  /** The paths in the image's `VOLUME`, as the Dockerfile has them. */
+  /** Returns the paths of the image's `VOLUME` instructions, exactly as the Dockerfile spells them. */
   async imageVolumes(image: string, signal: AbortSignal): Promise<readonly string[]> {
     const { Config } = await this.#json(imageShape, { method: 'GET', path: `/images/${image}/json` }, signal)
     return Object.keys(Config?.Volumes ?? {})
@@ -148,7 +148,7 @@ export class EngineApi {
     }
   }
 
-  /** Makes a volume, unless one of that name and driver is there. */
+  /** Creates a volume, unless one with that name and driver already exists. */
   async createVolume(
     body: {
       readonly Name: string
@@ -165,7 +165,7 @@ export class EngineApi {
     return this.#json(volumeShape, { method: 'GET', path: `/volumes/${encodeURIComponent(name)}` }, signal)
   }
 
-  /** @param label those that carry it; else all. */
+  /** Lists the engine's networks. @param label an optional label filter. */
   listNetworks(label?: string): Promise<readonly NetworkSummary[]> {
     return this.#json(networksShape, { method: 'GET', path: `/networks?${labelFilter(label)}` })
   }
@@ -174,7 +174,7 @@ export class EngineApi {
     await this.#done({ method: 'POST', path: '/networks/create', body }, signal)
   }
 
-  /** @throws {SwarmError} PermissionDenied while a running container is in it. */
+  /** @throws {SwarmError} PermissionDenied if a running container is connected to the network. */
   async removeNetwork(id: string): Promise<void> {
     await this.#done({ method: 'DELETE', path: `/networks/${id}` })
   }
@@ -200,7 +200,7 @@ export class EngineApi {
     })
   }
 
-  /** The body of a container's log, as a stream. */
+  /** Returns a container's log as a raw stream. */
   async logs(id: string, query: URLSearchParams, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
     const { body } = await this.#open(
       { method: 'GET', path: `/containers/${id}/logs?${query.toString()}` },
@@ -209,7 +209,7 @@ export class EngineApi {
     return body
   }
 
-  /** The engine's container events from `sinceMs` on, one JSON text each, until it ends or `signal` does. */
+  /** Streams the engine's container events since `sinceMs` as JSON lines, until the stream ends or `signal` aborts. */
   async events(sinceMs: number | undefined, signal: AbortSignal): Promise<AsyncIterable<Buffer>> {
     const filters = encodeURIComponent(JSON.stringify({ type: ['container'] }))
     const since = sinceMs === undefined ? '' : `&since=${(sinceMs / 1000).toFixed(3)}`
@@ -217,7 +217,7 @@ export class EngineApi {
     return readLines(body)
   }
 
-  /** Whether the engine's recent events, which it keeps in memory, include the end of the container. */
+  /** True if the engine's in-memory event history still contains the container's `die` event. */
   async remembersEnd(id: string, nowMs: number, signal: AbortSignal): Promise<boolean> {
     const filters = encodeURIComponent(JSON.stringify({ container: [id], event: ['die'] }))
     const path = `/events?filters=${filters}&since=1&until=${(nowMs / 1000).toFixed(3)}`
@@ -239,7 +239,7 @@ export class EngineApi {
     await readBody(body, signal)
   }
 
-  /** @throws {SwarmError} for every status from 400 on. */
+  /** @throws {SwarmError} if the response has status 400 or higher. */
   async #open(request: EngineRequest, signal?: AbortSignal): Promise<EngineStream> {
     const response = await this.engine.stream(request, signal)
     if (response.status < 400) return response
@@ -247,7 +247,7 @@ export class EngineApi {
   }
 }
 
-/** The error for an engine's response with a status from 400 on. */
+/** Converts an engine's error response (status 400 or higher) to a `SwarmError`. */
 export const refusal = (status: number, body: Buffer): SwarmError =>
   new SwarmError(codes[status] ?? 'Unknown', messageOf(body.toString()))
 
@@ -271,12 +271,12 @@ function messageOf(text: string): string {
     const { message } = JSON.parse(text) as { message?: unknown }
     return typeof message === 'string' ? message : text.trim()
   } catch {
-    // Some refusals are plain text.
+    // Some error responses are plain text.
     return text.trim()
   }
 }
 
-/** `localhost:5000/a:1` without `:1`. */
+/** Removes the tag from an image name: `localhost:5000/a:1` becomes `localhost:5000/a`. */
 function untagged(name: string): string {
   const colon = name.lastIndexOf(':')
   return colon > name.lastIndexOf('/') ? name.slice(0, colon) : name

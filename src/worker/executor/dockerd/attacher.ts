@@ -2,27 +2,30 @@ import type { LocalEndpoint } from '../../dataplane/local-endpoint.js'
 import type { ContainerInspect } from '../../engine/responses.js'
 import type { AssignedTask, NetworkPlan } from '../interface.js'
 
-/** How the containers of tasks get their interfaces. Every call may come again. */
+/** Connects task containers to their networks. Every method is idempotent. */
 export interface Attacher {
   /**
-   * Makes what the task's networks need on this node, and says how its container is created into them.
+   * Creates what the task's networks need on this node, and returns the network settings for its container.
    * @throws {TaskError}
    */
   plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
-  /** Before the start of the created container: puts back what has gone since. @throws {TaskError} */
+  /**
+   * Connects a created container to its networks just before it starts, recreating anything that has disappeared.
+   * @throws {TaskError}
+   */
   join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void>
-  /** The task's container has stopped for good. */
+  /** Releases the task's network resources after its container has stopped for the last time. */
   release(task: AssignedTask, signal: AbortSignal): Promise<void>
-  /** Removes what no container and no task needs. */
+  /** Removes the network resources that no container or task needs. */
   tidy(): Promise<void>
-  /** Removes all that skepd has made for networks on the engine: the node has left its swarm. */
+  /** Removes all network resources that skepd created on the engine. Called when the node leaves its swarm. */
   clear(): Promise<void>
-  /** The interfaces of the task's container, as far as they are on the data path. */
+  /** Returns the interfaces that the task's container has on the data path. */
   endpoints(taskId: string): readonly LocalEndpoint[]
-  /** Tells the data path that the task's container has opened its ports. */
+  /** Notifies the data path that the task's container is listening on its ports. */
   noteListening(taskId: string): Promise<void>
-  /** Whether the task's running container lacks the networks between the nodes, which this node could give it. */
+  /** True if the task's running container is not connected to its overlay networks, although this node supports them. */
   isIsolated(task: AssignedTask): boolean
-  /** Why containers of this engine cannot reach those of other nodes. Undefined: they can. */
+  /** Returns the reason why this engine's containers cannot reach other nodes, or undefined if they can. */
   problem(signal: AbortSignal): Promise<string | undefined>
 }

@@ -7,12 +7,12 @@ import type { EngineApi } from './api.js'
 
 const reconnectBackoff = { firstMs: 100, maxMs: 5000 }
 
-/** @param diedWith the exit code, where the event was the container's end. */
+/** @param diedWith the exit code, if the event reports that the container exited. */
 export type ContainerListener = (diedWith?: number) => void
 
 /**
- * One stream of the engine's events for all tasks of the node. A listener is told that its container may
- * have changed and looks itself: so an event that is lost, doubled or from another time does no harm.
+ * Shares one stream of engine events among all tasks of the node. An event only prompts a listener to inspect its
+ * container, so lost, duplicate or stale events do no harm.
  */
 export class ContainerEvents {
   readonly #env: Env
@@ -28,12 +28,12 @@ export class ContainerEvents {
     this.#api = api
   }
 
-  /** Number of events so far, of any container. */
+  /** The number of events received so far, for all containers. */
   get received(): number {
     return this.#received
   }
 
-  /** Calls `listener` after events of the container, and each time that events may have been missed. */
+  /** Calls `listener` after each event of the container, and whenever events may have been missed. */
   listen(containerId: string, listener: ContainerListener): () => void {
     let listeners = this.#listeners.get(containerId)
     if (listeners === undefined) {
@@ -50,7 +50,7 @@ export class ContainerEvents {
     }
   }
 
-  /** As `Executor.onRunning`. */
+  /** See `Executor.onRunning`. */
   onRunning(listener: (taskId: string) => void): () => void {
     this.#onRunning.add(listener)
     this.#start()
@@ -79,7 +79,7 @@ export class ContainerEvents {
       try {
         const events = await this.#api.events(undefined, signal)
         failures = 0
-        // The stream is open from here on; what came before it has to be looked for.
+        // The stream is now open. Catch up on the changes that happened while it was not.
         this.#notifyAll()
         for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
           if (State === 'running') this.#tellOfRunning(Labels)
@@ -97,7 +97,7 @@ export class ContainerEvents {
     if (text.trim() === '') return
     this.#received++
     const { id, Action, Actor } = readResponse(eventShape, 'GET /events', text)
-    // Each health check causes three of these, and none changes the container's state.
+    // Ignore exec events: each health check causes three, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
     if (Action === 'start') this.#tellOfRunning(Actor?.Attributes)

@@ -1,6 +1,6 @@
 import type { ContainerInspect } from '../../engine/responses.js'
 
-/** Of containers that no task starts again. */
+/** Final states of a task's container. A task never restarts its container. */
 export const finishedStates: ReadonlySet<string> = new Set(['exited', 'dead', 'removing'])
 
 /** States in which a standalone container needs its addresses. */
@@ -9,7 +9,9 @@ export const activeStates: ReadonlySet<string> = new Set(['running', 'paused', '
 export const isCreated = ({ State }: ContainerInspect): boolean =>
   State.Status === 'created' || State.Status === 'configured' || State.Status === 'initialized'
 
-/** For good, with an exit code that counts: engines show states in between, in which it is 0. */
+/**
+ * True once the container has stopped and its exit code is final. In transitional states, engines report exit code 0.
+ */
 export const hasEnded = ({ State }: ContainerInspect): boolean => !State.Running && !isInBetween(State.Status)
 
 export const isInBetween = (status: string): boolean => ['removing', 'stopping', 'stopped'].includes(status)
@@ -19,6 +21,6 @@ export const isHealthStarting = ({ State }: ContainerInspect): boolean => State.
 export const isUnhealthy = ({ State }: ContainerInspect): boolean =>
   State.Running && State.Health?.Status === 'unhealthy'
 
-/** Also true for a check that comes from the image. */
+/** True if the container has a health check, including one that its image defines. */
 export const hasHealthCheck = ({ Config }: ContainerInspect): boolean =>
   (Config.Healthcheck?.Test?.[0]?.toUpperCase() ?? 'NONE') !== 'NONE'

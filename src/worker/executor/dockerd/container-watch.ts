@@ -9,9 +9,9 @@ import { hasEnded, isInBetween } from './container-states.js'
 import { isDestroyed, isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
-/** Events should report every change. This covers the ones that were lost. */
+/** How often to inspect the container without an event, in case an event was lost. */
 const lookAgainMs = 60_000
-/** dockerd drops events only if many come at once. While it sends none, so many looks in a row are left out. */
+/** Skip up to this many periodic inspections while dockerd is quiet, because it drops events only in bursts. */
 const maxSkippedLooks = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000
@@ -27,29 +27,29 @@ interface WatchHost {
 export class ContainerWatch {
   readonly #host: WatchHost
   readonly #inspect: (signal: AbortSignal) => Promise<ContainerInspect>
-  /** The container had not ended at the last look, and the engine has answered ever since. */
+  /** True if the container had not exited at the last inspection, and the engine has been reachable since. */
   #isInSight = false
 
-  /** @param inspect the container as it is now. Throws a `TaskError` when it is gone. */
+  /** @param inspect returns the container's current state, and throws a `TaskError` if the container is gone. */
   constructor(host: WatchHost, inspect: (signal: AbortSignal) => Promise<ContainerInspect>) {
     this.#host = host
     this.#inspect = inspect
   }
 
-  /** True if the container ended while the engine or this daemon was away. */
+  /** True if the container exited while the engine or this daemon was down. */
   get hasMissedEnd(): boolean {
     return !this.#isInSight
   }
 
-  /** Call this after starting the container, which may end before the first look. */
+  /** Call this after starting the container, because it may exit before the first inspection. */
   noteStart(): void {
     this.#isInSight = true
   }
 
   /**
-   * Looks at the container until `done` holds, sitting out an engine that cannot be reached.
-   * @param id of the container. If it is known, the first look can count, too.
-   * @throws {TaskError} when it is gone.
+   * Inspects the container after each event until `done` returns true. Keeps waiting while the engine is unreachable.
+   * @param id the container's ID, if known. It saves one inspection.
+   * @throws {TaskError} if the container is gone.
    */
   async until(
     signal: AbortSignal,
@@ -64,7 +64,7 @@ export class ContainerWatch {
       changed = true
       wake()
     }
-    // Listen first, then look: what happens in between is seen.
+    // Subscribe before inspecting, so that no change in between is missed.
     let off = id === undefined ? undefined : this.#listen(id, onChange)
     try {
       for (;;) {
@@ -82,7 +82,7 @@ export class ContainerWatch {
             continue
           }
         } catch (error) {
-          // Removed faster than one can look: its end was seen all the same.
+          // The container was removed before we could inspect it. Report the exit code from its `die` event.
           if (isDestroyed(error) && diedWith !== undefined) throw exitError(diedWith) ?? error
           if (signal.aborted || error instanceof TaskError) throw error
           if (!isUnavailable(error)) throw new TaskError(errorText(error), { cause: error })
@@ -103,7 +103,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Tells `listener` that the container may have changed; sees to its health check where the engine does not. */
+  /** Calls `listener` whenever the container may have changed. On Podman, also ensures that its health check runs. */
   #listen(id: string, listener: ContainerListener): () => void {
     const { api, events, health } = this.#host
     const offs = [events.listen(id, listener)]
@@ -113,7 +113,7 @@ export class ContainerWatch {
     }
   }
 
-  /** Resolves after `ms`, or when the function that `onWake` gets is called. Rejects on abort. */
+  /** Resolves after `ms`, or earlier if the `wake` callback is called. Rejects if `signal` aborts. */
   #pause(ms: number, signal: AbortSignal, onWake: (wake: () => void) => void): Promise<void> {
     return new Promise((resolve, reject) => {
       const finish = (settle: () => void) => {

@@ -41,7 +41,7 @@ import { logQuery, readLog } from './log-reader.js'
 import { fileBindTargets } from './mount-points.js'
 import { checkMountOptions, withCreatedSources } from './old-engines.js'
 
-/** Shared by all controllers of one executor. */
+/** The services that all controllers of one executor share. */
 export interface ControllerHost {
   readonly env: Env
   readonly api: EngineApi
@@ -57,13 +57,13 @@ const removalRetryMs = 100
 const conflictRetryMs = 100
 const conflictAttempts = 50
 
-/** Steps one container of a Docker engine. */
+/** Controls the life cycle of one task's container on a Docker engine. */
 export class DockerController implements Controller {
   readonly #host: ControllerHost
   readonly #dependencies: Dependencies
   readonly #watch: ContainerWatch
   #task: AssignedTask
-  /** The container as the last step left it, for the status after that step. Undefined: ask the engine. */
+  /** The container's state after the last step, cached for status reports. If undefined, they inspect the container. */
   #outcome: ContainerInspect | undefined
 
   constructor(host: ControllerHost, task: AssignedTask, dependencies: Dependencies) {
@@ -83,7 +83,7 @@ export class DockerController implements Controller {
     const task = this.#task
     const { Mounts = [] } = containerSpecOf(task)
     const image = engineImageOf(task)
-    // Checks first, so that a task that cannot work leaves nothing behind.
+    // Validate first, so that an invalid task leaves nothing behind.
     checkMountOptions(Mounts, this.#host.api.engine.apiVersion)
     const files = planFiles(task, this.#dependencies)
     containerConfig(task, this.#dependencies)
@@ -117,7 +117,7 @@ export class DockerController implements Controller {
     return store.write(this.#task.id, files, api.engine.containerRoot, mountPoints)
   }
 
-  /** Volumes with a driver or labels of their own. Others the engine makes along with the container. */
+  /** Creates the volumes that have their own driver or labels. The engine creates the others with the container. */
   async #createVolumes(signal: AbortSignal): Promise<void> {
     const { HostConfig } = containerConfig(this.#task, this.#dependencies)
     for (const { Type, Source = '', VolumeOptions: options } of HostConfig?.Mounts ?? []) {
@@ -146,8 +146,8 @@ export class DockerController implements Controller {
   }
 
   /**
-   * Whether a call whose answer never came has made the container, or one that is still at it: the engine
-   * takes the name before others can see the container.
+   * After a name conflict, checks whether an earlier, interrupted call created the container. It polls, because the
+   * engine reserves the name before the container becomes visible.
    */
   async #isMade(signal: AbortSignal): Promise<boolean> {
     for (let attempt = 0; attempt < conflictAttempts; attempt++) {
@@ -169,13 +169,13 @@ export class DockerController implements Controller {
     )
     this.#outcome = started
     if (started.State.Running && !isUnhealthy(started)) return
-    // One that ended at once, without a check: it has started all the same, and `wait` tells how it ended.
+    // A container without a health check counts as started even if it exited immediately. `wait` reports the exit.
     if (!started.State.Running && !hasCheck(started)) return
     await this.#reportEnd(started, signal)
   }
 
   async #startCreated(container: ContainerInspect, signal: AbortSignal): Promise<void> {
-    // A host that went down between the steps has lost its tmpfs.
+    // Set up networks and secret files again, because a reboot since `prepare` would have cleared the tmpfs.
     const { api, networks } = this.#host
     await this.#engineStep(signal, () => networks.join(this.#task, container, signal))
     await this.#engineStep(signal, () => this.#writeFiles(planFiles(this.#task, this.#dependencies), signal))
@@ -191,7 +191,7 @@ export class DockerController implements Controller {
 
   async listening(signal: AbortSignal): Promise<void> {
     const container = this.#outcome ?? (await this.#engineStep(signal, () => this.#mustInspect(signal)))
-    // Podman names none for a container that began in a namespace of ours.
+    // Prefer our own record: Podman reports no sandbox for a container that started in a namespace we created.
     const own = this.#host.networks.endpoints(this.#task.id)[0]?.sandbox
     const sandbox = own ?? container.NetworkSettings.SandboxKey ?? ''
     if (sandbox !== '' && !hasHealthCheck(container))
@@ -213,7 +213,7 @@ export class DockerController implements Controller {
     )
   }
 
-  /** @throws {TaskError} how the container ended; one that runs unhealthily is stopped first. */
+  /** Stops the container if it is unhealthy, then reports how it exited. @throws {TaskError} unless it succeeded. */
   async #reportEnd(container: ContainerInspect, signal: AbortSignal): Promise<void> {
     let ended = container
     const unhealthy = isUnhealthy(container)
@@ -229,13 +229,13 @@ export class DockerController implements Controller {
   }
 
   /**
-   * Many servers exit with 0 when a reboot or a restart of the engine stops them. With `on-failure`, they would then
-   * stay down. An engine that still has the event of the end has not restarted since.
+   * True if a reboot or an engine restart stopped the container. Many servers then exit with 0, so the `on-failure`
+   * policy would leave them down. If the engine still has the container's `die` event, it has not restarted.
    */
   async #wasInterrupted({ Id }: ContainerInspect, signal: AbortSignal): Promise<boolean> {
     if (this.#task.spec.RestartPolicy?.Condition !== 'on-failure' || !this.#watch.hasMissedEnd) return false
     const { api, env } = this.#host
-    // Podman keeps its events across reboots.
+    // Podman keeps its events across reboots, so they prove nothing. Assume an interruption.
     if (api.engine.kind === 'podman') return true
     return !(await this.#engineStep(signal, () => api.remembersEnd(Id, env.nowMs(), signal)))
   }
@@ -245,7 +245,7 @@ export class DockerController implements Controller {
     await this.#host.networks.release(this.#task, signal)
   }
 
-  /** Sees to it that the container does not run. @returns its ID, if it exists. */
+  /** Stops the container if it is running. @returns its ID, if it exists. */
   async #ended(signal: AbortSignal): Promise<string | undefined> {
     signal.throwIfAborted()
     this.#outcome = undefined
@@ -274,7 +274,7 @@ export class DockerController implements Controller {
           await this.#host.api.removeContainer(id, signal)
           break
         } catch (error) {
-          // A removal that another call began is waited for by looking again.
+          // If another call is already removing the container, poll until it is gone.
           const inProgress = hasCode(error, 'AlreadyExists')
           if (!isNotFound(error) && !inProgress) throw error
           await sleep(this.#host.env, removalRetryMs, signal)
@@ -298,7 +298,7 @@ export class DockerController implements Controller {
       containerSpecOf(this.#task),
       templateContext(this.#task, this.#dependencies),
     )
-    // A path on a dead file server can block forever.
+    // Make the check abortable, because a path on a dead file server can block forever.
     return abortable(
       signal,
       findLocalMounts(spec, (name) => this.#host.api.inspectVolume(name, signal)),
@@ -320,7 +320,7 @@ export class DockerController implements Controller {
         })
       }
     }
-    // The engine lists only those that it publishes itself.
+    // Add the ports that Skep publishes. The engine lists only the ports that it publishes itself.
     const endpoints = this.#host.networks.endpoints(this.#task.id)
     for (const { protocol, hostPort, containerPort } of endpoints.flatMap(
       ({ hostPorts = [] }) => hostPorts,
@@ -345,8 +345,8 @@ export class DockerController implements Controller {
         : await this.#inspect(signal)
       if (container === undefined || (!options.stdout && !options.stderr)) return
       const { api } = this.#host
-      // Podman has no details, and what it makes of the option is no space either; its times are cut to
-      // whole seconds, of which no line may be lost.
+      // Podman does not support the `details` option. It also truncates timestamps to seconds, so round `since` down to
+      // avoid losing lines.
       const details = api.engine.kind === 'docker'
       const body = await api.logs(container.Id, logQuery(options, details), signal)
       const sinceMs = details ? options.sinceMs : wholeSeconds(options.sinceMs)
@@ -361,7 +361,7 @@ export class DockerController implements Controller {
     return Promise.resolve()
   }
 
-  /** The task's container, or undefined. Somebody may have renamed it since it was made. */
+  /** Inspects the task's container, if it exists. Falls back to the task label, in case a user renamed it. */
   async #inspect(signal?: AbortSignal): Promise<ContainerInspect | undefined> {
     const named = await this.#inspectNamed(signal)
     if (named !== undefined) return named
@@ -389,7 +389,7 @@ export class DockerController implements Controller {
     return container
   }
 
-  /** Runs a step; whatever the engine has against it becomes the task's error. */
+  /** Runs a step, and turns any engine error into a `TaskError`. */
   async #engineStep<T>(signal: AbortSignal, step: () => Promise<T>): Promise<T> {
     try {
       return await step()

@@ -5,11 +5,11 @@ import { destroyedText } from '../task-errors.js'
 const hasCode = (error: unknown, code: SwarmError['code']): boolean =>
   error instanceof SwarmError && error.code === code
 
-/** Podman answers 500 where a container goes while it is being looked at. */
+/** True if the container does not exist. Podman responds with 500 if it is removed during an inspection. */
 export const isNotFound = (error: unknown): boolean =>
   hasCode(error, 'NotFound') || (error instanceof SwarmError && /no such container/i.test(error.message))
 export const isUnavailable = (error: unknown): boolean => hasCode(error, 'Unavailable')
-/** Log driver `none`. Behaviour: `docker service logs` on dockerd. */
+/** True if the container's log driver (`none`) keeps no logs. Behaviour: `docker service logs` on dockerd. */
 export const isUnreadable = (error: unknown): boolean =>
   hasCode(error, 'Unimplemented') ||
   (error instanceof SwarmError && error.message.includes('container is not logging output'))

@@ -20,13 +20,13 @@ import { TaskNamespaces } from './task-namespaces.js'
 
 export interface DockerExecutorOptions extends ImagesOptions {
   readonly hostname: string
-  /** `key=value`; they take precedence over the engine's own labels. */
+  /** Engine labels as `key=value`. They override the engine's own labels. */
   readonly labels: readonly string[]
   readonly genericResources: readonly GenericResource[]
   readonly dataRoot: string
-  /** The network between the nodes. Absent: this node is not part of it. */
+  /** The network between containers on different nodes. Absent if this node has none. */
   readonly dataPath?: DataPath
-  /** Absent: tasks that mount the engine's socket reach the engine. */
+  /** Redirects mounts of the engine's socket to Skep's API. If absent, such mounts reach the engine itself. */
   readonly socketMounts?: SocketMounts | undefined
 }
 
@@ -46,7 +46,7 @@ export class DockerExecutor implements Executor {
       events: new ContainerEvents(env, api),
       health: new HealthRunner(env, api),
       files: new FileStore(env, options.dataRoot),
-      // An engine that starts late turns out to be Docker or Podman only then.
+      // Choose the attacher lazily: if the engine starts after skepd, we learn only then whether it is Podman.
       get networks() {
         const attacher = attachers.get(engine.kind) ?? openAttacher(env, api, options.dataPath)
         attachers.set(engine.kind, attacher)
@@ -98,7 +98,7 @@ export class DockerExecutor implements Executor {
       .map(({ taskId, containerId }) => ({ taskId, containerId }))
   }
 
-  /** They may be what a former swarm left, or another daemon's: only people know. */
+  /** Warns about containers of other node IDs. Only an operator knows if they are leftovers or another daemon's. */
   #tellOfOthers(nodeIds: ReadonlySet<string>): void {
     for (const id of nodeIds) {
       this.#host.env.log.warn(
@@ -135,7 +135,7 @@ export class DockerExecutor implements Executor {
 
   async dataPathProblem(signal: AbortSignal): Promise<string | undefined> {
     try {
-      // An engine that was slow at the start is known to be Docker or Podman only when it has answered.
+      // Ping first: if the engine was slow at startup, we do not know yet whether it is Docker or Podman.
       await this.#host.api.ping(signal)
       return await this.#host.networks.problem(signal)
     } catch (error) {
@@ -159,7 +159,10 @@ export class DockerExecutor implements Executor {
   }
 }
 
-/** Podman has no plugins for networks, but starts containers in namespaces that others have made. */
+/**
+ * Chooses how to attach containers. Podman has no network plugins, so its containers start in namespaces that we
+ * create.
+ */
 function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined): Attacher {
   if (dataPath === undefined || dataPath.description.problem !== undefined)
     return new EngineNetworks(env, api)
@@ -168,7 +171,7 @@ function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined):
     : new EngineNetworks(env, api, { dataPath })
 }
 
-/** Sorted by type and name. `overlay` is there whatever the engine says: it is Skep's own. */
+/** Lists the node's plugins, sorted by type and name. It always includes `overlay`, which Skep itself provides. */
 function plugins(info: EngineInfo): { Type: string; Name: string }[] {
   const names = (type: string, more: readonly string[] = []) =>
     [...new Set([...(info.Plugins?.[type] ?? []), ...more])].sort().map((Name) => ({ Type: type, Name }))

@@ -12,15 +12,15 @@ import type { PlannedFile } from '../secret-files.js'
 import type { MountPoints } from './mount-points.js'
 import { writeTree } from './write-tree.js'
 
-/** `f_type` of a tmpfs. */
+/** The `f_type` value that statfs(2) reports for a tmpfs. */
 const tmpfsMagic = 0x01021994
 
 /**
- * The secrets and configs of tasks as files of the host, which containers get bind-mounted read-only. The
- * engine has no API that makes such files outside its own swarm mode.
+ * Stores the secrets and configs of tasks as host files, which containers bind-mount read-only. The engine has no API
+ * for such files outside its own swarm mode.
  *
- * They live in memory (tmpfs) wherever the host has one, below a directory that only this user may enter;
- * the container sees the file itself, with the owner and mode that the reference asks for.
+ * The files are on a tmpfs if the host has one, in a directory that only this user can enter. The container sees each
+ * file with the owner and mode from the service's spec.
  */
 export class FileStore {
   readonly #env: Env
@@ -29,7 +29,7 @@ export class FileStore {
   readonly #candidates: readonly string[]
   #root: Promise<string> | undefined
 
-  /** @param dataRoot tells the daemons of one host apart; it holds the files where there is no tmpfs. */
+  /** @param dataRoot distinguishes daemons on the same host, and holds the files if there is no tmpfs. */
   constructor(env: Env, dataRoot: string, candidates: readonly string[] = ['/dev/shm', '/run']) {
     this.#env = env
     this.#dataRoot = dataRoot
@@ -38,10 +38,10 @@ export class FileStore {
   }
 
   /**
-   * Writes the files of a task; those of an earlier call are replaced.
-   * @param root who root of the container is on this host.
-   * @param mountPoints paths in the container. The engine cannot create them inside a read-only folder.
-   * @throws {TaskError} where owner or mode cannot be set, as without root.
+   * Writes a task's files, replacing those from an earlier call.
+   * @param root the host user and group that the container's root maps to.
+   * @param mountPoints container paths to create in advance, because the engine cannot do so in a read-only folder.
+   * @throws {TaskError} if the owner or mode cannot be set, for example when skepd is not root.
    */
   async write(
     taskId: string,
@@ -60,7 +60,7 @@ export class FileStore {
         const folder = join(await (hasPrograms ? this.#openForPrograms() : this.#open()), taskId)
         await mkdir(folder, { recursive: true, mode: 0o700 })
         const source = join(folder, String(index))
-        // Renamed into place: a container that is being created at this moment sees it whole.
+        // Write and then rename, so that a container created at the same moment never sees a partial file.
         const temporary = `${source}.${this.#env.randomBytes(6).toString('hex')}`
         await writeTree(temporary, entries, root)
         // A rename cannot replace a folder.
@@ -81,7 +81,7 @@ export class FileStore {
     for (const root of await this.#roots()) await rm(join(root, taskId), { recursive: true, force: true })
   }
 
-  /** Removes the files of all tasks but these: what an earlier run of the daemon left. */
+  /** Removes the files of all other tasks, which an earlier run of the daemon left behind. */
   async keepOnly(taskIds: ReadonlySet<string>): Promise<void> {
     for (const root of await this.#roots()) {
       for (const name of (await readdir(root)).sort()) {
@@ -94,7 +94,9 @@ export class FileStore {
     return new Set([await this.#open(), ...(existsSync(this.#diskRoot) ? [this.#diskRoot] : [])])
   }
 
-  /** A bind mount inherits `noexec`, which hardened hosts set on their tmpfs. */
+  /**
+   * Returns a directory that allows executables. Hardened hosts mount tmpfs with `noexec`, and bind mounts inherit it.
+   */
   async #openForPrograms(): Promise<string> {
     const root = await this.#open()
     if (await allowsPrograms(root)) return root
@@ -130,8 +132,8 @@ export class FileStore {
 }
 
 /**
- * Creates a folder that only this user can enter, or reuses the one of an earlier run.
- * @throws {Error} if another user created something at this path, which everybody can do in `/dev/shm`.
+ * Creates a folder that only this user can enter, or reuses the one from an earlier run.
+ * @throws {Error} if another user created something at this path, which anyone can do in `/dev/shm`.
  */
 async function privateFolder(path: string): Promise<string> {
   try {

@@ -8,15 +8,17 @@ import { gatewayNetworkName } from '../data-path-driver.js'
 import type { EngineApi } from './api.js'
 import { isUnavailable } from './engine-errors.js'
 
-/** An engine that finds no driver looks for it for 15 seconds each time: so long it is not asked again. */
+/** How long to remember that the engine rejected Skep's network driver. Each new attempt would block for 15 seconds. */
 const refusalMs = 300_000
 
-/** The engine's network of gateway legs. With it, Docker's containers can be on the data path. */
+/** Manages the engine network for gateway endpoints. Docker's containers need it to use the data path. */
 export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #isLocal: () => Promise<boolean>
-  /** One of an earlier process may have other options, or be unknown to the driver since its files were lost. */
+  /**
+   * True once this process has created the network. An older one may have other options, or be unknown to the driver.
+   */
   #isOurs = false
   #refusal: { readonly problem: string; readonly untilMs: number } | undefined
 
@@ -27,7 +29,7 @@ export class GatewayNetwork {
     this.#isLocal = isLocal
   }
 
-  /** Whether `ensure` has nothing to do. */
+  /** True if `networks` contains the gateway network that this process created, so `ensure` has nothing to do. */
   isAmong(networks: readonly NetworkSummary[]): boolean {
     return (
       this.#isOurs &&
@@ -36,9 +38,9 @@ export class GatewayNetwork {
   }
 
   /**
-   * Makes the network where it is missing.
-   * @returns why the engine's containers cannot be on the data path, if they cannot.
-   * @throws {SwarmError} Unavailable when the engine is away.
+   * Creates the gateway network if it is missing.
+   * @returns the reason why the engine's containers cannot use the data path, or undefined if they can.
+   * @throws {SwarmError} Unavailable if the engine is down.
    */
   async ensure(networks: readonly NetworkSummary[]): Promise<string | undefined> {
     if (this.isAmong(networks)) return undefined
@@ -59,7 +61,7 @@ export class GatewayNetwork {
       }
     }
     try {
-      // To its end, whoever has stopped waiting: the answer is for the next one, too.
+      // Never abort this call, even if the caller gives up, because later callers need its result too.
       await this.#api.createNetwork(gatewayNetwork(hostHasIpv6()), new AbortController().signal)
       this.#isOurs = true
       return undefined
@@ -92,12 +94,12 @@ const gatewayNetwork = (ipv6: boolean) => ({
 const listening = 0x10000
 
 /**
- * Whether the process that listens at this path is in our network namespace: the kernel lists only sockets of the
- * namespace of whoever reads.
+ * True if the process that listens on this unix socket is in our network namespace. This works because /proc lists only
+ * the sockets of the reader's namespace.
  */
 export async function listensHere(socketPath: string): Promise<boolean> {
   const desired = await realpath(socketPath)
-  // Num RefCount Protocol Flags Type St Inode Path
+  // The columns are: Num RefCount Protocol Flags Type St Inode Path.
   const lines = (await readFile('/proc/thread-self/net/unix', 'utf8'))
     .split('\n')
     .map((line) => line.split(/\s+/))

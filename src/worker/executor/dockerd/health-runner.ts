@@ -6,13 +6,13 @@ import { parseTime } from '../../../model/time.js'
 import type { EngineApi } from './api.js'
 import { hasHealthCheck } from './container-states.js'
 
-/** How late a systemd timer may be (its accuracy is a second) before nobody seems to run the check. */
+/** How late Podman's systemd timer may be before we run the health check ourselves. Timers are accurate to a second. */
 const timerSlackMs = 1500
 const defaultIntervalMs = 30_000
 const defaultTimeoutMs = 30_000
 const defaultRetries = 3
 
-/** When a container's check is due, and what its times are. Undefined without a check. */
+/** The next due time and the timing settings of a container's health check. */
 export interface CheckPlan {
   readonly dueMs: number
   readonly intervalMs: number
@@ -23,9 +23,9 @@ export interface CheckPlan {
 }
 
 /**
- * When the next run of a container's check is due. The engine's timer is given `timerSlackMs` more, until a
- * run of our own turns out to be the latest one: then there is no timer.
- * @param ownEnd when the latest run of our own ended, in the engine's words.
+ * Computes when a container's health check is next due. Adds `timerSlackMs` so that the engine's timer can go first,
+ * unless we ran the latest check, which shows that there is no timer. Returns undefined if there is no health check.
+ * @param ownEnd the engine's timestamp for the end of our latest run.
  */
 export function planCheck(container: ContainerInspect, ownEnd: string | undefined): CheckPlan | undefined {
   const { Healthcheck: check } = container.Config
@@ -36,7 +36,7 @@ export function planCheck(container: ContainerInspect, ownEnd: string | undefine
   const isOurs = latest !== undefined && latest === ownEnd
   const intervalMs = orDefault(check.Interval, defaultIntervalMs)
   return {
-    // Runs of an earlier start of the container do not count.
+    // Ignore checks from before the container's latest start.
     dueMs: Math.max(startedMs, afterMs) + intervalMs + (isOurs ? 0 : timerSlackMs),
     intervalMs,
     timeoutMs: orDefault(check.Timeout, defaultTimeoutMs),
@@ -51,15 +51,15 @@ const orDefault = (ns: number | undefined, defaultMs: number): number =>
 
 const latestEnd = ({ State }: ContainerInspect): string | undefined => State.Health?.Log?.at(-1)?.End
 
-/** The engine calls that it takes. */
+/** The engine calls that `HealthRunner` needs. */
 type CheckApi = Pick<EngineApi, 'inspectContainer' | 'runHealthCheck'>
 
 /**
- * Runs health checks where the engine has nobody who does: Podman leaves them to timers of systemd, which a
- * host without systemd has not. Where the timers work, this looks and does nothing.
+ * Runs health checks if the engine does not. Podman relies on systemd timers, so it runs no checks on a host without
+ * systemd. If the timers work, this class only observes.
  *
- * Podman also waits forever for a check that hangs (`curl` to a server that no longer answers): runs that
- * outlast the check's timeout are counted here, and make the container unhealthy after its retries.
+ * Podman also waits forever for a check that hangs. So this class counts timeouts, and marks the container unhealthy
+ * when they reach the check's retry limit.
  */
 export class HealthRunner {
   readonly #env: Env
@@ -71,7 +71,7 @@ export class HealthRunner {
     this.#api = api
   }
 
-  /** Sees to a running container's check until the returned function is called. `onRun`: after each run. */
+  /** Keeps a container's health check running, and calls `onRun` after each run. Returns a function that stops it. */
   watch(containerId: string, onRun: () => void): () => void {
     const stop = new AbortController()
     this.#run(containerId, onRun, stop.signal).catch((error: unknown) => {
@@ -85,7 +85,7 @@ export class HealthRunner {
     }
   }
 
-  /** The engine's state of a container, with details that the engine cannot see. */
+  /** Returns the container's state, marked unhealthy if its health check keeps timing out. */
   judge(container: ContainerInspect): ContainerInspect {
     if (!this.#hanging.has(container.Id)) return container
     return { ...container, State: { ...container.State, Health: { Status: 'unhealthy' } } }
@@ -101,10 +101,10 @@ export class HealthRunner {
       if (plan === undefined) return
       const latest = `${container?.State.StartedAt} ${container && latestEnd(container)}`
       const leftMs = Math.min(plan.dueMs - this.#env.nowMs(), plan.intervalMs + timerSlackMs)
-      // Once it was waited for, it is due: the clock may have been set back since.
+      // Wait only once for each check. If the clock was set back, it would otherwise not become due.
       const waitMs = latest === waitedFor ? 0 : leftMs
       if (waitMs > 0 || container?.State.Status !== 'running') {
-        // Then look again: a timer may have been there first.
+        // Inspect again after the wait, because a systemd timer may have run the check meanwhile.
         await sleep(this.#env, Math.max(waitMs, Math.min(plan.intervalMs, timerSlackMs)), signal)
         waitedFor = latest
         continue
@@ -117,12 +117,12 @@ export class HealthRunner {
       const after = await this.#inspect(id, signal)
       if (isInTime) ownEnd = after && latestEnd(after)
       onRun()
-      // A run that left no trace must not be followed by the next one at once.
+      // If the engine did not record this run, wait a full interval to avoid a busy loop.
       if (!isInTime || ownEnd === undefined) await sleep(this.#env, plan.intervalMs, signal)
     }
   }
 
-  /** One run. @returns false when it outlasts its timeout. */
+  /** Runs the health check once. @returns false if it timed out. */
   async #check(id: string, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
     const late = new AbortController()
     const cancel = this.#env.after(timeoutMs, () => late.abort(new Error('the check hangs')))
@@ -139,7 +139,7 @@ export class HealthRunner {
     }
   }
 
-  /** Undefined once it is gone. An engine that is away is waited for. */
+  /** Inspects the container, and retries while the engine is down. */
   async #inspect(id: string, signal: AbortSignal): Promise<ContainerInspect | undefined> {
     for (;;) {
       try {

@@ -1,19 +1,19 @@
 import { networkInterfaces } from 'node:os'
 import { doSubnetsOverlap, parseIpSubnet } from '../../../model/ip.js'
 
-/** Networks and routes that may use a subnet already. */
+/** A subnet that is already in use, and a description of the network or interface that uses it. */
 export interface SubnetHolder {
   readonly subnet: string
   readonly what: string
 }
 
-/** Whether two subnets share addresses. What is not a subnet shares none. */
+/** True if two subnets overlap. False if either is not a valid subnet. */
 export function doOverlap(a: string, b: string): boolean {
   const [left, right] = [parseIpSubnet(a), parseIpSubnet(b)]
   return left !== undefined && right !== undefined && doSubnetsOverlap(left, right)
 }
 
-/** Subnets that this host reaches without a router. */
+/** Returns the subnets that this host's interfaces are directly connected to. */
 export function subnetsOfHost(): readonly SubnetHolder[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses.flatMap(({ cidr, internal }) =>

@@ -11,23 +11,23 @@ import type { EngineApi } from './api.js'
 import { SharedCall } from './shared-call.js'
 
 export interface ImagesOptions {
-  /** Takes local images without asking their registry: dockerd's `DOCKER_SERVICE_PREFER_OFFLINE_IMAGE`. */
+  /** True to use a local image without contacting its registry, like dockerd's `DOCKER_SERVICE_PREFER_OFFLINE_IMAGE`. */
   readonly preferOfflineImage?: boolean
-  /** This node's own logins, for registries that refuse the service's. */
+  /** This node's own registry credentials, used if a registry rejects those of the service. */
   readonly credentials?: RegistryCredentials
 }
 
 type ImageApi = Pick<EngineApi, 'hasImage' | 'pullImage'>
 
-/** How engines and registries say that another login might help. */
+/** Matches pull errors that other credentials might fix. */
 const refusal = /unauthori[sz]ed|authenticat|credentials|denied|forbidden|toomanyrequests/i
 
-/** Sees to it that the images of tasks are on the node. */
+/** Ensures that the images of tasks are present on this node. */
 export class Images {
   readonly #env: Env
   readonly #api: ImageApi
   readonly #options: ImagesOptions
-  /** By image and login. The replicas of a service share their pulls, which registries count and limit. */
+  /** Pulls in progress, by image and credentials. Replicas share a pull, because registries limit the pull rate. */
   readonly #fetches = new Map<string, SharedCall<void>>()
 
   constructor(env: Env, api: ImageApi, options: ImagesOptions) {
@@ -37,9 +37,9 @@ export class Images {
   }
 
   /**
-   * Pulls, as Docker does, even where the image is there, since its tag may have moved; a failed pull
-   * matters only without a local image. Behaviour: moby daemon/cluster/executor/container/controller.go.
-   * @throws {TaskError} that says why there is none.
+   * Pulls the image. Like Docker, it pulls even if a local copy exists, because the tag may have moved. A failed pull
+   * is an error only if there is no local copy. Behaviour: moby daemon/cluster/executor/container/controller.go.
+   * @throws {TaskError} with the reason why the image is unavailable.
    */
   async ensure(image: string, task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (usesLocalImage(task.serviceAnnotations.labels))
@@ -70,7 +70,7 @@ export class Images {
     }
   }
 
-  /** With the service's login, if it has one; where that is refused, once more with the node's own. */
+  /** Pulls with the service's credentials, if any. If the registry rejects the pull, retries with the node's own. */
   async #pull(image: string, registryAuth: string | undefined, signal: AbortSignal): Promise<void> {
     try {
       await this.#api.pullImage(image, registryAuth, signal)

@@ -10,15 +10,16 @@ import { listenTimeoutMs } from '../interface.js'
 /** Until the timeout, the pause between two checks grows with the container's age, within these limits. */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** After the timeout, each pause doubles the container's age, up to this limit. */
+/** After the timeout, each pause is as long as the container's age, up to this limit. */
 const maxLatePauseMs = 3600_000
 
 const programs = new HostPrograms()
 
 /**
- * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. From just before
- * `listenTimeoutMs` on, any TCP port or any published port is enough. Resolves also if the sockets cannot be listed.
- * @param sandbox path of the container's network namespace. The engine's PIDs may be others than ours.
+ * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. Shortly before
+ * `listenTimeoutMs`, any TCP port or any published port becomes enough. Also resolves if sockets cannot be listed.
+ * @param sandbox path of the container's network namespace. A PID would not work if the engine has its own PID
+ * namespace.
  */
 export async function untilListening(
   env: Env,
@@ -34,7 +35,7 @@ export async function untilListening(
       ? desired.every((port) => open.includes(port))
       : open.some((port) => port.startsWith('tcp/') || desired.includes(port))
   const withUdp = desired.some((port) => port.startsWith('udp/'))
-  // Without koffi, `ss` lists the sockets.
+  // If koffi cannot load, fall back to `ss` to list the sockets.
   const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()
   try {

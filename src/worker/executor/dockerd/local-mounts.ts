@@ -4,9 +4,9 @@ import { declaredDataMounts, keepsLocalData, type DataMount } from '../../../mod
 import type { ContainerSpec } from '../../../model/spec/index.js'
 
 /**
- * The positions in `Mounts` of those that keep data on this node's own disks.
- * @param spec with its templates expanded.
- * @param inspectVolume a volume that existed before the task keeps its driver and options, whatever the spec says.
+ * Returns the indexes of the `Mounts` that store data on this node's own disks.
+ * @param spec the container spec, with its templates expanded.
+ * @param inspectVolume needed because an existing volume keeps its driver and options, regardless of the spec.
  */
 export async function findLocalMounts(
   spec: ContainerSpec,
@@ -35,12 +35,12 @@ async function isLocalPath(path: string, mountInfo: string): Promise<boolean> {
     const file = await stat(target)
     return file.isDirectory() || file.isFile()
   } catch {
-    // The engine may see paths that skepd cannot. The mount table is then all that is known.
+    // The engine may see paths that skepd cannot. In that case, decide from the mount table alone.
     return keepsLocalData(fileSystemOf(path, mountInfo))
   }
 }
 
-/** The type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
+/** Returns the type of the file system that contains a path. @param mountInfo see proc_pid_mountinfo(5). */
 export function fileSystemOf(path: string, mountInfo: string): string {
   let best = { mountPoint: '', type: '' }
   for (const [, escaped = '', type = ''] of mountInfo.matchAll(/^(?:\S+ ){4}(\S+) .*? - (\S+)/gm)) {
@@ -48,7 +48,7 @@ export function fileSystemOf(path: string, mountInfo: string): string {
       String.fromCodePoint(Number.parseInt(code, 8)),
     )
     const contains = mountPoint === '/' || `${path}/`.startsWith(`${mountPoint}/`)
-    // A later mount hides an earlier one at the same place.
+    // A later mount hides an earlier one at the same mount point.
     if (contains && mountPoint.length >= best.mountPoint.length) best = { mountPoint, type }
   }
   return best.type

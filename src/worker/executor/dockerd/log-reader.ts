@@ -2,7 +2,7 @@ import { readFrames } from '../../engine/docker/multiplexed.js'
 import { SwarmError } from '../../../model/errors.js'
 import { sinceNs, type LogMessage, type LogOptions } from '../../../model/logs.js'
 
-/** The query of `GET /containers/{id}/logs` for what is wanted. Time and details come with each line. */
+/** Builds the query for `GET /containers/{id}/logs`. It always requests timestamps. */
 export function logQuery(options: LogOptions, withDetails: boolean): URLSearchParams {
   const query = new URLSearchParams({
     follow: options.follow ? '1' : '0',
@@ -12,7 +12,7 @@ export function logQuery(options: LogOptions, withDetails: boolean): URLSearchPa
   })
   if (withDetails) query.set('details', '1')
   if (options.tail !== undefined) query.set('tail', String(options.tail))
-  // Whole seconds, which every engine understands; `readLog` leaves out the rest.
+  // Send whole seconds, which every engine accepts. `readLog` drops the lines that are too early.
   if (options.sinceMs !== undefined) query.set('since', String(Math.floor(options.sinceMs / 1000)))
   return query
 }
@@ -25,8 +25,8 @@ interface LogFormat {
 }
 
 /**
- * Reads the body of such an answer, as many messages at a time as come together.
- * @throws {SwarmError} for an error that the engine put into it.
+ * Parses a container's log stream, and yields the messages in batches as they arrive.
+ * @throws {SwarmError} if the engine reports an error inside the stream.
  */
 export async function* readLog(
   body: AsyncIterable<Buffer>,
@@ -59,7 +59,9 @@ async function* framedMessages(
   }
 }
 
-/** Engines cut longer lines into messages of that size, each with its own time, and a space behind that. */
+/**
+ * Engines split long log lines into parts of `partBytes`. Each part starts with a timestamp and a space (`timeBytes`).
+ */
 const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },
@@ -67,14 +69,14 @@ const longLines = {
 const newline = 10
 const space = 32
 
-/** A terminal's log has no frames: each line counts as a message of stdout, and so does each part of a long one. */
+/** Parses a terminal's log, which has no frames. Each line, or each part of a long line, becomes a stdout message. */
 async function* terminalMessages(
   body: AsyncIterable<Buffer>,
   heads: HeadReader,
   { partBytes, timeBytes }: { readonly partBytes: number; readonly timeBytes: number },
 ): AsyncGenerator<LogMessage[], void, undefined> {
   let rest: Buffer = Buffer.alloc(0)
-  /** Of a line of which the beginning was handed on. */
+  /** The timestamp and attributes of the current line, if its first part was already emitted. */
   let lineHead: MessageHead | undefined
   const take = (isEnd: boolean): LogMessage[] => {
     const messages: LogMessage[] = []
@@ -102,17 +104,14 @@ async function* terminalMessages(
 }
 
 interface MessageHead extends Pick<LogMessage, 'timestampNs' | 'attrs'> {
-  /** How long it is. */
+  /** The length of the message's prefix in bytes. */
   readonly bytes: number
 }
 
 const secondChars = 19
 const noAttrs: LogMessage['attrs'] = {}
 
-/**
- * Reads the engine's prefix of each message: its time, then its details. Reuses the parts that equal those of the
- * message before.
- */
+/** Parses the prefix of each log message: its timestamp, then its details. Caches both from the previous message. */
 class HeadReader {
   readonly #withDetails: boolean
   #second = ''
@@ -127,7 +126,7 @@ class HeadReader {
   read(line: Buffer): MessageHead {
     const timeEnd = line.indexOf(space)
     const timestampNs = timeEnd < 0 ? undefined : this.#time(line.toString('latin1', 0, timeEnd))
-    // Without its time the line is handed on as it is rather than lost.
+    // If the line has no timestamp, pass it on unchanged rather than lose it.
     if (timestampNs === undefined) return { timestampNs: 0n, attrs: noAttrs, bytes: 0 }
     const detailsEnd = this.#withDetails ? line.indexOf(space, timeEnd + 1) : -1
     if (detailsEnd < 0) return { timestampNs, attrs: noAttrs, bytes: timeEnd + 1 }
@@ -139,7 +138,7 @@ class HeadReader {
     return { timestampNs, attrs: this.#attrs, bytes: detailsEnd + 1 }
   }
 
-  /** Whether the text begins with a time that is so long, with its space. */
+  /** True if `text` starts with a timestamp and a space that together are `timeBytes` long. */
   isHead(text: Buffer, timeBytes: number): boolean {
     return (
       text[timeBytes - 1] === space && this.#time(text.toString('latin1', 0, timeBytes - 1)) !== undefined
@@ -164,7 +163,7 @@ class HeadReader {
   }
 }
 
-/** `k=v,k2=v2`, each part escaped as in a query. */
+/** Parses log attributes of the form `k=v,k2=v2`, with URL-encoded keys and values. */
 function readAttrs(text: string): Record<string, string> {
   const unescape = (part: string) => decodeURIComponent(part.replaceAll('+', ' '))
   return Object.fromEntries(
@@ -175,7 +174,7 @@ function readAttrs(text: string): Record<string, string> {
   )
 }
 
-/** Reads a time with up to nine digits of fraction. @returns Unix nanoseconds, or undefined. */
+/** Parses a timestamp with up to nine fractional digits. @returns Unix nanoseconds, or undefined if it is invalid. */
 function parseRfc3339Nano(text: string): bigint | undefined {
   const match = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/.exec(text)
   if (match === null) return undefined

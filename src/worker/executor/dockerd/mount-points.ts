@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import type { Mount } from '../../../model/spec/index.js'
 
-/** Paths in a container at which the engine mounts something. Only the node knows them. */
+/** The container paths at which the engine mounts a folder or a file. Only the node can determine them. */
 export interface MountPoints {
   readonly folders: readonly string[]
   readonly files: readonly string[]
@@ -11,7 +11,7 @@ export interface MountPoints {
 export async function fileBindTargets(mounts: readonly Mount[]): Promise<readonly string[]> {
   const targets = []
   for (const { Type = 'bind', Source = '', Target = '' } of mounts) {
-    // The engine reports or creates a missing source.
+    // Ignore a missing source, because the engine either reports or creates it.
     const source = Type === 'bind' ? await stat(Source).catch(() => undefined) : undefined
     if (source?.isDirectory() === false) targets.push(Target)
   }

@@ -4,27 +4,30 @@ import { doOverlap } from './host-subnets.js'
 type Network = AssignedNetwork['network']
 
 /**
- * The networks that the engine is creating. Its list does not show them yet, and older engines would accept a second
- * network of the same name meanwhile.
+ * Tracks the networks that the engine is still creating. The engine does not list them yet, and an older engine would
+ * meanwhile accept a second network with the same name.
  */
 export class NetworkCreations {
   readonly #running = new Map<Promise<unknown>, readonly Network[]>()
 
-  /** Keeps the networks until `creation` settles. */
+  /** Tracks the networks until `creation` settles. */
   add(networks: readonly Network[], creation: Promise<unknown>): void {
     const forget = () => this.#running.delete(ended)
     const ended: Promise<unknown> = creation.then(forget, forget)
     this.#running.set(ended, networks)
   }
 
-  /** The end of a creation that has the name or a subnet of one of these networks, if there is one. Never rejects. */
+  /**
+   * If a creation in progress conflicts with these networks by name or subnet, returns a promise that resolves when it
+   * ends.
+   */
   rivalOf(networks: readonly Network[]): Promise<unknown> | undefined {
     for (const [ended, others] of this.#running)
       if (others.some((other) => networks.some((network) => collide(network, other)))) return ended
     return undefined
   }
 
-  /** Resolves when all creations so far have ended, however they did. */
+  /** Resolves when all current creations have succeeded or failed. */
   async idle(): Promise<void> {
     await Promise.all(this.#running.keys())
   }

@@ -1,4 +1,4 @@
-/** Which tasks use which networks, so that the end of a task shows whether a network may be unused now. */
+/** Tracks which tasks use which networks, to detect when a network loses its last task. */
 export class NetworkUsers {
   readonly #networksOf = new Map<string, readonly string[]>()
   readonly #counts = new Map<string, number>()

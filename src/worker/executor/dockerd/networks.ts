@@ -30,34 +30,34 @@ import { NetworkCreations } from './network-creations.js'
 import { NetworkUsers } from './network-users.js'
 import { SharedCall } from './shared-call.js'
 
-/** From this version on a container can be created into several networks. */
+/** From this API version on, a container can be created with several networks. */
 const severalEndpointsApi = '1.44'
 
-/** The engine's network for one of the swarm, and which driver it has. */
+/** The engine network that implements a swarm network on this node, and its driver. */
 interface Carrier {
   readonly name: string
   readonly driver: OverlayDriver
 }
 
-/** How the engine carries the networks of a task. */
+/** The engine networks that implement all swarm networks of one task. */
 interface Carriage {
-  /** In the order of the task's networks. */
+  /** One engine network for each of the task's networks, in the same order. */
   readonly carriers: readonly Carrier[]
   readonly driver: OverlayDriver
-  /** Names of bridge networks from before the data path. */
+  /** Names of the fallback bridge networks that were created before this node had a data path. */
   readonly earlier: readonly string[]
 }
 
 export interface EngineNetworksOptions {
-  /** Absent: overlay networks end at this node. */
+  /** If absent, overlay networks fall back to bridges that connect only this node's containers. */
   readonly dataPath?: DataPath
   readonly gateway?: GatewayNetwork
   readonly hostSubnets?: () => readonly SubnetHolder[]
 }
 
 /**
- * Creates a network in the engine for each network of the swarm that a task here needs, for as long as containers use
- * it. The engine knows which networks exist, so nothing is lost with this process.
+ * Creates an engine network for each swarm network that a local task needs, and removes it when no container uses it.
+ * The engine is the source of truth, so a restart of skepd loses nothing.
  */
 export class EngineNetworks implements Attacher {
   readonly #env: Env
@@ -66,19 +66,19 @@ export class EngineNetworks implements Attacher {
   readonly #gateway: GatewayNetwork
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
-  /** By task, the IDs of the swarm's networks that it asked for. */
+  /** The IDs of the swarm networks that each task has requested. */
   readonly #planned = new NetworkUsers()
-  /** By task, the names of its container's networks at the last `tidy`. This includes tasks of an earlier process. */
+  /** The network names of each task's container at the last `tidy`, including tasks from before a restart of skepd. */
   readonly #seen = new NetworkUsers()
-  /** The engine may have a network that no task uses, so the end of any task is a reason to look. */
+  /** True if the engine may have a network that no task uses. Then every task that ends triggers a `tidy`. */
   #hasStrays = true
   readonly #listing: SharedCall<readonly NetworkSummary[]>
   #lastListed: readonly NetworkSummary[] = []
   #removal: Promise<void> | undefined
-  /** Decisions to create or remove networks, one after the other. */
+  /** Serializes the decisions to create or remove networks. */
   readonly #changes = new SerialQueue()
   readonly #creations = new NetworkCreations()
-  /** The `tidy` that has not begun yet. */
+  /** The queued `tidy` that has not started yet. New callers share it. */
   #tidying: Promise<void> | undefined
   #isTidying = false
 
@@ -94,7 +94,7 @@ export class EngineNetworks implements Attacher {
   async plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan> {
     const { endpoints } = await this.#endpoints(task, signal)
     const [first] = endpoints
-    // In a network of the host, such as `host` itself, a container begins there.
+    // If the task uses a predefined network such as `host`, the container is created in that network instead.
     const begins = task.networks.filter(isNotIngress).length > carriedNetworks(task).length
     if (first === undefined || begins) return {}
     const takesAll = compareVersions(this.#api.engine.apiVersion, severalEndpointsApi) >= 0
@@ -107,7 +107,7 @@ export class EngineNetworks implements Attacher {
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     const joined = container.NetworkSettings.Networks ?? {}
     const { endpoints, earlier } = await this.#endpoints(task, signal)
-    // The container is older than the data path: it would have the same subnet twice.
+    // Skip a container that is on an old fallback bridge, because it would get the same subnet twice.
     if (earlier.some((name) => Object.hasOwn(joined, name))) return
     if (!hasHealthCheck(container)) await this.#dataPath?.announce(task.id)
     for (const [name, endpoint] of endpoints) {
@@ -135,7 +135,7 @@ export class EngineNetworks implements Attacher {
     return this.#problem
   }
 
-  /** The task's networks may have gone from it before. */
+  /** Uses the recorded networks, because `task` may no longer list them. */
   async release(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const wasLast = [this.#planned.delete(task.id), this.#seen.delete(task.id)].includes(true)
     this.#dataPath?.withdraw(task.id)
@@ -214,22 +214,22 @@ export class EngineNetworks implements Attacher {
     return { endpoints, earlier }
   }
 
-  /** Tasks whose networks exist do not wait while the engine creates those of others. */
+  /** Creates any missing networks. A task whose networks exist does not wait while other networks are created. */
   async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
-    // It began before this task was planned. Later ones spare the task's networks.
+    // Wait for a removal that began before this task was planned. Later removals skip the task's networks.
     await this.#removal
     const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
     const found = known ?? this.#find(networks, await this.#listing.run(signal))
     return found ?? (await this.#changes.run(() => this.#beginCreation(networks, signal))).outcome
   }
 
-  /** Whether these networks and the gateway network have running containers. Then nobody can have removed them. */
+  /** True if these networks and the gateway network all have running containers, which proves that they still exist. */
   #areOccupied(networks: readonly AssignedNetwork[]): boolean {
     const occupied = new Set(this.#dataPath?.endpoints().map(({ networkId }) => networkId))
     return occupied.has(gatewayNetworkId) && networks.every(({ network }) => occupied.has(network.id))
   }
 
-  /** Undefined if the engine lacks something. */
+  /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
   #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): Carriage | undefined {
     if (this.#dataPath !== undefined && !this.#gateway.isAmong(all)) return undefined
     const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
@@ -239,7 +239,7 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
   }
 
-  /** Begins to create the missing networks. The queue does not wait for `outcome`, so the engine creates many at once. */
+  /** Starts creating the missing networks. The queue does not wait for `outcome`, so creations run in parallel. */
   async #beginCreation(
     networks: readonly AssignedNetwork[],
     signal: AbortSignal,
@@ -276,7 +276,9 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier }
   }
 
-  /** Makes the gateway network on the way, which `docker network prune` removes. */
+  /**
+   * Chooses the driver for overlay networks. Also recreates the gateway network, which `docker network prune` removes.
+   */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#dataPath === undefined) return bridgeDriver
     const problem = await this.#gateway.ensure(all)
@@ -287,7 +289,7 @@ export class EngineNetworks implements Attacher {
     return problem === undefined ? dataPathDriver : bridgeDriver
   }
 
-  /** @returns the name that the network has on the engine. */
+  /** Creates the engine network for a swarm network. @returns its name on the engine. */
   async #make(
     place: AssignedNetwork,
     driver: OverlayDriver,
@@ -318,9 +320,9 @@ export class EngineNetworks implements Attacher {
   }
 
   /**
-   * The engine would say no more than that a subnet overlaps with another one, and nothing at all where the host
-   * would lose the way to its neighbours.
-   * @throws {TaskError} temporary where only a network that is about to go is in the way.
+   * Rejects a subnet that overlaps with another network or a host interface. The engine does not name the conflicting
+   * network, and does not detect conflicts that would cut the host off from its neighbours.
+   * @throws {TaskError} marked temporary if the conflicting network is about to be removed.
    */
   #checkSubnets(
     { id, spec, ipam }: AssignedNetwork['network'],
@@ -368,7 +370,7 @@ export class EngineNetworks implements Attacher {
     const idOf = ({ Labels }: NetworkSummary) => Labels?.[swarmNetworkIdLabel] ?? ''
     const onDataPath = new Set(networks.filter(({ Driver }) => Driver === dataPathDriver.name).map(idOf))
     for (const network of networks) {
-      // New tasks use the successor of a bridge network.
+      // A fallback bridge is obsolete once its network exists on the data path, because new tasks use that one.
       const isSucceeded = network.Driver !== dataPathDriver.name && onDataPath.has(idOf(network))
       if ((this.#planned.isUsed(idOf(network)) && !isSucceeded) || this.#seen.isUsed(network.Name)) continue
       if (standalone.has(network.Name)) this.#hasStrays = true
@@ -381,7 +383,7 @@ export class EngineNetworks implements Attacher {
       await this.#api.removeNetwork(Id)
     } catch (error) {
       this.#hasStrays = true
-      // Somebody may have put a container of their own into it.
+      // The removal fails if a user has connected a standalone container to the network.
       this.#env.log.debug(
         { network: Name, err: errorText(error) },
         'could not remove a network; retrying later',
@@ -391,8 +393,8 @@ export class EngineNetworks implements Attacher {
 }
 
 /**
- * The engine's networks for one of the swarm.
- * @param driver of overlay networks.
+ * Finds the current engine network for a swarm network, and any old fallback bridges.
+ * @param driver the driver that this node uses for overlay networks.
  */
 function carrierOf(
   place: AssignedNetwork,
@@ -409,13 +411,13 @@ function carrierOf(
   }
 }
 
-/** The networks of a task that the engine has to have made. */
+/** Returns the task's networks that skepd must create on the engine. */
 const carriedNetworks = (task: AssignedTask): readonly AssignedNetwork[] => [
   ...overlayNetworks(task),
   ...task.networks.filter(isNodeLocal),
 ]
 
-/** @throws {TaskError} where this node does not have it. */
+/** Finds the config-only network that `ConfigFrom` names. @throws {TaskError} if this node does not have it. */
 function configurationOf(
   { spec }: AssignedNetwork['network'],
   all: readonly NetworkSummary[],

@@ -3,7 +3,7 @@ import type { ContainerCreateBody, EngineMount } from '../../engine/types.js'
 import type { Mount } from '../../../model/spec/index.js'
 import { TaskError } from '../interface.js'
 
-/** Options that older engines ignore silently, so that the container would see other files. */
+/** Mount options that older engines silently ignore, which would give the container the wrong files or access. */
 const mountOptions: readonly {
   readonly what: string
   readonly since: string
@@ -21,7 +21,7 @@ const mountOptions: readonly {
   },
 ]
 
-/** @throws {TaskError} for a mount that an engine of this version would make otherwise. */
+/** @throws {TaskError} if an engine with this API version would ignore one of the mounts' options. */
 export function checkMountOptions(mounts: readonly Mount[], apiVersion: string): void {
   for (const { what, since, isIn } of mountOptions) {
     if (compareVersions(apiVersion, since) >= 0 || !mounts.some(isIn)) continue
@@ -31,7 +31,10 @@ export function checkMountOptions(mounts: readonly Mount[], apiVersion: string):
   }
 }
 
-/** Engines before API 1.42 ignore `CreateMountpoint`, but they create the sources of `Binds`. */
+/**
+ * Turns mounts with `CreateMountpoint` into `Binds` for engines before API 1.42, which create missing sources only
+ * there.
+ */
 export function withCreatedSources(body: ContainerCreateBody, apiVersion: string): ContainerCreateBody {
   const mounts = body.HostConfig?.Mounts ?? []
   const created = mounts.filter(({ BindOptions }) => BindOptions?.CreateMountpoint === true)

@@ -2,9 +2,9 @@ import type { ContainerCreateBody } from '../../engine/types.js'
 import { TaskError } from '../interface.js'
 
 /**
- * The same container in Podman's words. Its API joins a check's command with spaces and splits it again; a
- * text that is a JSON array stays whole. Behaviour: podman 4.3 pkg/specgenutil, makeHealthCheckFromCli.
- * @throws {TaskError} for GPUs, without which its API would make the container all the same.
+ * Adapts a create request for Podman. Podman joins a health check's command with spaces and splits it again, so
+ * arguments with spaces are sent as one JSON array. Behaviour: podman 4.3 pkg/specgenutil, makeHealthCheckFromCli.
+ * @throws {TaskError} if the request asks for GPUs, which Podman's API would silently ignore.
  */
 export function forPodman(body: ContainerCreateBody): ContainerCreateBody {
   if ((body.HostConfig?.DeviceRequests ?? []).length > 0) {

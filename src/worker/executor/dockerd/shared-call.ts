@@ -2,7 +2,7 @@ import { inTime } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import { abortable } from '../../../env/abortable.js'
 
-/** A call may hang forever, as a pull from a stalled registry does. The next one waits only this long for it. */
+/** How long a call waits for the previous one, which may hang forever (a pull from a stalled registry, for example). */
 const waitTimeoutMs = 10_000
 
 interface Round<T> {
@@ -12,18 +12,18 @@ interface Round<T> {
 }
 
 /**
- * A call to the engine that many tasks need at the same time. Callers that arrive during a call share the
- * next one. So no result is older than the request for it.
+ * Coalesces concurrent calls to the engine. Callers that arrive during a call share the next call, so nobody gets a
+ * result that is older than their request.
  */
 export class SharedCall<T> {
   readonly #env: Env
   readonly #call: (signal: AbortSignal) => Promise<T>
-  /** Resolves when the call that began last has ended. */
+  /** Resolves when the most recently started call has ended. */
   #running: Promise<unknown> = Promise.resolve()
   #next: Round<T> | undefined
   #callers = 0
 
-  /** @param call its signal aborts when all its callers have given up. */
+  /** @param call the shared call. Its signal aborts when all of its callers have aborted. */
   constructor(env: Env, call: (signal: AbortSignal) => Promise<T>) {
     this.#env = env
     this.#call = call

@@ -28,9 +28,9 @@ export class TaskNamespaces implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath
   readonly #namespaces: NamedNamespaces
-  /** For an engine without root, and for containers that are older than the data path. */
+  /** The fallback for rootless Podman, and for containers created before this node had a data path. */
   readonly #onNode: EngineNetworks
-  /** Tasks whose container is still to be made. */
+  /** Tasks whose namespace `tidy` must keep, because their container may not exist yet. */
   readonly #planned = new Set<string>()
   #isRootless: Promise<boolean> | undefined
 
@@ -54,19 +54,19 @@ export class TaskNamespaces implements Attacher {
     return {
       NetworkMode: `ns:${namespacePath(task.id)}`,
       Dns: [resolverAddress],
-      // Published by the data path.
+      // The data path publishes the ports, so the engine must not.
       PortBindings: {},
-      // Podman writes no line for a container whose addresses it does not know.
+      // Add the container's own `/etc/hosts` entries. Podman omits them, because it does not know the address.
       ...(address !== undefined && {
         ExtraHosts: [name, Hostname].filter((host) => host !== '').map((host) => `${host}:${address}`),
       }),
     }
   }
 
-  /** A reboot ends the namespaces of containers that were not started yet. */
+  /** Rebuilds the network namespace, because a reboot between create and start destroys it. */
   async join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void> {
     if (!isAttached(task)) return
-    // Without a data path, or without root, containers were created in networks of the engine.
+    // A container that was created without a data path, or by rootless Podman, uses engine networks instead.
     const isInNamespace = container.HostConfig?.NetworkMode?.endsWith(namespacePath(task.id)) === true
     if (isInNamespace) await this.#build(task, signal)
     else await this.#onNode.join(task, container, signal)
@@ -75,8 +75,8 @@ export class TaskNamespaces implements Attacher {
   }
 
   /**
-   * The short ID is the default host name. `/etc/hosts` cannot have it, because `plan` does not know it yet, and the
-   * managers' tables may get it only after the container has started.
+   * Makes the container's short ID, its default host name, resolvable. It cannot go in `/etc/hosts`, because `plan`
+   * does not know the ID yet, and the managers' tables may get it only after the container has started.
    */
   async #linkShortId(task: AssignedTask, { Id }: ContainerInspect): Promise<void> {
     const [endpoint] = this.endpoints(task.id)
@@ -110,7 +110,7 @@ export class TaskNamespaces implements Attacher {
     }
   }
 
-  /** Paths of the namespaces that containers begin in. */
+  /** Returns the paths of the network namespaces that these containers were created in. */
   async #namespacesOf(containers: readonly ContainerSummary[]): Promise<ReadonlySet<string>> {
     const paths = new Set<string>()
     for (const { Id } of containers) {

@@ -4,8 +4,8 @@ import type { HostIds } from '../../engine/docker/facts.js'
 import type { ShippedEntry } from '../../../model/shipped-files.js'
 
 /**
- * Creates a file or a tree of files at a new path.
- * @param root who root of the container is on this host.
+ * Creates a file or a directory tree at a new path.
+ * @param root the host user and group that the container's root maps to.
  */
 export async function writeTree(
   target: string,
@@ -20,7 +20,7 @@ export async function writeTree(
     else await writeFile(path, data, { mode: 0o600, flag: 'wx' })
     const [uid, gid] = [root.uid + entry.uid, root.gid + entry.gid]
     if (uid !== process.getuid?.() || gid !== process.getgid?.()) await lchown(path, uid, gid)
-    // A daemon without root must be able to fill and remove its folders.
+    // Folders stay writable for their owner, so that a non-root daemon can fill and remove them.
     if (kind !== 'link') await chmod(path, kind === 'folder' ? mode | 0o700 : mode)
   }
 }

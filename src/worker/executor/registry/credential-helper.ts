@@ -6,19 +6,19 @@ import { withDeadline } from '../../../env/deadline.js'
 import type { Env } from '../../../env/env.js'
 import type { RegistryLogin } from './credentials.js'
 
-/** Those of clouds ask a server or two. */
+/** The timeout is long, because the credential helpers of cloud providers make network requests. */
 const timeoutMs = 30_000
 const maxReasonLength = 200
 
 const ResponseSchema = Type.Object({ Username: Type.String(), Secret: Type.String() })
 
 /**
- * Asks a credential helper of Docker's CLI.
- * @param name `ecr-login` for the program `docker-credential-ecr-login`.
- * @param server as the CLI names a registry to helpers: `localhost:5000`.
- * @returns undefined where it knows none.
- * @throws {Error} that names the program, and says why it did not answer.
+ * Gets registry credentials from a Docker credential helper.
  * Behaviour: docker/docker-credential-helpers client/client.go.
+ * @param name the helper's name, such as `ecr-login` for the program `docker-credential-ecr-login`.
+ * @param server the registry as Docker's CLI names it, such as `localhost:5000`.
+ * @returns undefined if the helper has no credentials for that registry.
+ * @throws {Error} that names the program and the reason why it failed.
  */
 export async function askCredentialHelper(
   env: Env,
@@ -37,7 +37,7 @@ export async function askCredentialHelper(
 /** The helper's output, or undefined if it has no credentials. */
 function run(program: string, input: string, signal: AbortSignal): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
-    // Helpers keep their own settings at home, which a service's environment may not name.
+    // Helpers read their settings from the home directory, but a systemd service may have no `HOME`.
     const environment = { ...process.env, HOME: homedir() }
     const options = { signal, killSignal: 'SIGKILL', env: environment } as const
     const child = execFile(program, ['get'], options, (error, stdout) => {
@@ -47,13 +47,13 @@ function run(program: string, input: string, signal: AbortSignal): Promise<strin
       else if (error.code === 'ENOENT') reject(new Error(`${program} is not in the PATH of skepd`))
       else reject(new Error(`${program} failed: ${reasonIn(stdout) ?? `exit code ${error.code}`}`))
     })
-    // One that ends without reading has said why.
+    // Ignore EPIPE: if the helper exits without reading its input, the callback above reports why.
     child.stdin?.on('error', () => undefined)
     child.stdin?.end(input)
   })
 }
 
-/** Helpers write their errors where they write credentials: only what cannot be any is shown. */
+/** Extracts a helper's error message. Helpers print errors and credentials to stdout, so never show possible JSON. */
 function reasonIn(output: string): string | undefined {
   const [line = ''] = output.trim().split('\n')
   return line === '' || output.includes('{') ? undefined : line.slice(0, maxReasonLength)
@@ -64,7 +64,7 @@ function parse(output: string): { readonly Username: string; readonly Secret: st
     const response: unknown = JSON.parse(output)
     return Value.Check(ResponseSchema, response) ? response : undefined
   } catch {
-    // The parser's text would show what it read.
+    // Discard the parser's error, because its message could quote the credentials.
     return undefined
   }
 }

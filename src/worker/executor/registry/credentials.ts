@@ -1,4 +1,4 @@
-/** Login for a registry: a name and its password, or a token. Spelled as in `X-Registry-Auth`. */
+/** Registry credentials: a user name and password, or a token. The field names are those of `X-Registry-Auth`. */
 export interface RegistryLogin {
   readonly username?: string
   readonly password?: string
@@ -6,18 +6,18 @@ export interface RegistryLogin {
   readonly registrytoken?: string
 }
 
-/** A node's own logins. */
+/** The registry credentials that are configured on this node. */
 export interface RegistryCredentials {
   /**
-   * Looked up again for each pull, and kept by nobody: they may be good for minutes only.
-   * @param registry `docker.io`, `localhost:5000`.
-   * @returns undefined where the node has none.
-   * @throws {Error} why they could not be had. The text holds no secret.
+   * Looks up the credentials for a registry. Never cache the result, because it may expire within minutes.
+   * @param registry a registry's host, such as `docker.io` or `localhost:5000`.
+   * @returns undefined if the node has no credentials for it.
+   * @throws {Error} if the lookup fails. The message contains no secrets.
    */
   find(registry: string): Promise<RegistryLogin | undefined>
 }
 
-/** The value of `X-Registry-Auth`. Padded: engines take one without its padding for no login at all. */
+/** Encodes an `X-Registry-Auth` header. It keeps the base64 padding, because engines ignore an unpadded value. */
 export function registryAuthHeader(login: RegistryLogin): string {
   return Buffer.from(JSON.stringify(login)).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
 }

@@ -20,17 +20,17 @@ const ConfigSchema = Type.Object({
 type DockerConfig = Static<typeof ConfigSchema>
 
 /**
- * The logins that Docker's CLI would use on this node: a registry's own credential helper, else the store
- * for all of them, else what `docker login` has written into the file.
+ * Finds the credentials that Docker's CLI would use on this node. Tries the registry's own credential helper, then the
+ * default credential store, then the entries that `docker login` wrote to the file.
  * Behaviour: docker/cli cli/config/configfile/file.go.
  */
 export class DockerConfigCredentials implements RegistryCredentials {
   readonly #env: Env
   readonly #path: string
-  /** Helpers that are at work, by name and server: many tasks may start at once. */
+  /** Helper calls in progress, by helper and server. Tasks that start at the same time share one call. */
   readonly #asked = new Map<string, Promise<RegistryLogin | undefined>>()
 
-  /** @param path of the CLI's `config.json`, which need not be there. */
+  /** @param path the path of the CLI's `config.json`. The file may be missing. */
   constructor(env: Env, path: string) {
     this.#env = env
     this.#path = path
@@ -77,13 +77,13 @@ function parse(text: string): DockerConfig | undefined {
     const config: unknown = JSON.parse(text)
     return Value.Check(ConfigSchema, config) ? config : undefined
   } catch {
-    // The parser's text would show what it read.
+    // Discard the parser's error, because its message could quote the credentials.
     return undefined
   }
 }
 
 function loginIn(auths: NonNullable<DockerConfig['auths']>, server: string): RegistryLogin | undefined {
-  // Old versions wrote `https://registry.example.com/v1/`.
+  // Also match by host, because old CLI versions wrote keys such as `https://registry.example.com/v1/`.
   const entries = Object.entries(auths)
   const [, found] =
     entries.find(([name]) => name === server) ?? entries.find(([name]) => hostOf(name) === server) ?? []

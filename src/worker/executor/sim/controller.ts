@@ -21,7 +21,7 @@ import { planFiles } from '../secret-files.js'
 import { asTaskError, destroyedText, exitError, startError, unhealthyText } from '../task-errors.js'
 import { joinNetworks, leaveNetworks } from './networks.js'
 
-/** Steps one simulated container. */
+/** Controls the life cycle of one task's simulated container. */
 export class SimController implements Controller {
   readonly #world: SimWorld
   readonly #dependencies: Dependencies
@@ -45,7 +45,7 @@ export class SimController implements Controller {
     const task = this.#task
     const spec = containerSpecOf(task)
     const image = engineImageOf(task)
-    // Nothing reads the files; but what is missing or cannot be expanded must fail as on a real engine.
+    // The files are not used, but a missing secret or a bad template must fail as it does on a real engine.
     planFiles(task, this.#dependencies)
     const { pull } = { ...defaultSimBehaviour, ...asTaskError(() => parseSimLabels(spec.Labels ?? {})) }
     if (pull === 'fail') throw new TaskError(`No such image: ${image}`)
@@ -93,7 +93,7 @@ export class SimController implements Controller {
     await this.#reportEnd(container, signal)
   }
 
-  /** @throws {TaskError} how the container ended; one that runs unhealthily is stopped first. */
+  /** Stops the container if it is unhealthy, then reports how it exited. @throws {TaskError} unless it succeeded. */
   async #reportEnd(container: SimContainer, signal: AbortSignal): Promise<void> {
     const unhealthy = container.state === 'running' && container.health === 'unhealthy'
     if (unhealthy) await this.shutdown(signal)
@@ -159,7 +159,7 @@ export class SimController implements Controller {
     return Promise.resolve()
   }
 
-  /** This run's container, or the one that an earlier run of the daemon made. */
+  /** Finds the task's container, even if an earlier run of the daemon created it. */
   #find(): SimContainer | undefined {
     if (this.#container !== undefined)
       return this.#container.state === 'removed' ? undefined : this.#container

@@ -14,7 +14,7 @@ const plugins = [
   { Type: 'Volume', Name: 'local' },
 ]
 
-/** Runs tasks in a simulated world. Closing it leaves the world as it is. */
+/** Runs tasks on a simulated engine. Closing the executor leaves the containers running. */
 export class SimExecutor implements Executor {
   readonly #world: SimWorld
   readonly #genericResources: readonly GenericResource[]

@@ -3,7 +3,7 @@ import type { SimWorld } from '../../engine/sim/world.js'
 import type { AssignedTask, NetworkPlan } from '../interface.js'
 import { bridgeDriver, endpointSettings, engineNetwork, overlayNetworks } from '../task-networks.js'
 
-/** The simulated counterpart of `EngineNetworks`, without conflicts of subnets or names. */
+/** The simulated counterpart of `EngineNetworks`. It does not simulate subnet or name conflicts. */
 export function joinNetworks(world: SimWorld, task: AssignedTask): NetworkPlan {
   const endpoints = overlayNetworks(task).map((attachment) => {
     const { network } = attachment
@@ -32,9 +32,9 @@ function create(world: SimWorld, network: AssignedTask['networks'][number]['netw
   })
 }
 
-/** Removes those of `names` that no longer have a container. */
+/** Removes each of the named networks that no longer has a container. */
 export function leaveNetworks(world: SimWorld, names: readonly string[]): void {
-  // Most containers of a crowd are in no network, and their engines have never made any.
+  // Fast path for large simulated fleets, in which most containers use no swarm network.
   if (names.every((name) => name === 'bridge')) return
   for (const network of carriersIn(world)) {
     const isLeft = names.includes(network.name) && world.usersOfNetwork(network).length === 0

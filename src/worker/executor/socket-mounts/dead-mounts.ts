@@ -6,10 +6,10 @@ import { taskIdLabel } from '../container-config.js'
 import { mountsRelay, relaySocket } from './sources.js'
 
 /**
- * Restarts the containers that still have the socket of a dead relay, because only a start renews a mount. This
- * happens if a relay is killed, or if the engine starts before skepd after a reboot. A container without a restart
- * policy may not be safe to run twice, so it only gets a warning.
- * @throws {SwarmError} if the engine is away, or a container is removed meanwhile.
+ * Restarts containers that still mount the socket of a dead relay, because only a restart refreshes a mount. This
+ * happens if a relay is killed, or if the engine starts before skepd after a reboot. For a container without a restart
+ * policy, which may not be safe to run twice, it only logs a warning.
+ * @throws {SwarmError} if the engine is down, or a container is removed meanwhile.
  */
 export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<void> {
   const get = async (path: string) => (await engine.call({ method: 'GET', path })).body
@@ -25,7 +25,7 @@ export async function renewDeadMounts(env: Env, engine: HostEngine): Promise<voi
       continue
     }
     env.log.warn(fields, 'a container has lost its API socket; restarting it')
-    // A task never restarts. It must fail, so that a new one replaces it.
+    // A task never restarts. Kill it instead, so that a new task replaces it.
     const { status, body } = await engine.call({
       method: 'POST',
       path: `${path}/${isTask ? 'kill' : 'restart'}`,

@@ -33,7 +33,7 @@ export class SocketMounts {
   readonly #folder: string
   readonly #folderFd: number
   readonly #apiSockets: readonly string[]
-  /** The paths that have a relay, as users gave them. */
+  /** The socket paths that have a relay, as users specified them. */
   readonly #sources = new Set<string>()
   readonly #queue = new SerialQueue()
   #engine: DockerEngine | undefined
@@ -61,7 +61,7 @@ export class SocketMounts {
     return mounts
   }
 
-  /** skepd must serve its API here. The path is valid only in this process. */
+  /** The socket on which skepd must serve its API for the relays. The path is valid only in this process. */
   get upstreamPath(): string {
     return pathThrough(this.#folderFd, upstreamSocket)
   }
@@ -71,24 +71,24 @@ export class SocketMounts {
     return this.#sources.size > 0
   }
 
-  /** Until this call, `redirect` changes nothing. */
+  /** Sets the engine. Until this is called, `redirect` changes nothing. */
   useEngine(engine: DockerEngine): void {
     this.#engine = engine
   }
 
   /**
-   * Points a new container's mounts of an API socket at relays, and starts these.
+   * Redirects a new container's mounts of an API socket to relays, and starts those relays.
    * @returns `body` itself if it has no such mount.
    * @throws {SwarmError} Unknown if a relay cannot start.
    */
   async redirect<T extends Pick<ContainerCreateBody, 'HostConfig'>>(body: T): Promise<T> {
     const engine = this.#engine
     const hostConfig = body.HostConfig ?? {}
-    // The engine refuses malformed mounts, in its own words.
+    // Leave malformed mounts unchanged, so that the engine rejects them with its own error.
     const sources = mountsShape.validate(hostConfig) ? bindSources(hostConfig) : []
     if (engine === undefined || sources.length === 0) return body
     const sockets = [engine.socketPath, ...this.#apiSockets]
-    // Stack files name Docker's path also on a host with Podman. If another engine listens there, they mean that one.
+    // Stack files mount Docker's socket path even on Podman hosts. Redirect it too, unless something listens there.
     if ((await statSocket(dockerSocket)) === undefined) sockets.push(dockerSocket)
     const known = await Promise.all(sockets.map(resolveLinks))
     const relays = new Map<string, string>()
@@ -103,7 +103,7 @@ export class SocketMounts {
     return { ...body, HostConfig: mapBindSources(hostConfig, (source) => relays.get(source) ?? source) }
   }
 
-  /** The relays keep running. */
+  /** Stops supervising the relays. They keep running. */
   close(): void {
     this.#isClosed = true
     closeSync(this.#folderFd)
@@ -134,14 +134,14 @@ export class SocketMounts {
     }
   }
 
-  /** Starts the relay of `source` unless it runs, and gives its socket the owner and mode of the original. */
+  /** Starts the relay for `source` if it is not running, and copies the original socket's owner and mode to it. */
   async #reconcile(source: string): Promise<void> {
     const path = relaySource(this.#dataRoot, source)
-    // At boot the original may not exist yet. Then the previous relay's socket has the right values.
+    // At boot, the original socket may not exist yet. Then use the owner and mode of the previous relay's socket.
     const desired = (await statSocket(source)) ?? (await statSocket(path)) ?? { uid: 0, gid: 0, mode: 0o660 }
     if (!(await isListening(path))) {
       await mkdir(dirname(path), { recursive: true })
-      // An engine creates a folder if the source of a mount is missing.
+      // Remove the folder that an engine creates when the source of a mount is missing.
       if ((await statIfPresent(path))?.isDirectory()) await rmdir(path)
       await startRelay(this.#env, dirname(path))
       this.#env.log.info({ source }, 'started the relay for containers that mount this socket')
@@ -161,12 +161,12 @@ async function statSocket(path: string): Promise<Stats | undefined> {
   return found?.isSocket() ? found : undefined
 }
 
-/** As `realpath`, but the end of the path need not exist. */
+/** Like `realpath`, but the last parts of the path need not exist. */
 function resolveLinks(path: string): Promise<string> {
   return realpath(path).catch(async () => join(await resolveLinks(dirname(path)), basename(path)))
 }
 
-/** A user other than root cannot give a file away, and can choose only among their own groups. */
+/** Changes the owner as far as permitted: a non-root user can only change the group, to one of their own. */
 async function chownIfAllowed(path: string, { uid, gid }: Pick<Stats, 'uid' | 'gid'>): Promise<void> {
   if (process.getuid?.() === 0) await chown(path, uid, gid)
   else if (process.getgroups?.().includes(gid)) await chown(path, -1, gid)

@@ -1,5 +1,6 @@
-// The relay: a program that listens in its working directory, and pipes each connection to skepd. It outlives skepd,
-// also in an upgrade, so it must work with later versions: it knows only two file names, and parses nothing.
+// The relay: a program that listens on a socket in its working directory, and pipes each connection to skepd. It
+// survives restarts and upgrades of skepd, so it must stay compatible: it knows only two file names, and parses
+// nothing.
 import { once } from 'node:events'
 import { lstatSync, renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -8,7 +9,7 @@ import { silentLog } from '../../../env/log.js'
 import { systemEnv } from '../../../env/system.js'
 import { relaySocket, upstreamSocket } from './sources.js'
 
-/** How long a client waits for skepd to come back. */
+/** How long the relay holds a client's connection while skepd is down. */
 const upstreamTimeoutMs = 60_000
 const retryMs = 100
 const checkIntervalMs = 1000
@@ -33,15 +34,15 @@ async function relay(client: Socket): Promise<void> {
   client.destroy()
 }
 
-/** Passes on a half-close. Once `from` is gone, `to` closes after its last bytes. */
+/** Pipes `from` to `to`, including a half-close. When `from` closes, `to` is flushed and closed. */
 function pipe(from: Socket, to: Socket): void {
   if (from.destroyed) to.destroy()
   else from.once('close', () => to.destroySoon()).pipe(to)
 }
 
-// skepd sets the final owner and mode.
+// Create the socket as private. skepd sets its final owner and mode.
 process.umask(0o177)
-// The path must never be missing: an engine that starts a container would create a folder there.
+// Rename the socket into place. If the path were ever missing, an engine could create a folder there.
 const temporary = 'new.sock'
 rmSync(temporary, { force: true })
 const server = createServer({ allowHalfOpen: true }, (client) => void relay(client))

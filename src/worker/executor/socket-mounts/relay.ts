@@ -2,11 +2,11 @@ import { fileURLToPath } from 'node:url'
 import { startDetached } from '../../../env/detached.js'
 import type { Env } from '../../../env/env.js'
 
-/** Beside this file, and beside the bundled program. */
+/** relay-main.js is next to this file, both in the compiled tree and in the bundle. */
 const program = fileURLToPath(new URL('./relay-main.js', import.meta.url))
 
 /**
- * Starts a relay in `folder`, and waits until it listens. It ends when its socket is deleted or replaced.
+ * Starts a relay in `folder`, and waits until it listens. The relay exits when its socket is deleted or replaced.
  * @throws {Error} with the relay's output if it cannot start.
  */
 export function startRelay(env: Env, folder: string): Promise<void> {

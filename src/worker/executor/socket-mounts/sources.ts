@@ -1,16 +1,16 @@
 import { join } from 'node:path'
 import { unescape } from 'node:querystring'
 
-// The path of a relay's socket contains the path that the user gave:
-// DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock. So any node can show it without further state.
+// The folder for relay sockets. Each path encodes the path that the user mounted, so any node can recover it without
+// extra state: DATA_ROOT/socket-mounts/%2Fvar%2Frun%2Fdocker.sock/api.sock.
 
 export const mountsFolder = 'socket-mounts'
-/** In the folder of each relay. Containers mount it. */
+/** The file name of the socket in each relay's folder. Containers mount this socket. */
 export const relaySocket = 'api.sock'
-/** In `mountsFolder`. skepd listens there for the relays. */
+/** The file name of the socket in `mountsFolder` on which skepd listens for the relays. */
 export const upstreamSocket = 'skepd.sock'
 
-/** The socket that the engine mounts instead of `source`. */
+/** Returns the path of the relay socket that the engine mounts instead of `source`. */
 export function relaySource(dataRoot: string, source: string): string {
   return join(dataRoot, mountsFolder, encodeURIComponent(source), relaySocket)
 }
@@ -30,7 +30,7 @@ export interface WithMounts {
 
 const bindSource = /^\/[^:]*(?=:)/
 
-/** The paths of the host that `holder` mounts. */
+/** Returns the host paths that a container or `HostConfig` bind-mounts. */
 export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
   return [
     ...(Binds ?? []).flatMap((bind) => bindSource.exec(bind)?.[0] ?? []),
@@ -44,7 +44,7 @@ export function bindSources({ Binds, Mounts }: WithMounts): readonly string[] {
 export const mountsRelay = (holder: WithMounts): boolean =>
   bindSources(holder).some((source) => userSource(source) !== source)
 
-/** Replaces the source of each bind mount. Targets and options stay. */
+/** Replaces the source of each bind mount. Targets and options are unchanged. */
 export function mapBindSources<T extends WithMounts>(holder: T, map: (source: string) => string): T {
   const { Binds, Mounts } = holder
   return {
