@@ -1,19 +1,19 @@
 import type { DockerVersion } from '../lib/docker-versions.js'
 import type { Difference } from './compare.js'
 
-/** A way in which Skep answers otherwise than the recorded dockerd, on purpose. The pages of `docs` have a row for each. */
+/** A deliberate difference between Skep's response and that of the recorded dockerd. The docs list each one. */
 export interface AcceptedDifference {
-  /** Unique; the row of docs/differences.md carries it. */
+  /** A unique name, which also identifies the row in docs/differences.md. */
   readonly name: string
   readonly reason: string
-  /** Which steps show it. */
+  /** Matches the names of the steps that show this difference. */
   readonly steps: RegExp
-  /** Where in the answer. */
+  /** Matches the path of the differing value in the response. */
   readonly at: RegExp
-  /** What Docker's and Skep's value must be, as JSON; anything when absent. */
+  /** Patterns for Docker's and Skep's values, as JSON. An absent pattern matches any value. */
   readonly docker?: RegExp
   readonly skep?: RegExp
-  /** The other engine answers as Skep does. */
+  /** Set if only this Docker version differs, and the other one responds as Skep does. */
   readonly only?: DockerVersion
 }
 
@@ -146,7 +146,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
     reason: 'The recorded engine lists a host port once for IPv4 and again for IPv6; Skep lists it once.',
     steps: /^task/,
     at: /\.PortStatus\.Ports$/,
-    // Each with its number, also where the engine chose it.
+    // Every port must have a published number, even if the engine chose it.
     skep: /^\[(\{[^{}]*"PublishedPort":[1-9][^{}]*\},?)+\]$/,
   },
   {
@@ -181,7 +181,7 @@ export const acceptedDifferences: readonly AcceptedDifference[] = [
   },
 ]
 
-/** Those of the differences that are accepted from one version of Docker. */
+/** Returns the accepted differences that apply to one Docker version. */
 export function acceptedFrom(
   version: DockerVersion,
   differences: readonly AcceptedDifference[] = acceptedDifferences,
@@ -189,7 +189,7 @@ export function acceptedFrom(
   return differences.filter(({ only }) => only === undefined || only === version)
 }
 
-/** The accepted difference that `difference` is an instance of. */
+/** Returns the accepted difference that matches `difference`, if any. */
 export function acceptedAs(
   difference: Difference,
   accepted: readonly AcceptedDifference[],

@@ -1,11 +1,11 @@
 import type { Exchange } from './runner.js'
 
-/** One place where two answers to the same call differ. */
+/** One difference between two responses to the same request. */
 export interface Difference {
   readonly step: string
-  /** Such as `status`, `contentType`, `body.message`, `body[0].Spec.Labels`. */
+  /** The path of the differing value, such as `status`, `contentType` or `body[0].Spec.Labels`. */
   readonly at: string
-  /** As JSON; `absent` where there is no such member. */
+  /** Docker's value as JSON, or `absent` if the field is missing. */
   readonly docker: string
   readonly skep: string
 }

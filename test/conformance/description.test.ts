@@ -7,7 +7,7 @@ import { runScript, type Target } from './runner.js'
 import { script } from './steps/index.js'
 import { openSimulated } from './targets.js'
 
-/** Where Docker's description is wrong: dockerd answers as skepd does, as the recordings show. */
+/** Errors in Docker's API description. In these cases, the recordings show that dockerd responds as skepd does. */
 const acceptedFaults: readonly AcceptedFault[] = [
   {
     name: 'errors',
@@ -42,7 +42,7 @@ const acceptedFaults: readonly AcceptedFault[] = [
   },
 ]
 
-test('skepd answers as Docker describes its API', { skip: needs('current-docker') }, async () => {
+test("skepd responds as Docker's API description says", { skip: needs('current-docker') }, async () => {
   const docker = readDockerDescription()
   const skepd = await openSimulated()
   const faults = new Set<string>()

@@ -10,7 +10,7 @@ import { runScript } from './runner.js'
 import { script } from './steps/index.js'
 import { openSimulated, openSkepd, type OpenTarget } from './targets.js'
 
-/** Compares what each engine answered with what skepd answers now, to the same calls. */
+/** Compares skepd's responses with each dockerd's recorded responses to the same requests. */
 function compareWith(open: () => Promise<OpenTarget>): ReadonlyMap<DockerVersion, readonly Difference[]> {
   const differences = new Map<DockerVersion, readonly Difference[]>()
   before(async () => {
@@ -37,7 +37,7 @@ function compareWith(open: () => Promise<OpenTarget>): ReadonlyMap<DockerVersion
   return differences
 }
 
-describe('skepd on the simulated engine answers as dockerd did', () => {
+describe('skepd on the simulated engine responds as dockerd did', () => {
   const differences = compareWith(openSimulated)
 
   for (const version of dockerVersions) {
@@ -52,7 +52,7 @@ describe('skepd on the simulated engine answers as dockerd did', () => {
   }
 })
 
-describe('skepd on a real engine answers as dockerd did', { skip: needs('engine') }, () => {
+describe('skepd on a real engine responds as dockerd did', { skip: needs('engine') }, () => {
   compareWith(openSkepd)
 })
 

@@ -1,26 +1,26 @@
 import type { Reply } from '../lib/http-client.js'
 
-/** What of an answer is compared: everything that does not change from run to run. */
+/** The parts of a response that are compared: everything that is stable from run to run. */
 export interface Answer {
   readonly status: number
   /** Null when the header is absent. */
   readonly contentType: string | null
-  /** Which of Docker's own headers came, `Server` with its shape. */
+  /** The Docker-specific headers that are present. For `Server`, it also records the format of the value. */
   readonly headers: readonly string[]
-  /** A JSON body ends with a newline. */
+  /** True if the JSON body ends with a newline. */
   readonly finalNewline: boolean
   /** The parsed JSON, or the text. Null for no body. */
   readonly body: unknown
 }
 
-/** Strings of this run that stand for a role: object IDs, the node's host name, addresses. */
+/** Maps run-specific strings (object IDs, host name, addresses) to stable placeholder names. */
 export type Names = ReadonlyMap<string, string>
 
 const dockerHeaders = ['api-version', 'docker-experimental', 'ostype', 'server']
 
 /**
- * An answer without IDs, times, keys, and numbers of the machine.
- * @param pick leaves only these members of the body.
+ * Replaces the IDs, times, keys and machine-specific numbers in a response with placeholders.
+ * @param pick keeps only these fields of the body.
  */
 export function normalise(reply: Reply, names: Names, pick?: readonly string[]): Answer {
   const contentType = reply.headers['content-type'] ?? null
@@ -40,7 +40,7 @@ export function normalise(reply: Reply, names: Names, pick?: readonly string[]):
   }
 }
 
-/** One JSON value, or the list of those of a stream that has one on each line. */
+/** Parses one JSON value, or a stream of JSON lines into a list. */
 function parse(text: string): unknown {
   const lines = text.trimEnd().split('\n')
   const values = lines.map((line) => JSON.parse(line) as unknown)
@@ -52,7 +52,7 @@ function picked(body: unknown, members: readonly string[] | undefined): unknown 
   return Object.fromEntries(Object.entries(body as object).filter(([key]) => members.includes(key)))
 }
 
-/** Lists come by random IDs: the order is asserted elsewhere, here it is made the same for all runs. */
+/** Gives a list a stable order, because the API sorts by random IDs. The API's order is asserted elsewhere. */
 function normaliseList(body: unknown): unknown {
   if (!Array.isArray(body)) return body
   return body
@@ -61,7 +61,7 @@ function normaliseList(body: unknown): unknown {
     .map(({ item }) => item)
 }
 
-/** An engine lists the mounts and the host ports of a container in no order. */
+/** Engines list a container's mounts and host ports in arbitrary order. */
 const unordered: ReadonlySet<string> = new Set(['.Mounts', '.Status.PortStatus.Ports'])
 
 function normaliseValue(value: unknown, path: string, names: Names): unknown {
@@ -86,7 +86,7 @@ function normaliseValue(value: unknown, path: string, names: Names): unknown {
   return value
 }
 
-/** Versions count the writes of the whole cluster; process IDs and sizes are the machine's. */
+/** Values that vary between runs: versions count all writes of the cluster, and PIDs and sizes depend on the machine. */
 const ofTheMachine =
   /(\.Version\.Index|\.JobIteration\.Index|\.PID|\.Description\.Resources\.(NanoCPUs|MemoryBytes)|\.DriverState\.Options\..*|\.time|\.timeNano)$/
 
@@ -94,7 +94,7 @@ const zeroTime = '0001-01-01T00:00:00Z'
 
 function normaliseText(text: string, names: Names): string {
   let result = text
-  // Whole words only: a short host name may well occur within an ID.
+  // Replace only whole words, because a short host name can occur inside an ID.
   for (const [value, name] of names) {
     result = result.replace(new RegExp(`(?<!\\w)${escapeRegExp(value)}(?!\\w)`, 'g'), `<${name}>`)
   }
@@ -106,7 +106,7 @@ function normaliseText(text: string, names: Names): string {
         /-----BEGIN CERTIFICATE-----\n[A-Za-z0-9+/=\n]+\n-----END CERTIFICATE-----\n/g,
         '<certificate>',
       )
-      // RFC 3339 as Go writes it: no trailing zeros. Other forms stay and show up as a difference.
+      // Match only Go's RFC 3339 format, which has no trailing zeros. Other formats show up as a difference.
       .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{0,8}[1-9])?Z/g, (time) =>
         time === zeroTime ? time : '<time>',
       )

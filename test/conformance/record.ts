@@ -1,4 +1,5 @@
-// Records again what both engines answer: `node dist/test/conformance/record.js`, then review the diff.
+// Records the responses of both Docker versions again. Run `node dist/test/conformance/record.js`, then review the
+// diff.
 import { dockerVersions } from '../lib/docker-versions.js'
 import { recordDockerd, writeRecording } from './recording.js'
 

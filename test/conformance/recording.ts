@@ -5,15 +5,15 @@ import { runScript, type Exchange } from './runner.js'
 import { script } from './steps/index.js'
 import { openDockerd } from './targets.js'
 
-/** What dockerd answered to each step of the script, normalised. */
+/** dockerd's normalised response to each step of the script. */
 export interface Recording {
-  /** Such as `20.10.24+dfsg1`. */
+  /** The engine's version, such as `20.10.24+dfsg1`. */
   readonly engine: string
   readonly apiVersion: string
   readonly exchanges: readonly Exchange[]
 }
 
-/** Tests run from the top of the repository; the compiler does not copy JSON. */
+/** Read recordings from the source tree, because the compiler does not copy JSON. Tests run in the repository root. */
 const pathOf = (version: DockerVersion) =>
   join(process.cwd(), `test/conformance/recordings/dockerd-${version}.json`)
 
@@ -25,7 +25,7 @@ export function writeRecording(version: DockerVersion, recording: Recording): vo
   writeFileSync(pathOf(version), `${JSON.stringify(recording, null, 1)}\n`)
 }
 
-/** Runs the script against a private dockerd. Needs `engine` or `current-docker`; takes about half a minute. */
+/** Runs the script against a private dockerd, in about 30 seconds. Requires `engine` or `current-docker`. */
 export async function recordDockerd(version: DockerVersion): Promise<Recording> {
   const dockerd = await openDockerd({ version })
   try {

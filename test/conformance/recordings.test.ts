@@ -5,16 +5,16 @@ import { needs } from '../lib/needs.js'
 import { compareRuns, formatDifference } from './compare.js'
 import { readRecording, recordDockerd } from './recording.js'
 
-// They fail after a change of dockerd, or of the script: not of this project.
+// These tests fail if dockerd or the script changes. They do not depend on Skep's code.
 for (const version of dockerVersions) {
-  test(`dockerd ${version} still answers as recorded`, { skip: needs(needOf(version)) }, async (t) => {
+  test(`dockerd ${version} still responds as recorded`, { skip: needs(needOf(version)) }, async (t) => {
     const recording = readRecording(version)
     const now = await recordDockerd(version)
     if (now.engine !== recording.engine) {
       t.skip(`skipped: needs dockerd ${recording.engine}, found ${now.engine}`)
       return
     }
-    // Whether dockerd notices the event of its own node is a race within it.
+    // Skip this step: because of a race inside dockerd, it reports its own node's event only sometimes.
     const changes = compareRuns(recording.exchanges, now.exchanges).filter(
       ({ step }) => step !== 'events of nodes made',
     )

@@ -10,10 +10,7 @@ import { encodeEvent, toEvent } from '../../src/manager/events/event.js'
 import type { Tables, TableName } from '../../src/model/objects.js'
 import { testApp, type TestApp } from '../unit/routes/fake-backend.js'
 
-/**
- * Objects that a real dockerd 20.10.24 showed, put into the store as Skep holds them, must come out of the
- * API as they went in.
- */
+/** These tests load objects captured from dockerd 20.10.24 into Skep's store. Skep's API must return them unchanged. */
 
 interface Exchange {
   readonly request: {
@@ -36,14 +33,14 @@ function readCapture(name: string): {
   return JSON.parse(readFileSync(path, 'utf8')) as { exchanges: readonly Exchange[] }
 }
 
-/** What the first request of a capture was answered. */
+/** Returns the response body of a capture's first request. */
 function firstBody(name: string): unknown {
   const [first] = readCapture(name).exchanges
   assert.ok(first, name)
   return first.response.body
 }
 
-/** Times are kept to the millisecond. */
+/** Truncates timestamps to milliseconds, the precision that Skep stores. */
 function toMilliseconds<T>(value: T): T {
   return JSON.parse(JSON.stringify(value), (_name, member: unknown) =>
     typeof member === 'string' && /^20\d\d-\d\d-\d\dT[\d:.]+Z$/.test(member)
@@ -52,7 +49,7 @@ function toMilliseconds<T>(value: T): T {
   ) as T
 }
 
-/** The JSON text as Go wrote it, but for times: the order of members counts, too. */
+/** Asserts that the JSON text equals Go's, including the order of fields. Only time precision may differ. */
 function assertSameJson(actual: string, expected: unknown): void {
   assert.equal(
     JSON.stringify(toMilliseconds(JSON.parse(actual)), undefined, 1),
@@ -197,7 +194,7 @@ function fromTask(shown: DockerTask): Task {
   }
 }
 
-/** [N]: every task says so. */
+/** Adds `Volumes: null`, which newer Docker versions include in every task. */
 function withVolumes(shown: DockerTask): object {
   return { ...shown, Volumes: null }
 }
@@ -329,7 +326,7 @@ describe('the swarm', () => {
     assertSameJson((await app.inject('/v1.41/swarm')).body, shown)
   })
 
-  test('GET /info shows a part of it', async (t) => {
+  test('GET /info includes the cluster info', async (t) => {
     const states = readCapture('info-swarm-section-states').states as Record<string, object>
     const { app, swarm, engine } = await appWith(t, { clusters: [cluster()] })
     engine.answer = () => ({ status: 200, json: { ID: 'x', Swarm: { LocalNodeState: 'inactive' } } })
@@ -428,7 +425,9 @@ describe('networks', () => {
     },
   })
 
-  /** [N]: with a flag for IPv4, and without containers in lists. */
+  /**
+   * Converts a captured network to the format of newer Docker versions: with `EnableIPv4`, and no containers in lists.
+   */
   const asNow = (
     { Containers, ...network }: ShownNetwork & { readonly Containers?: unknown },
     isList: boolean,
@@ -529,9 +528,9 @@ test('events look like recorded ones', () => {
   assert.equal(encodeEvent(event).slice(0, -18), scaled.line.slice(0, -18))
 })
 
-describe('refused services', () => {
+describe('rejected services', () => {
   const { exchanges } = readCapture('service-create-errors')
-  // An absent body, the type of its content and what follows it: read otherwise since then.
+  // Skip requests with a missing or raw body, because newer Docker versions handle those differently.
   const asBefore = exchanges.filter(
     ({ request }) => request.body !== undefined && typeof request.body !== 'string',
   )
@@ -550,7 +549,7 @@ describe('refused services', () => {
         payload: JSON.stringify(request.body),
       })
       assert.equal(answer.statusCode, 400)
-      // Current versions of Go name the outermost struct.
+      // In this error message, current Go versions name the outermost struct.
       const now = message.replace(/struct field \w+/, 'struct field ServiceSpec')
       assert.deepEqual(answer.json(), { message: `invalid JSON: ${now}` })
     })

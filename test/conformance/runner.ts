@@ -8,7 +8,7 @@ import type { Call, Context, Step } from './script.js'
 /** A daemon that the script is run against. */
 export interface Target {
   readonly listenAddr: string
-  /** Folders of this run by what they are. */
+  /** Temporary folders of this run, which are replaced by placeholders in the responses. */
   readonly folders?: ReadonlyMap<string, string>
   request(method: string, path: string, options?: RequestOptions): Promise<Reply>
 }
@@ -16,11 +16,11 @@ export interface Target {
 export interface Exchange {
   readonly name: string
   readonly answer: Answer
-  /** Why the step could not be carried out; the answer is then of no use. */
+  /** The reason why the step could not run. If set, the response is meaningless. */
   readonly failure?: string
 }
 
-/** Runs all steps in order. A step that cannot be carried out is reported as such, and the next one follows. */
+/** Runs all steps in order. If a step cannot run, records the failure and continues with the next one. */
 export async function runScript(target: Target, steps: readonly Step[]): Promise<Exchange[]> {
   const names = new Map([
     [target.listenAddr, 'listen address'],
@@ -68,7 +68,7 @@ function contextOf(target: Target, ids: Map<string, string>, names: Map<string, 
     },
     save(name, id) {
       ids.set(name, id)
-      // The host name is one already.
+      // Keep an existing placeholder, such as the one for the host name.
       if (!names.has(id)) names.set(id, name)
     },
     until: async (what, path, test) => {
@@ -99,7 +99,7 @@ function assertById(body: unknown): void {
   assert.deepEqual(ids, ids.toSorted(), 'the list must come by ID')
 }
 
-/** Nobody listens any more: waiting for the rest of the script would take an hour. */
+/** True if the daemon is gone. The run then stops, because the remaining steps would take an hour to time out. */
 function isGone(error: unknown): boolean {
   const { code, cause } = error as { code?: string; cause?: unknown }
   return code === 'ECONNREFUSED' || code === 'ENOENT' || (cause !== undefined && isGone(cause))

@@ -19,7 +19,7 @@ interface Theatre extends Stage {
 
 const atATime = 9
 
-/** A dockerd in swarm mode of its own. */
+/** Starts a private dockerd in swarm mode. */
 async function openDockerd(version: DockerVersion): Promise<Theatre> {
   const dockerd = await Dockerd.start({ version })
   await dockerd.importBusybox()
@@ -35,7 +35,7 @@ async function openDockerd(version: DockerVersion): Promise<Theatre> {
   }
 }
 
-/** A skepd on an engine of its own. */
+/** Starts a skepd on a private engine. */
 async function openSkepd(version: DockerVersion): Promise<Theatre> {
   const dockerd = await Dockerd.start({ version })
   await dockerd.importBusybox()

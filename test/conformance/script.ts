@@ -1,26 +1,26 @@
 import type { Reply, RequestOptions } from '../lib/http-client.js'
 
-/** One HTTP call as it goes out. */
+/** One HTTP request of the script. */
 export interface Call {
   readonly method: string
   readonly path: string
-  /** Sent as JSON. */
+  /** The request body, sent as JSON. */
   readonly body?: unknown
-  /** Sent as it is, in place of `body`. */
+  /** A raw request body, sent unchanged instead of `body`. */
   readonly raw?: string
   readonly headers?: Record<string, string>
 }
 
-/** What a step may ask of the daemon it runs against. Nothing asked here is recorded. */
+/** Helpers with which a step can query the daemon under test. These requests are not recorded. */
 export interface Context {
-  /** Where the daemon's cluster port is to listen, the same for both in the normalised answers. */
+  /** The listen address for the daemon's cluster port. Normalisation makes it equal for both daemons. */
   readonly listenAddr: string
   request(method: string, path: string, options?: RequestOptions): Promise<Reply>
-  /** The body of `GET path`. Throws unless it is a 200. */
+  /** Returns the body of `GET path`. Throws unless the status is 200. */
   get(path: string): Promise<unknown>
   /** `Version.Index` of the object at `path`. */
   version(path: string): Promise<number>
-  /** What an earlier step saved. */
+  /** Returns the ID that an earlier step saved under this name. */
   id(name: string): string
   save(name: string, id: string): void
   /** Polls until `test` holds for the body of `GET path`. */
@@ -29,22 +29,22 @@ export interface Context {
 
 /** One recorded call of the script. */
 export interface Step {
-  /** Unique; accepted differences refer to it. */
+  /** A unique name, which accepted differences refer to. */
   readonly name: string
-  /** Brings the daemon to where the call makes sense, and waits for it. */
+  /** Prepares the daemon for the request, and waits until it is ready. */
   readonly before?: (context: Context) => Promise<void>
   readonly call: Call | ((context: Context) => Call | Promise<Call>)
-  /** Keeps the ID in the answer (`ID`, `Id`, or the whole body) under this name. */
+  /** Saves the response's ID (`ID`, `Id`, or the whole body) under this name. */
   readonly save?: string
-  /** Only these members of the body are compared: the rest is the engine's own. */
+  /** Compare only these fields of the body, because the others depend on the engine. */
   readonly pick?: readonly string[]
-  /** The list has several items and must come by ID; asserted on both sides. */
+  /** Asserts, for both daemons, that the response lists several items sorted by ID. */
   readonly byId?: true
 }
 
 export const v = '/v1.41'
 
-/** A filter query in the old list form. */
+/** Encodes a `filters` query parameter in the older list format. */
 export function filters(value: Record<string, readonly string[]>): string {
   return `filters=${encodeURIComponent(JSON.stringify(value))}`
 }
@@ -76,7 +76,7 @@ export function post(
   }
 }
 
-/** A POST whose body goes out byte for byte. */
+/** A POST step whose body is sent byte for byte. */
 export function postRaw(name: string, path: string, raw: string, contentType = 'application/json'): Step {
   return { name, call: { method: 'POST', path, raw, headers: { 'Content-Type': contentType } } }
 }

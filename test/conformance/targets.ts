@@ -8,7 +8,7 @@ export interface OpenTarget extends Target {
   stop(): Promise<void>
 }
 
-/** A dockerd of its own with busybox; the script makes its swarm. */
+/** Starts a private dockerd that has busybox. The script initialises its swarm. */
 export async function openDockerd(options: DockerdOptions = {}): Promise<OpenTarget> {
   const dockerd = await Dockerd.start(options)
   try {
@@ -25,7 +25,7 @@ export async function openDockerd(options: DockerdOptions = {}): Promise<OpenTar
   }
 }
 
-/** A skepd over a dockerd of its own, in its namespaces: so the ports are as free as dockerd finds them. */
+/** Starts a skepd on a private dockerd, in that dockerd's namespaces, so that the same ports are free as for dockerd. */
 export async function openSkepd(
   args: readonly string[] = [],
   engine: DockerdOptions = {},
@@ -66,7 +66,7 @@ export async function openSimulated(): Promise<OpenTarget> {
   }
 }
 
-/** A port of the loopback that nothing listens on. */
+/** Returns a free port on the loopback interface. */
 async function freePort(): Promise<number> {
   const server = createServer()
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

@@ -62,7 +62,7 @@ body {
   color: var(--paper);
 }
 
-/* There is only one server, and no answer links to another one. */
+/* There is only one server, and no response links to another one. */
 #skep :is(.scheme-container, .response-col_links) {
   display: none;
 }

@@ -1,6 +1,8 @@
 import type { AcceptedDifference } from '../accepted-differences.js'
 
-/** How containers of Skep differ from those of dockerd in swarm mode, on purpose. Also in docs/containers.md. */
+/**
+ * Deliberate differences between Skep's containers and those of dockerd in swarm mode. docs/containers.md lists them.
+ */
 export const containerDifferences: readonly AcceptedDifference[] = [
   {
     name: 'all-names-of-a-host',

@@ -1,24 +1,24 @@
 import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../src/model/spec/index.js'
 
-/** A service whose container dockerd and skepd must make alike. */
+/** A service for which dockerd and skepd must create equivalent containers. */
 export interface Case {
   readonly name: string
-  /** `Image` and `Command` have defaults, which undefined takes away. */
+  /** Container spec fields. `Image` and `Command` have defaults; set them to undefined to omit them. */
   readonly container?: Partial<Record<keyof ContainerSpec, unknown>>
   readonly template?: TaskSpec
   readonly service?: ServiceSpec
-  /** The state in which the task is looked at; default `running`. */
+  /** The task state to wait for before comparing. The default is `running`. */
   readonly state?: string
   /** Files whose owner, mode and content are compared, as the container sees them. */
   readonly files?: readonly string[]
-  /** Volumes that are compared, too. */
+  /** Names of volumes to compare as well. */
   readonly volumes?: readonly string[]
 }
 
-/** Stands for the ID of a secret or config, which each cluster makes itself. */
+/** Returns a placeholder for the ID of a secret or config, because each cluster generates its own IDs. */
 export const idOf = (name: string): string => `id of ${name}`
 
-/** An image that says something of everything an image can. */
+/** An image that sets every default that an image can set. */
 export const fullImage = 'full:latest'
 export const fullImageConfig = {
   Entrypoint: ['sleep'],
@@ -117,7 +117,7 @@ export const cases: readonly Case[] = [
         Reservations: {
           NanoCPUs: 100_000_000,
           MemoryBytes: 4_194_304,
-          // dockerd names several kinds in no order.
+          // Use only one kind of resource, because dockerd lists several in random order.
           GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 2 } }],
         },
       },
@@ -161,7 +161,7 @@ export const cases: readonly Case[] = [
         },
       ],
     },
-    // For the engine's default driver.
+    // Log options without a driver apply to the engine's default driver.
     template: { LogDriver: { Options: { 'max-size': '2m' } } },
     files: ['/t', '/t2', '/d', '/v-1'],
     volumes: ['vol-1', 'plain-volume', 'driven'],
@@ -213,7 +213,7 @@ export const cases: readonly Case[] = [
       Image: fullImage,
       Command: undefined,
       Labels: { both: 'spec' },
-      // Its own times for the image's check.
+      // Overrides only the interval of the image's health check.
       Healthcheck: { Interval: 100_000_000 },
     },
     service: { Mode: { Global: {} } },

@@ -1,20 +1,20 @@
 import type { ContainerSpec, TaskSpec } from '../../../src/model/spec/index.js'
 
-/** What a task spec becomes in the body of the engine's `POST /containers/create`. */
+/** A task spec, and the body of `POST /containers/create` that it must produce. */
 export interface NewerCase {
   readonly name: string
   readonly container?: ContainerSpec
   readonly template?: TaskSpec
   readonly config?: object
   readonly hostConfig?: object
-  /** What dockerd makes of it where Skep differs on purpose. Also in docs/containers.md. */
+  /** dockerd's result, if Skep deliberately differs. docs/containers.md lists these differences. */
   readonly accepted?: { readonly name: string; readonly docker: string }
 }
 
 const seccomp = '{"defaultAction":"SCMP_ACT_ALLOW"}'
 
 /**
- * Fields that are newer than the engine which Skep is compared with.
+ * Cases for fields that the engine used in the comparison is too old to support.
  * Behaviour: moby daemon/cluster/executor/container/container.go, daemon/cluster/convert/container.go (API 1.56).
  */
 export const newerCases: readonly NewerCase[] = [

@@ -11,10 +11,10 @@ interface TaskView {
   }
 }
 
-/** Waits until a task of the service is in the case's state, and saves it with its container. */
+/** Waits until a task of the service reaches the case's state, and saves the IDs of the task and its container. */
 function taskOf({ name, state = 'running' }: Case): (c: Context) => Promise<void> {
   const path = `${v}/tasks?${filters({ service: [name] })}`
-  // The orchestrator takes note of a task's end a moment after the agent.
+  // The orchestrator updates the desired state shortly after the agent reports that the task has ended.
   const hasSettled = ({ Status, DesiredState }: TaskView) =>
     Status.State === 'running' || (endStates.includes(Status.State) && DesiredState === 'shutdown')
   return async (c) => {
@@ -80,7 +80,7 @@ function lookSteps(one: Case): Step[] {
   ]
 }
 
-/** What the container sees of a file: kind, mode, owner, how it is mounted, content. */
+/** Records a file as the container sees it: type, mode, owner, mount options and content. */
 function fileStep(file: string, name: string, container: (c: Context) => string): Step {
   const script = [
     `stat -c '%F %a %u:%g' ${file}`,
@@ -95,7 +95,7 @@ function fileStep(file: string, name: string, container: (c: Context) => string)
   return post(`file ${file} of ${name}`, exec, { Detach: false, Tty: true })
 }
 
-/** Makes the image from a container that never ran. */
+/** Creates the test image from a container that never ran. */
 const imageStep = post(
   'create image',
   async (c) => {
@@ -108,11 +108,13 @@ const imageStep = post(
   { save: 'image' },
 )
 
-/** Last: the first network changes the node, and dockerd may then reject tasks that have generic resources. */
+/**
+ * Network cases run last: the first network changes the node, and dockerd may then reject tasks with generic resources.
+ */
 const networked = cases.filter(({ name }) => name === 'networked')
 const plain = cases.filter((one) => !networked.includes(one))
 
-/** The same services, and then what an engine was told to run for them. */
+/** Steps that create each case's service, and then inspect the container that the engine runs for it. */
 export const containerSteps: readonly Step[] = [
   post(
     'init',

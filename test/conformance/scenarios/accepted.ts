@@ -1,6 +1,6 @@
-/** A scenario whose slots end otherwise on skepd, on purpose. */
+/** A scenario whose slots deliberately end differently on skepd. */
 export interface AcceptedScenario {
-  /** Unique; the row of docs/differences.md carries it. */
+  /** A unique name, which also identifies the row in docs/differences.md. */
   readonly name: string
   readonly docker: readonly (readonly string[])[]
   readonly skep: readonly (readonly string[])[]
@@ -10,7 +10,7 @@ const stopped = "shutdown shutdown 'shutdown' '' exit 137"
 const waiting =
   "running pending 'pending task scheduling' 'no suitable node (1 node not available for new tasks)'"
 
-/** By the name of the scenario. */
+/** Accepted differences by scenario name. */
 export const acceptedScenarios: ReadonlyMap<string, AcceptedScenario> = new Map([
   [
     '3.8 drain of a service that is updated one by one',

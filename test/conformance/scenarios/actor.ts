@@ -2,7 +2,7 @@ import type { DockerCli } from '../../lib/docker-cli.js'
 import { eventually } from '../../lib/eventually.js'
 import type { Reply } from '../../lib/http-client.js'
 
-/** A daemon that scenarios are played on. */
+/** A daemon that scenarios run against. */
 export interface Stage {
   readonly docker: DockerCli
   readonly request: (method: string, path: string) => Promise<Reply>
@@ -24,7 +24,7 @@ export interface TaskObject {
   }
 }
 
-/** How many tasks of a service are how. */
+/** The numbers of a service's tasks, by condition. */
 export interface Counts {
   readonly live: number
   readonly running: number
@@ -35,18 +35,18 @@ export interface Counts {
   readonly stopped: number
 }
 
-/** What is seen of one command. */
+/** The observed result of one CLI command. */
 export interface CommandSeen {
   readonly command: string
   readonly code: number | null
-  /** The end of the progress display: from its last count on. */
+  /** The last lines of the CLI's progress output, starting at its final count. */
   readonly ends: readonly string[]
   readonly stderr: string
-  /** Of the service, when the command has returned. */
+  /** The service's update status after the command has returned. */
   readonly updateStatus: string
 }
 
-/** Plays one scenario on one daemon, and notes what the CLI says. */
+/** Runs one scenario against one daemon, and records the CLI's output. */
 export class Actor {
   readonly name: string
   readonly seen: CommandSeen[] = []
@@ -74,7 +74,7 @@ export class Actor {
     await this.service('update', ['--no-resolve-image', ...flags, this.name])
   }
 
-  /** @returns stdout. */
+  /** Runs `docker service VERB`. @returns its stdout. */
   async service(verb: string, args: readonly string[]): Promise<string> {
     const { code, stdout, stderr } = await this.#stage.docker.run(['service', verb, ...args])
     const updateStatus = await this.#updateStatus()
@@ -88,7 +88,7 @@ export class Actor {
     return stdout
   }
 
-  /** Changes the availability of the one node. */
+  /** Changes the availability of the swarm's only node. */
   async node(availability: 'active' | 'pause' | 'drain'): Promise<void> {
     const id = (await this.#stage.docker.ok('info --format {{.Swarm.NodeID}}')).trim()
     await this.#stage.docker.ok(`node update --availability ${availability} ${id}`)
@@ -101,7 +101,7 @@ export class Actor {
     return JSON.parse(text) as TaskObject[]
   }
 
-  /** The tasks once they are as they will stay. */
+  /** Waits until the tasks have stopped changing, and returns them. */
   async quietTasks(): Promise<readonly TaskObject[]> {
     return eventually(`the tasks of ${this.name} to be quiet`, async () => {
       const tasks = await this.tasks()
@@ -110,7 +110,7 @@ export class Actor {
     })
   }
 
-  /** Waits for tasks that are as `isSo` says. */
+  /** Waits until the task counts satisfy `isSo`. */
   async settled(isSo: (counts: Counts) => boolean): Promise<void> {
     await eventually(`the tasks of ${this.name} to settle`, async () => {
       const tasks = await this.tasks()
@@ -128,7 +128,7 @@ export class Actor {
     await this.#stage.docker.ok(`service rm ${this.name}`)
   }
 
-  /** How the update ended, if there was one. */
+  /** Waits for the service's update, if there is one, and returns its final status. */
   async #updateStatus(): Promise<string> {
     return eventually(`the update of ${this.name} to end`, async () => {
       const { status, text } = await this.#stage.request('GET', `/services/${this.name}`)
@@ -148,11 +148,11 @@ export class Actor {
 }
 
 /**
- * How a progress display ends: its last count, where it has one for all tasks, and its last line. A count that
- * is not the whole is a matter of luck: a container that ends at once may have been seen running. So is the last line
- * after a rollback: the CLI names the rollback only if it ended before the CLI itself had watched the tasks for long
- * enough, and both take the same time. After an update, the CLI may leave while it counts: it does so once it reads that
- * the update is completed.
+ * Extracts the stable end of the CLI's progress output: the last count, if it covers all tasks, and the last line.
+ *
+ * The rest depends on timing. A partial count may include a container that exited immediately. The CLI mentions a
+ * rollback only if it ends before the CLI's own monitoring period, which is equally long. After an update, the CLI
+ * exits as soon as it reads that the update is complete, even in the middle of a count.
  */
 function endOf(stdout: string, updateStatus: string): readonly string[] {
   const lines = stdout
@@ -170,7 +170,7 @@ function endOf(stdout: string, updateStatus: string): readonly string[] {
   return [...counts.slice(-1), ...(last === undefined ? [] : [last])]
 }
 
-/** Nothing more will happen to the task by itself. */
+/** True if the task will not change again on its own. */
 function isQuiet({ DesiredState, Status: { State, Err = '' } }: TaskObject): boolean {
   switch (State) {
     case 'running':

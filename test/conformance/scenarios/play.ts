@@ -1,14 +1,14 @@
 import { Actor, type CommandSeen, type Stage, type TaskObject } from './actor.js'
 import type { Scenario } from './scenarios.js'
 
-/** What became of one slot: its tasks, the oldest first, as they are at the end. */
+/** The history of one slot: the final state of each of its tasks, oldest first. */
 export type SlotStory = readonly string[]
 
 export interface Story {
   readonly commands: readonly CommandSeen[]
-  /** In an order of their own: which slot is updated first is nobody's promise. */
+  /** Sorted independently of slot numbers, because the order in which slots are updated is not guaranteed. */
   readonly slots: readonly SlotStory[]
-  /** State and message of everything that was seen of the tasks, in each task's order. */
+  /** The states and messages observed for each task, in order. */
   readonly steps: ReadonlyMap<string, readonly Step[]>
 }
 
@@ -18,7 +18,7 @@ export interface Step {
   readonly err: string
 }
 
-/** Plays scenarios, some at a time, and watches all tasks meanwhile. */
+/** Runs scenarios, a few at a time, and records the states of all tasks meanwhile. */
 export async function play(
   stage: Stage,
   scenarios: readonly Scenario[],
@@ -51,7 +51,7 @@ export async function play(
   return stories
 }
 
-/** Looks at all tasks again and again: only short states are missed. */
+/** Polls all tasks to record their states. It can miss short-lived states. */
 class Watcher {
   readonly #stage: Stage
   readonly #steps = new Map<string, Map<string, Step[]>>()
@@ -99,9 +99,9 @@ function slotsOf(tasks: readonly TaskObject[]): readonly SlotStory[] {
 
 function describe({ DesiredState, Status }: TaskObject): string {
   const { State, Message = '', Err = '', ContainerStatus } = Status
-  // Docker reports the status of a container that was never made, too.
+  // Docker reports a container status even if the container was never created.
   const exit = (ContainerStatus?.ContainerID ?? '') === '' ? '' : ` exit ${ContainerStatus?.ExitCode ?? 0}`
-  // skepd adds why, which depends on the machine's network.
+  // Strip the reason that skepd appends, because it depends on the machine's network.
   const error = Err.replace(/^(No such image: \S+) \(.+\)$/, '$1')
   return `${DesiredState} ${State} '${Message}' '${error}'${exit}`
 }

@@ -1,6 +1,6 @@
 import type { Actor } from './actor.js'
 
-/** What a user does to one service, the same on every daemon. */
+/** A sequence of user actions on one service. It runs identically against every daemon. */
 export interface Scenario {
   readonly name: string
   readonly run: (actor: Actor) => Promise<void>
@@ -8,14 +8,14 @@ export interface Scenario {
 
 const forever = ['busybox:latest', 'sleep', '100000']
 const fails = ['busybox:latest', 'sh', '-c', 'exit 3']
-/** Serves after a moment, as the health check sees it. */
+/** A command whose health check passes after half a second. */
 const healthy = ['busybox:latest', 'sh', '-c', 'sleep 0.5; touch /tmp/ok; exec sleep 100000']
 const check = (command: string) => [
   `--health-cmd=${command}`,
   ...'--health-interval=200ms --health-retries=3 --health-start-period=0s'.split(' '),
 ]
 const once = ['--restart-condition', 'none']
-/** The failure comes before the next slot's turn, however slow the machine is. */
+/** Long delays ensure that a task fails before the next slot is updated, even on a slow machine. */
 const slowly = ['--update-delay', '20s', '--update-monitor', '20s']
 
 export const scenarios: readonly Scenario[] = [
@@ -159,7 +159,7 @@ export const scenarios: readonly Scenario[] = [
   },
 ]
 
-/** What concerns the whole node: one after the other. */
+/** Scenarios that affect the whole node, and so must run one at a time. */
 export const nodeScenarios: readonly Scenario[] = [
   {
     name: '3.8 drain and back',

@@ -1,6 +1,6 @@
 import type { Step } from './play.js'
 
-/** The states of a task in their order, with the messages that go with them. */
+/** The task states in order, each with its allowed status messages. */
 const messages: readonly (readonly [state: string, messages: readonly string[]])[] = [
   ['new', ['created']],
   ['pending', ['pending task scheduling']],
@@ -9,10 +9,10 @@ const messages: readonly (readonly [state: string, messages: readonly string[]])
   ['preparing', ['preparing']],
   ['ready', ['prepared']],
   ['starting', ['starting']],
-  // The second: only skepd's.
+  // Only skepd uses the second message.
   ['running', ['started', 'waits to be moved off its node, which is being drained']],
   ['complete', ['finished']],
-  // The second: it was told to stop before it had a node.
+  // The second message occurs if the task was stopped before it was scheduled.
   ['shutdown', ['shutdown', 'pending task scheduling']],
   ['failed', ['starting', 'started']],
   ['rejected', ['preparing']],
@@ -25,7 +25,9 @@ const errors: Readonly<Record<string, RegExp>> = {
   rejected: /^No such image: nosuch:image( \(.+\))?$/,
 }
 
-/** The first step of a task that is not one of Docker's, or goes back; undefined where all is well. */
+/**
+ * Returns the first step with an unknown state or message, or whose state moves backwards. Undefined if all are valid.
+ */
 export function wrongStep(steps: readonly Step[]): Step | undefined {
   let last = 0
   for (const step of steps) {

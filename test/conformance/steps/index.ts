@@ -5,7 +5,7 @@ import { nodeSteps } from './nodes.js'
 import { configSteps, secretSteps } from './secrets.js'
 import { serviceSteps, taskSteps } from './services.js'
 
-/** The whole script, for a daemon that is in no swarm and has the image `busybox:latest`. */
+/** The whole script. It expects a daemon that is not in a swarm and has the image `busybox:latest`. */
 export const script: readonly Step[] = [
   ...inactiveSteps,
   ...swarmSteps,

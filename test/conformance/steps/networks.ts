@@ -10,11 +10,11 @@ function hasIngressSandbox(network: unknown): boolean {
   return Containers === undefined || Containers === null || 'ingress-sbox' in Containers
 }
 
-/** Only the swarm's half: what the local engine has differs by nature. */
+/** These steps cover only swarm networks, because local networks depend on the engine. */
 export const networkSteps: readonly Step[] = [
   get('networks: swarm scope', `${v}/networks?${filters({ scope: ['swarm'] })}`),
   get('network ingress', `${v}/networks/ingress`, {
-    // dockerd attaches its sandbox in the background; on skepd nothing is attached.
+    // dockerd attaches its ingress sandbox in the background. skepd has no such sandbox.
     before: (c) => c.until('the sandbox of ingress', `${v}/networks/ingress`, hasIngressSandbox),
   }),
   post('create network', create, overlay('net1', { Labels: { a: '1' } }), { save: 'network:net1' }),

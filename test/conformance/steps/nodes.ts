@@ -53,6 +53,6 @@ export const nodeSteps: readonly Step[] = [
   remove('remove unknown node', `${v}/nodes/nosuch`),
   { name: 'remove the manager', call: (c) => ({ method: 'DELETE', path: node(c) }) },
   { name: 'remove the manager by force', call: (c) => ({ method: 'DELETE', path: `${node(c)}?force=1` }) },
-  // That of the last write may still be on its way.
+  // Read only `create` events, because the event of the last update may not have arrived yet.
   eventsSoFar('events of nodes made', { type: ['node'], event: ['create'] }),
 ]

@@ -1,7 +1,7 @@
 import { eventsSoFar } from './events.js'
 import { filters, get, post, postRaw, remove, v, type Context, type Step } from '../script.js'
 
-/** Secrets and configs behave alike but for their texts and for what they show. */
+/** Secrets and configs share their steps. They differ only in error messages and in whether the data is returned. */
 function stepsOf(kind: 'secret' | 'config', limitBytes: number): Step[] {
   const base = `${v}/${kind}s`
   const list = (value: Record<string, readonly string[]>) => `${base}?${filters(value)}`

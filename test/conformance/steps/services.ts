@@ -9,7 +9,7 @@ const container = (more: object = {}) => ({
   StopSignal: 'SIGKILL',
   ...more,
 })
-/** A service that runs on both engines and stops at once. */
+/** The spec of a service that runs on both engines and stops quickly. */
 const spec = (name: string, more: object = {}, template: object = {}, containerSpec: object = {}) => ({
   Name: name,
   TaskTemplate: { ContainerSpec: container(containerSpec), ...template },
@@ -167,7 +167,7 @@ const update =
   async (c: Context) =>
     `${v}/services/${service}/update?version=${await c.version(`${v}/services/${service}`)}${query}`
 
-/** As the CLI sends it. */
+/** A service spec as Docker's CLI sends it. */
 const web = (more: object = {}, containerSpec: object = {}) =>
   spec(
     'web',
@@ -274,7 +274,7 @@ export const serviceSteps: readonly Step[] = [
     { save: 'service:rich' },
   ),
   get('service rich', `${v}/services/rich`, {
-    // Filled in after the creation.
+    // The endpoint is filled in asynchronously after the service is created.
     before: (c) =>
       c.until('the endpoint', `${v}/services/rich`, (body) => {
         const { Endpoint } = body as { Endpoint: { Ports?: unknown } }
@@ -341,7 +341,7 @@ export const serviceSteps: readonly Step[] = [
   get('services: bad status below its version', '/v1.40/services?status=zz'),
   get('services: unknown filter', services({ zz: ['zz'] })),
   get('services: by name', services({ name: ['we'] })),
-  // Several prefixes come in no fixed order: dockerd reads them from a map.
+  // With several name prefixes, dockerd's result order is random, because it iterates over a map.
   get('services: by names', services({ name: ['web', 'mini', 'nosuch'] })),
   get('services: by name in other case', services({ name: ['WEB'] })),
   get('services: by ID', (c) => services({ id: [c.id('service:web')] })),
@@ -397,7 +397,7 @@ export const taskSteps: readonly Step[] = [
   get('tasks: desired accepted', tasks({ 'desired-state': ['accepted'] })),
   get('tasks: bad desired state', tasks({ 'desired-state': ['zz'] })),
   get('tasks: unknown filter', tasks({ zz: ['zz'] })),
-  // No ID begins with that.
+  // `no-such` cannot be the prefix of any ID.
   get('tasks: unknown service', tasks({ service: ['no-such'] })),
   get('tasks: unknown node', tasks({ node: ['no-such'] })),
   get('tasks: node self', tasks({ node: ['self'] })),

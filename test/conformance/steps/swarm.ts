@@ -5,7 +5,7 @@ const init = `${v}/swarm/init`
 const join = `${v}/swarm/join`
 const advertised = { ListenAddr: listenAddr, AdvertiseAddr: '127.0.0.1' }
 
-/** Routing, versions, and everything that a node without a swarm refuses. */
+/** Steps for routing, API versions, and the requests that a node outside a swarm rejects. */
 export const inactiveSteps: readonly Step[] = [
   get('ping', '/_ping'),
   { name: 'ping by HEAD', call: { method: 'HEAD', path: '/_ping' } },
@@ -85,7 +85,7 @@ export const inactiveSteps: readonly Step[] = [
   }),
 ]
 
-/** The spec as `GET /swarm` shows it, for updates that change one thing. */
+/** Returns the current swarm spec, as the base for updates that change one field. */
 async function swarmSpec(c: Context): Promise<object> {
   return ((await c.get(`${v}/swarm`)) as { Spec: object }).Spec
 }
@@ -98,7 +98,7 @@ async function updateSwarm(c: Context, query: string, change: object): Promise<C
 
 type Call = Exclude<Step['call'], (...args: never) => unknown>
 
-/** From init to a running manager, its inspection, tokens and settings. */
+/** Steps that initialise a swarm, inspect it, and change its tokens and settings. */
 export const swarmSteps: readonly Step[] = [
   post(
     'init',
@@ -171,7 +171,7 @@ export const swarmSteps: readonly Step[] = [
   get('unlock key after autolock', `${v}/swarm/unlockkey`),
 ]
 
-/** Last of all. */
+/** Steps that leave the swarm. They must run last. */
 export const leaveSteps: readonly Step[] = [
   post('leave: last manager', `${v}/swarm/leave`),
   post('leave: force', `${v}/swarm/leave?force=true`),

@@ -13,7 +13,7 @@ const started: Started = {
   membership: { state: 'inactive', controlAvailable: false, knowsItsAddress: true },
 }
 
-test('the daemon suggests the address that a client can use at once', () => {
+test('the banner suggests an address that works without further client setup', () => {
   const suggested = (change: Partial<Started>) => /export (.*)/.exec(banner({ ...started, ...change }))?.[1]
   assert.equal(suggested({ addresses: [unix, tcp] }), 'DOCKER_HOST=tcp://127.0.0.1:2376')
   assert.equal(suggested({ addresses: [tcp, unix], hasTls: true }), 'DOCKER_HOST=unix:///run/skepd.sock')
@@ -23,7 +23,7 @@ test('the daemon suggests the address that a client can use at once', () => {
   )
 })
 
-test('the daemon suggests only commands that work in its present state', () => {
+test("the banner suggests only commands that work in the node's current state", () => {
   const first = (change: Partial<NodeMembership>) => {
     const membership = { ...started.membership, ...change }
     return /export .*\n {2}(.*)/.exec(banner({ ...started, membership }))?.[1]
@@ -36,7 +36,7 @@ test('the daemon suggests only commands that work in its present state', () => {
   assert.equal(first({ state: 'error' }), 'docker info')
 })
 
-test('the daemon says where its dashboard is, if a browser can open it', () => {
+test('the banner shows the dashboard URL only if a browser can open it', () => {
   const address = 'http://127.0.0.1:2376/ui'
   assert.ok(banner({ ...started, addresses: [tcp] }).includes(address))
   assert.ok(!banner({ ...started, addresses: [tcp], hasDashboard: false }).includes('/ui'))

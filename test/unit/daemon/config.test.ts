@@ -29,7 +29,7 @@ function fileWith(json: unknown): string {
 }
 
 describe('flags', () => {
-  test('without flags, the socket in the data root is served', () => {
+  test('without flags, the API listens on the socket in the data root', () => {
     const config = configOf()
     assert.equal(config.dataRoot, '/var/lib/skep')
     assert.deepEqual(config.listeners, [{ kind: 'unix', path: '/var/lib/skep/skepd.sock' }])
@@ -54,7 +54,7 @@ describe('flags', () => {
     ])
   })
 
-  test('tcp without a port takes 2375', () => {
+  test('a tcp host without a port defaults to 2375', () => {
     assert.deepEqual(configOf('-H', 'tcp://127.0.0.1').listeners[0], {
       kind: 'tcp',
       host: '127.0.0.1',
@@ -62,12 +62,12 @@ describe('flags', () => {
     })
   })
 
-  test('Go-style boolean values', () => {
+  test('boolean flags accept Go-style values', () => {
     assert.equal(configOf('--debug=true').logLevel, 'debug')
     assert.equal(configOf('--debug=false').logLevel, 'info')
   })
 
-  test('names and web sites that may use the API', () => {
+  test('--allowed-host and --allowed-origin set who may use the API', () => {
     const flags = ['--allowed-host', 'Engine.example.org', '--allowed-origin', 'https://Example.org:8443']
     const { browsers } = configOf('-H', 'tcp://127.0.0.1', '--hostname', 'here', ...flags)
     assert.deepEqual(browsers.hosts, ['here', hostname().toLowerCase(), 'engine.example.org'])
@@ -76,7 +76,7 @@ describe('flags', () => {
     assert.ok(configOf('-H', 'tcp://0.0.0.0', '--allow-insecure-tcp').browsers.takesPrivateNames)
   })
 
-  test('a mistake prints one line that names it', () => {
+  test('an invalid flag causes a one-line error that names it', () => {
     refused(/invalid --allowed-host a:1: use a host name without a port/, '--allowed-host', 'a:1')
     refused(/invalid --allowed-origin a\.org: use a URL without a path/, '--allowed-origin', 'a.org')
     refused(/unknown flag: --zz/, '--zz')
@@ -98,7 +98,7 @@ describe('flags', () => {
     assert.equal(configOf('-H', 'tcp://0.0.0.0:2375', '--allow-insecure-tcp').listeners.length, 2)
   })
 
-  test('the help names every flag', () => {
+  test('the help lists every flag', () => {
     assert.match(usage(), /--data-root DIR/)
     assert.equal(parseCommandLine(['--help']).action, 'help')
     assert.equal(parseCommandLine(['-v']).action, 'version')
@@ -106,19 +106,19 @@ describe('flags', () => {
 })
 
 describe('configuration file', () => {
-  test('the file can have the keys of dockerd and the names of flags', () => {
+  test("the file accepts both dockerd's keys and flag names", () => {
     const path = fileWith({ hosts: ['tcp://127.0.0.1:1'], labels: ['a=b'], debug: true, 'data-root': '/x' })
     const config = configOf('--config-file', path)
     assert.deepEqual(config.listeners[0], { kind: 'tcp', host: '127.0.0.1', port: 1 })
     assert.deepEqual([config.labels, config.logLevel, config.dataRoot], [['a=b'], 'debug', '/x'])
   })
 
-  test('a setting that is both a flag and in the file is refused', () => {
+  test('a setting that is both a flag and in the file is rejected', () => {
     const path = fileWith({ debug: true })
     refused(/specified both as a flag and in the configuration file: debug/, '-D', '--config-file', path)
   })
 
-  test('unknown keys, wrong types and broken JSON are refused', () => {
+  test('unknown keys, wrong types and invalid JSON are rejected', () => {
     refused(/don't match any configuration option: zz/, '--config-file', fileWith({ zz: 1 }))
     refused(/"hosts" must be a list of strings/, '--config-file', fileWith({ hosts: 'tcp://x' }))
     refused(/invalid JSON/, '--config-file', fileWith('{'))

@@ -20,7 +20,7 @@ test('skepd marks older data with its own format', async () => {
   })
 })
 
-test('skepd refuses data that it cannot read, names a way out, and leaves the mark', async () => {
+test('skepd rejects data that it cannot read, suggests a fix, and leaves format.json unchanged', async () => {
   for (const [mark, message] of [
     [
       '{"format":99,"release":"2.0.0"}',

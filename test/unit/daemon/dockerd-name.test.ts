@@ -45,13 +45,13 @@ describe("dockerd's flags", () => {
       const text = value === 'int' ? '1' : 'x'
       for (const name of [`--${flag}`, ...(short === undefined ? [] : [`-${short}`])]) {
         assert.doesNotThrow(() => parseCommandLine(isSwitch ? [name] : [name, text]), name)
-        // One with a value takes the next argument; a switch leaves it.
+        // A flag with a value consumes the next argument. A switch does not, so the argument is rejected.
         if (isSwitch) assert.throws(() => parseCommandLine([name, text]), /takes no arguments/, name)
       }
     }
   })
 
-  test('flags of the engine reach it in order, and their values may begin with a dash', () => {
+  test('engine flags are passed on in order, and their values may begin with a dash', () => {
     const args = engineArgs(
       '--storage-driver',
       'vfs',
@@ -71,7 +71,7 @@ describe("dockerd's flags", () => {
     ])
   })
 
-  test('the engine also gets those flags of Skep that concern both', () => {
+  test('the engine also gets the skepd flags that apply to both', () => {
     const args = engineArgs(
       '--label',
       'a=b',
@@ -85,7 +85,7 @@ describe("dockerd's flags", () => {
     assert.deepEqual(args, ['--group=', '--log-level=warn', '--shutdown-timeout=-1', '--label=a=b'])
   })
 
-  test('flags of the engine are refused with another engine', () => {
+  test('engine flags are rejected unless skepd spawns the engine', () => {
     refused(
       /^--iptables concerns the container engine and needs --engine spawn: with --engine simulated,/,
       '--iptables=false',
@@ -101,7 +101,7 @@ describe("dockerd's flags", () => {
     refused(/unknown shorthand flag: 'z' in -Dz/, '-Dz')
   })
 
-  test('directives of daemon.json reach the engine unchanged; one that is also a flag is refused', () => {
+  test('directives of daemon.json reach the engine unchanged; one that is also a flag is rejected', () => {
     const pools = [{ base: '10.1.0.0/16', size: 24 }]
     const path = fileWith({ 'default-address-pools': pools, labels: ['x=y'], builder: { gc: {} } })
     const { spawn, labels } = configOf('dockerd', '--config-file', path)
@@ -121,7 +121,7 @@ describe("dockerd's flags", () => {
 })
 
 describe('the name of the program', () => {
-  test('a link named dockerd brings the defaults of dockerd', () => {
+  test("started through a link named dockerd, skepd uses dockerd's defaults", () => {
     assert.equal(programOf('/usr/local/bin/dockerd'), 'dockerd')
     assert.equal(programOf('/opt/skep/main.js'), 'skepd')
     const config = configOf('dockerd', '--config-file', fileWith({}))
@@ -139,7 +139,7 @@ describe('the name of the program', () => {
     assert.equal(config.spawn?.engineRoot, '/d/engine')
   })
 
-  test('under the name dockerd, --tls=false allows open TCP', () => {
+  test('under the name dockerd, --tls=false allows unauthenticated TCP', () => {
     const open = ['-H', 'tcp://0.0.0.0:2375', '--tls=false']
     assert.equal(configOf('dockerd', '--config-file', fileWith({}), ...open).listeners.length, 1)
     refused(/refusing to listen/, ...open)
@@ -154,7 +154,7 @@ describe('the name of the program', () => {
     assert.notEqual(findDockerd(folder, [self]), join(folder, 'dockerd'))
   })
 
-  test('the socket of the engine is below /run if the data root is too long', () => {
+  test("the engine's socket is under /run if the data root's path is too long", () => {
     const settings = configOf('skepd', '--engine', 'spawn', '--data-root', `/${'d'.repeat(120)}`).spawn
     assert.ok(settings !== undefined)
     const { socketPath } = engineCommand('/x', settings)

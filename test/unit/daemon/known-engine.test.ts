@@ -25,7 +25,7 @@ test('skepd follows dockerd when "skep socket" moves its socket, and never dials
   }
 })
 
-test('a swarm that began on the simulated engine stays there, and is told how to move', async (t) => {
+test('a node that started on the simulated engine stays on it, and logs how to switch', async (t) => {
   const dataRoot = mkdtempSync(join(tmpdir(), 'skep-known-'))
   t.after(() => rmSync(dataRoot, { recursive: true }))
   const said: string[] = []

@@ -13,7 +13,7 @@ import { silentLog } from '../../../src/env/log.js'
 import { systemEnv } from '../../../src/env/system.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 
-/** An address of the API that `http` serves. */
+/** Opens an API listener for `http`, and returns its address. */
 async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ port: number; host: string }> {
   const guard = new BrowserGuard({
     hosts: [],
@@ -32,7 +32,7 @@ async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ p
   return address
 }
 
-/** What comes back on a connection on which only `text` is sent, until the daemon closes it. */
+/** Sends `text` on a new connection, and returns everything received until the daemon closes it. */
 async function answerTo(t: TestContext, http: Server, text: string, tls?: TlsFiles): Promise<string> {
   const socket = connect(await listen(t, http, tls))
   socket.write(text)
@@ -60,7 +60,7 @@ test('a request whose body stops arriving times out', { timeout: 60_000 }, async
 })
 
 function newTlsFiles(): TlsFiles {
-  // OpenSSL compares dates with the machine's clock.
+  // Use the real clock, because OpenSSL checks the certificate's dates against it.
   const { certPem, keyPem } = createRootCa(systemEnv(silentLog))
   return { cert: certPem, key: keyPem, clientCa: undefined }
 }

@@ -32,7 +32,7 @@ function start() {
   return stepsOfMinute
 }
 
-test('memory is given back once after each burst, when the process is at rest', async () => {
+test('memory is released once after each burst, when the process is idle', async () => {
   const stepsOfMinute = start()
   assert.deepEqual(await stepsOfMinute({}), allSteps)
   assert.deepEqual(await stepsOfMinute({ residentMb: 103 }), [])
@@ -42,18 +42,18 @@ test('memory is given back once after each burst, when the process is at rest', 
   assert.deepEqual(await stepsOfMinute({ residentMb: 100 }), allSteps)
 })
 
-test('a large heap is left to V8', async () => {
+test('a large heap is not trimmed', async () => {
   assert.deepEqual(await start()({ oldHeapMb: 200 }), [])
 })
 
-test('a host that cannot give memory back is not asked again and again', async () => {
+test('trimming is not retried endlessly on a host that does not support it', async () => {
   const stepsOfMinute = start()
   await stepsOfMinute({ fails: true })
   assert.deepEqual(await stepsOfMinute({}), [])
 })
 
 test(
-  'this Node.js frees its garbage when it is asked to shrink',
+  'shrinkHeap frees garbage on this version of Node.js',
   { skip: process.platform !== 'linux' },
   async () => {
     const shrinkUntil = (what: string, holds: (oldMb: number) => boolean) =>

@@ -25,8 +25,8 @@ function outcomeOf(changed: Partial<BrowserRules> = {}) {
   }
 }
 
-describe('the name by which a client reaches the API', () => {
-  test('is one of this host, or known to clients', async () => {
+describe('the Host header', () => {
+  test('is accepted if it names this host, or is a fixed name that clients send', async () => {
     const outcome = outcomeOf()
     const names = [
       '127.0.0.1',
@@ -47,7 +47,7 @@ describe('the name by which a client reaches the API', () => {
       assert.equal(await outcome('GET', '/nodes', { host }), 'served', host)
   })
 
-  test('is refused on every route if this host does not know it', async () => {
+  test('is rejected on every route if it is unknown', async () => {
     const outcome = outcomeOf()
     for (const url of ['/info', '/v1.41/containers/json', '/docs', '/nothing', '/openapi.json'])
       assert.match(
@@ -58,7 +58,7 @@ describe('the name by which a client reaches the API', () => {
       assert.notEqual(await outcome('GET', '/info', { host }), 'served', host)
   })
 
-  test('may be one of a private network where a listener is beyond loopback', async () => {
+  test('may be a private network name if a listener is not on loopback', async () => {
     const outcome = outcomeOf({ takesPrivateNames: true })
     for (const host of ['dind:2375', 'dind.ci.svc.cluster.local', 'host.docker.internal'])
       assert.equal(await outcome('GET', '/info', { host }), 'served', host)
@@ -75,7 +75,7 @@ describe('a web page', () => {
     { 'sec-fetch-site': 'same-site', origin: 'http://127.0.0.1:8080' },
   ]
 
-  test('of another site changes nothing, neither here nor on the engine', async () => {
+  test('from another site cannot write to Skep or to the engine', async () => {
     const outcome = outcomeOf()
     for (const headers of foreign) {
       for (const url of ['/swarm/leave?force=1', '/containers/create', '/v1.41/containers/c/kill', '/build'])
@@ -87,7 +87,7 @@ describe('a web page', () => {
     }
   })
 
-  test('of this API may use it, like allowed pages and programs', async () => {
+  test('from the same origin may use the API, as may allowed origins and non-browser clients', async () => {
     const outcome = outcomeOf()
     const own: readonly Headers[] = [
       {},
@@ -124,7 +124,7 @@ async function upgradeTo(t: TestContext, isTrusted: boolean) {
   return { ask, engine }
 }
 
-test('a page of another site gets no WebSocket to a container', async (t) => {
+test('a page from another site cannot open a WebSocket to a container', async (t) => {
   const { ask, engine } = await upgradeTo(t, false)
   assert.equal(await ask(`Host: ${loopback}\r\nOrigin: http://evil.example`), 'HTTP/1.1 403 Forbidden')
   assert.equal(await ask('Host: evil.example\r\nOrigin: http://evil.example'), 'HTTP/1.1 403 Forbidden')

@@ -4,7 +4,7 @@ import { testApp } from './fake-backend.js'
 
 const headers = { 'content-type': 'application/json' }
 
-test('a container gets its networks and its MAC address from an older engine, too', async (t) => {
+test('a container gets all its networks and its MAC address even on an older engine', async (t) => {
   const { app, engine } = testApp()
   t.after(() => app.close())
   let connected = 200

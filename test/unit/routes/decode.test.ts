@@ -18,28 +18,28 @@ function refusal(run: () => unknown): string {
   throw new Error('nothing was refused')
 }
 
-describe('a body is read as Go reads it', () => {
-  test('names match whatever their case, unknown members are dropped', () => {
+describe('a body is decoded as Go decodes it', () => {
+  test('field names are case-insensitive, and unknown fields are dropped', () => {
     assert.deepEqual(service('{"name":"a","TASKTEMPLATE":{"containerspec":{"IMAGE":"b","Nope":1}},"X":{}}'), {
       Name: 'a',
       TaskTemplate: { ContainerSpec: { Image: 'b' } },
     })
   })
 
-  test('null is absent, also in lists and maps', () => {
+  test('null counts as absent, also in lists and maps', () => {
     assert.deepEqual(service('{"Name":null,"Labels":{"a":null},"Networks":[null],"Mode":null}'), {
       Labels: { a: '' },
       Networks: [{}],
     })
   })
 
-  test('an empty body and null are an empty object', () => {
+  test('an empty body and null decode to an empty object', () => {
     assert.deepEqual(decodeBody(ServiceSpecSchema, undefined), {})
     assert.deepEqual(decodeBody(ServiceSpecSchema, Buffer.alloc(0)), {})
     assert.deepEqual(service('null'), {})
   })
 
-  test('the last of equal members counts, and structs and maps are merged', () => {
+  test('the last duplicate field wins, but structs and maps are merged', () => {
     assert.deepEqual(
       service(
         '{"Name":"a","name":"b","Labels":{"x":"1"},"labels":{"y":"2"},"EndpointSpec":{"Mode":"vip"},"EndpointSpec":{"Ports":[]}}',
@@ -49,7 +49,7 @@ describe('a body is read as Go reads it', () => {
     assert.deepEqual(service('{"Mode":{"Global":{}},"Mode":null}'), {})
   })
 
-  test('a member called __proto__ is a label like others', () => {
+  test('a label named __proto__ is an ordinary label', () => {
     const { Labels: labels } = service('{"Labels":{"__proto__":"x","constructor":"y"}}') as { Labels: object }
     assert.deepEqual(Object.entries(labels), [
       ['__proto__', 'x'],
@@ -58,7 +58,7 @@ describe('a body is read as Go reads it', () => {
     assert.equal(Object.getPrototypeOf(labels), Object.prototype)
   })
 
-  test('wrong types are refused in the words of Go', () => {
+  test("wrong types are rejected with Go's error messages", () => {
     for (const [text, message] of [
       ['{"Name":5}', `${field} number into Go struct field ServiceSpec.Name of type string`],
       ['{"Name":{}}', `${field} object into Go struct field ServiceSpec.Name of type string`],
@@ -95,7 +95,7 @@ describe('a body is read as Go reads it', () => {
     )
   })
 
-  test('the first error is reported, and errors of syntax before all others', () => {
+  test('the first error is reported, and syntax errors take precedence', () => {
     assert.match(
       refusal(() => service('{"Labels":1,"Name":2}')),
       /ServiceSpec\.Labels/,
@@ -106,7 +106,7 @@ describe('a body is read as Go reads it', () => {
     )
   })
 
-  test('errors of syntax have the words of Go', () => {
+  test("syntax errors have Go's messages", () => {
     for (const [text, message] of [
       ['nope', `invalid character 'o' in literal null (expecting 'u')`],
       ['{"Name":', 'unexpected EOF'],
@@ -132,7 +132,7 @@ describe('a body is read as Go reads it', () => {
     }
   })
 
-  test('content after the value is refused', () => {
+  test('content after the JSON value is rejected', () => {
     assert.equal(
       refusal(() => service('{}{}')),
       'unexpected content after JSON',
@@ -151,7 +151,7 @@ describe('a body is read as Go reads it', () => {
     )
   })
 
-  test('bytes are base64, and are stored in one form', () => {
+  test('bytes must be base64, and are stored in canonical form', () => {
     assert.deepEqual(secret('{"Data":"YQ=="}'), { Data: 'YQ==' })
     assert.deepEqual(secret('{"Data":"YW\\nJj"}'), { Data: 'YWJj' })
     for (const [data, at] of [
@@ -175,7 +175,7 @@ describe('a body is read as Go reads it', () => {
     )
   })
 
-  test('strings come out as they are written', () => {
+  test('strings are decoded without loss', () => {
     assert.deepEqual(service('{"Name":"\\u0041\\ud83d\\ude00\\/\\"é"}'), { Name: 'A😀/"é' })
   })
 
@@ -184,7 +184,7 @@ describe('a body is read as Go reads it', () => {
     assert.deepEqual(secret(`{"Data":"${data}"}`), { Data: data })
   })
 
-  test('a member that is repeated thousands of times is read quickly', () => {
+  test('a field that is repeated thousands of times is decoded quickly', () => {
     const names = Array.from({ length: 5000 }, (_, index) => `l${index}`)
     const before = process.cpuUsage()
     const { Labels: labels } = service(`{${names.map((name) => `"Labels":{"${name}":"v"}`).join(',')}}`) as {
@@ -221,7 +221,7 @@ describe('the content type of a body', () => {
   })
 })
 
-describe('members that an API version did not know', () => {
+describe('fields that depend on the API version', () => {
   const spec = {
     TaskTemplate: {
       ContainerSpec: {
@@ -239,12 +239,12 @@ describe('members that an API version did not know', () => {
     Networks: [{ Target: 'n' }],
   }
 
-  test('are all read by the newest version, except the old place of networks', () => {
+  test('are all accepted by the newest version, except the legacy Networks field', () => {
     const { Networks: _networks, ...rest } = spec
     assert.deepEqual(gateServiceSpec(spec, '1.56'), rest)
   })
 
-  test('are dropped, and nothing else', () => {
+  test('are dropped for older versions, and other fields are kept', () => {
     assert.deepEqual(gateServiceSpec(spec, '1.39'), {
       TaskTemplate: {
         ContainerSpec: {

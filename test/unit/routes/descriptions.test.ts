@@ -30,7 +30,7 @@ async function readDocument(): Promise<Document> {
   return response.json<Document>()
 }
 
-/** The members that a schema declares itself, with their paths. Those behind a reference belong to its target. */
+/** Returns the fields that a schema declares inline, with their paths. It does not follow references. */
 function membersOf(schema: Schema, path: string): readonly (readonly [path: string, member: Schema])[] {
   const { properties = {}, items, additionalProperties } = schema
   const members = Object.entries(properties).map(([name, member]) => [`${path}.${name}`, member] as const)
@@ -41,7 +41,7 @@ function membersOf(schema: Schema, path: string): readonly (readonly [path: stri
   ]
 }
 
-/** Readers see the description of the target. `allOf` holds a reference that may be null. */
+/** A reference needs no description, because readers see its target's. `allOf` wraps a nullable reference. */
 const isReference = ({ $ref, allOf }: Schema) => $ref !== undefined || allOf !== undefined
 
 describe('the OpenAPI document', async () => {
@@ -50,7 +50,7 @@ describe('the OpenAPI document', async () => {
   const schemas = Object.entries(components.schemas)
   const members = schemas.flatMap(([name, schema]) => membersOf(schema, name))
 
-  test('describes every schema and its members', () => {
+  test('describes every schema and its fields', () => {
     const undescribed = [...schemas, ...members].filter(
       ([, schema]) => !schema.description && !isReference(schema),
     )
@@ -71,7 +71,7 @@ describe('the OpenAPI document', async () => {
     )
   })
 
-  test('writes nothing beside a reference, where generators ignore it', () => {
+  test('has no keywords next to a reference, because generators ignore them', () => {
     const withMore = members.filter(([, schema]) => '$ref' in schema && Object.keys(schema).length > 1)
     assert.deepEqual(withMore, [])
   })

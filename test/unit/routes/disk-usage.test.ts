@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testApp } from './fake-backend.js'
 
-test('docker system df has its sums on an older engine, too', async (t) => {
+test('docker system df includes totals even on an older engine', async (t) => {
   const { app, engine } = testApp()
   t.after(() => app.close())
   const usage = {

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test'
 import { testApp } from './fake-backend.js'
 
 describe('the documentation page', () => {
-  test('carries the name of Skep, not that of its library', async (t) => {
+  test("shows Skep's name, and not the name of its library", async (t) => {
     const { app } = testApp()
     t.after(() => app.close())
     for (const url of ['/docs', '/docs/', '/v1.44/docs']) {
@@ -11,7 +11,7 @@ describe('the documentation page', () => {
       assert.equal(statusCode, 200, url)
       assert.equal(headers['content-type'], 'text/html; charset=utf-8')
       assert.match(body, /<title>Skep API<\/title>/)
-      // File names aside.
+      // File names may still mention the library.
       assert.doesNotMatch(body.replace(/(src|href)="[^"]*"/g, ''), /swagger|fastify/i)
     }
   })

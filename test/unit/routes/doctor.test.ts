@@ -9,7 +9,7 @@ import { systemEnv } from '../../../src/env/system.js'
 import { silentLog } from '../../../src/env/log.js'
 import { finding, inactive, testApp } from './fake-backend.js'
 
-/** Asks a manager for all nodes, where the other one answers `body`. */
+/** Requests the doctor's findings for all nodes, from a manager whose only peer responds with `body`. */
 async function examineAll(t: TestContext, body: string, status = 200, role: Role = 'worker') {
   const { app, store, swarm } = testApp(systemEnv(silentLog))
   t.after(() => app.close())
@@ -42,7 +42,7 @@ test('a manager returns the findings of other nodes', async (t) => {
   assert.deepEqual(await examineAll(t, JSON.stringify([said])), [found])
 })
 
-test('an invalid answer of a node is reported as a fault of that node', async (t) => {
+test('an invalid response from a node is reported as a fault of that node', async (t) => {
   const faultOf = async (body: string, status?: number) => {
     const [fault, ...more] = (await examineAll(t, body, status)) ?? []
     assert.deepEqual([fault?.check, fault?.result, more], ['node', 'fail', []])
@@ -53,14 +53,14 @@ test('an invalid answer of a node is reported as a fault of that node', async (t
   assert.match(await faultOf('{}', 403), /its skepd is too old/)
 })
 
-test('the command for a node that is gone demotes a manager first', async (t) => {
+test('the suggested command for removing a lost manager demotes it first', async (t) => {
   const commandFor = async (role: Role) =>
     (await examineAll(t, '', 500, role))?.[0]?.fix.match(/run `(.*)`/)?.[1]
   assert.equal(await commandFor('worker'), 'docker node rm --force other')
   assert.equal(await commandFor('manager'), 'docker node demote other && docker node rm --force other')
 })
 
-test('only managers ask other nodes', async (t) => {
+test('only managers can examine other nodes', async (t) => {
   const { app, swarm } = testApp()
   t.after(() => app.close())
   swarm.state = inactive

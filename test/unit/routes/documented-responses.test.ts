@@ -14,7 +14,7 @@ function answer(body: unknown, status = 200, type = 'application/json') {
   return { status, headers: { 'content-type': type }, text: JSON.stringify(body) }
 }
 
-test('tests accept an answer that is as documented', () => {
+test('the response checker accepts a response that matches the document', () => {
   const given = answer([secret])
   assert.equal(documented('GET', '/v1.41/secrets?filters=%7B%7D', given), given)
   documented('GET', '/secrets/app-key', answer(secret))
@@ -35,16 +35,16 @@ const faults: Readonly<Record<string, readonly [RegExp, ReturnType<typeof answer
 }
 
 for (const [name, [message, given]] of Object.entries(faults)) {
-  test(`tests refuse an answer with ${name}`, () => {
+  test(`the response checker rejects a response with ${name}`, () => {
     assert.throws(() => documented('GET', '/secrets/app-key', given), { message })
   })
 }
 
-test('tests refuse a body where none is documented', () => {
+test('the response checker rejects a body if none is documented', () => {
   assert.throws(() => documented('DELETE', '/secrets/app-key', answer({}, 204)), /a body is not documented/)
 })
 
-test('tests check every event of a stream', () => {
+test('the response checker validates every event of a stream', () => {
   const event = {
     Type: 'secret',
     Action: 'create',

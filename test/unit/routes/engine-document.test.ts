@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { engineOperations } from '../../../src/routes/schema/engine/index.js'
 import { testApp } from './fake-backend.js'
 
-// Breaks every schema: a member and an argument that none has, wrong types, and spaces that no encoder writes.
+// This request violates every schema: it has an unknown field and parameter, wrong types, and unusual white space.
 const body = '{ "NewMember": {"a":1.0},\n  "Image": 7, "Cmd": "sh" }'
 const query = '?new-argument=1&all=perhaps&t='
 

@@ -10,8 +10,8 @@ import { systemEnv } from '../../../src/env/system.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
-describe('what the engine answers', () => {
-  test('is passed on, in the requested version', async (t) => {
+describe("the engine's response", () => {
+  test('is passed through, in the requested API version', async (t) => {
     const { app, engine } = testApp()
     t.after(() => app.close())
     for (const [method, url] of [
@@ -39,7 +39,7 @@ describe('what the engine answers', () => {
     }
   })
 
-  test('appears in /version and /info, beside the facts of Skep', async (t) => {
+  test("is merged with Skep's own data in /version and /info", async (t) => {
     const { app, engine } = testApp()
     t.after(() => app.close())
     engine.answer = ({ path }) =>
@@ -78,7 +78,7 @@ describe('what the engine answers', () => {
     assert.equal((info.Swarm as { LocalNodeState: string }).LocalNodeState, 'active')
   })
 
-  test('can be missing, and /version and /info still answer', async (t) => {
+  test('is not required for /version and /info to respond', async (t) => {
     const { app, engine } = testApp()
     t.after(() => app.close())
     engine.call = () => Promise.reject(new SwarmError('Unavailable', 'gone'))
@@ -90,9 +90,9 @@ describe('what the engine answers', () => {
 })
 
 interface Served extends TestApp {
-  /** Where it listens. */
+  /** The path of the server's unix socket. */
   readonly path: string
-  /** Sends bytes on a new connection; resolves with all that came until the server ends it, or `until`. */
+  /** Sends bytes on a new connection. Resolves with the data received until the server closes it or `until` matches. */
   readonly send: (
     data: string,
     options?: { readonly halfClose?: boolean; readonly until?: RegExp },
@@ -143,7 +143,7 @@ const create = (headers: string, body: string) =>
   `POST /services/create HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n${headers}\r\n\r\n${body}`
 
 describe('clients that behave oddly', () => {
-  test('get the answer even if they close their side first', async (t) => {
+  test('get the response even if they half-close the connection', async (t) => {
     const { send } = await served(t)
     assert.match(
       await send('GET /_ping HTTP/1.1\r\nHost: x\r\n\r\n', { halfClose: true }),
@@ -151,7 +151,7 @@ describe('clients that behave oddly', () => {
     )
   })
 
-  test('get the whole stream even if they close their side first', async (t) => {
+  test('get the whole stream even if they half-close the connection', async (t) => {
     const { send } = await served(t)
     assert.match(
       await send('GET /events HTTP/1.1\r\nHost: x\r\n\r\n', { halfClose: true }),
@@ -178,7 +178,7 @@ describe('clients that behave oddly', () => {
     assert.match(await send('GET /_ping HTTP/1.0\r\n\r\n'), /OK$/)
   })
 
-  test('do no harm if they disconnect at once, in the middle or after the answer', async (t) => {
+  test('do no harm if they disconnect before, during or after the response', async (t) => {
     const { send, path, store } = await served(t)
     const requests = [
       'GET /events HTTP/1.1\r\nHost: x\r\n\r\n',
@@ -201,7 +201,7 @@ describe('clients that behave oddly', () => {
     assert.equal(store.view.services.size, 0)
   })
 
-  test('get an answer in HTTP/1.1 if they offer another protocol', async (t) => {
+  test('get an HTTP/1.1 response if they offer another protocol', async (t) => {
     const { send } = await served(t)
     const offer = 'Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AA\r\n'
     assert.match(
@@ -214,8 +214,8 @@ describe('clients that behave oddly', () => {
   })
 })
 
-describe('connections that are taken over', () => {
-  test('go to the engine, with half-close', async (t) => {
+describe('hijacked connections', () => {
+  test('are piped to the engine, including a half-close', async (t) => {
     const { send, engine } = await served(t)
     for (const path of ['/containers/c/attach?stream=1', '/exec/e/start', '/session', '/grpc']) {
       const request = `POST /v1.41${path} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\nhello`
@@ -227,7 +227,7 @@ describe('connections that are taken over', () => {
     }
   })
 
-  test('are refused in an unknown API version', async (t) => {
+  test('are rejected for an unsupported API version', async (t) => {
     const { send, engine } = await served(t)
     const request = 'POST /v1.99/session HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n'
     assert.match(await send(request, { until: /too new/ }), /^HTTP\/1\.1 400 /)

@@ -27,7 +27,7 @@ import { documented } from '../../lib/documented-responses.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
 import type { NodeStatus } from '../../../src/node/status.js'
 
-/** A store whose log is only this process: what is proposed is applied in the next turn. */
+/** Returns a store without Raft: each proposal is applied in the next turn of the event loop. */
 function soloStore(env: Env): Store {
   let index = 0
   const store: Store = new Store(env, {
@@ -45,7 +45,7 @@ export type Answer = (request: EngineRequest) => { status: number; json?: unknow
 
 const silence: Answer = () => undefined
 
-/** An engine that answers what a test tells it, and notes what came. */
+/** A fake engine that sends the responses a test sets, and records the requests. */
 export class FakeEngine implements HostEngine {
   kind: HostEngine['kind'] = 'docker'
   readonly description = 'fake engine'
@@ -184,7 +184,7 @@ async function* backupContent(): AsyncGenerator<Buffer> {
   yield await Promise.resolve(Buffer.from('a backup'))
 }
 
-/** The app on a real store with real checked writes, one manager, and an engine that a test speaks for. */
+/** Creates the app with a real store and real write validation, one manager, and a fake engine. */
 export function testApp(
   env: Env = new SimulatedEnv(1),
   bodyLimitBytes?: number,
@@ -270,7 +270,7 @@ export function testApp(
     ...(guard !== undefined && { guard }),
   })
   app.addHook('onSend', async ({ method, originalUrl }, reply, payload) => {
-    // What tests say for the engine holds only what they are about.
+    // Skip the schema check if a test fakes the engine's responses, because those are incomplete.
     if (engine.answer !== silence || !(payload === undefined || Buffer.isBuffer(payload))) return
     const headers = { 'content-type': reply.raw.getHeader('content-type')?.toString() }
     documented(method, originalUrl, { status: reply.statusCode, headers, text: payload?.toString() ?? '' })

@@ -15,7 +15,7 @@ async function post({ app }: TestApp, url: string, body: object): Promise<number
   return response.statusCode
 }
 
-/** A service that was updated twice. */
+/** Creates a service and updates it twice. */
 async function updatedService() {
   const context = testApp()
   assert.equal(await post(context, '/services/create', spec('1', ['TOKEN=old', 'A=1'])), 201)
@@ -33,7 +33,7 @@ async function historyOf({ app }: TestApp): Promise<History> {
   return response.json<History>()
 }
 
-test('6.25 the history has the newest spec first, each with its difference from the one before', async () => {
+test('6.25 the history lists the newest spec first, each with its changes from the previous one', async () => {
   const context = await updatedService()
   const { serviceName, revisions } = await historyOf(context)
   assert.equal(serviceName, 'web')
@@ -54,7 +54,7 @@ test('6.25 the history has the newest spec first, each with its difference from 
   await context.app.close()
 })
 
-test('6.25 a rollback names a number of the history', async () => {
+test('6.25 a rollback selects a revision by its number', async () => {
   const context = await updatedService()
   const rollback = async (query: string) => {
     const response = await context.app.inject({
@@ -75,7 +75,7 @@ test('6.25 a rollback names a number of the history', async () => {
   await context.app.close()
 })
 
-test('differences name the member, and hide the values of environment variables', () => {
+test('differences name the field, and hide the values of environment variables', () => {
   const before = {
     Labels: { 'a.b': 'x' },
     TaskTemplate: { ContainerSpec: { Args: ['a'], Env: ['P=secret'] } },

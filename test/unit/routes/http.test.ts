@@ -23,7 +23,7 @@ describe('versions', () => {
     assert.equal(compareVersions('1.41', '1.41.0'), 0)
   })
 
-  test('are optional in front of a path', () => {
+  test('are an optional path prefix', () => {
     assert.deepEqual(splitVersion('/v1.41/nodes?a=/v2/x'), { version: '1.41', path: '/nodes?a=/v2/x' })
     assert.deepEqual(splitVersion('/nodes'), { version: '1.56', path: '/nodes' })
     assert.deepEqual(splitVersion('/vfoo/nodes'), { version: '1.56', path: '/vfoo/nodes' })
@@ -31,8 +31,8 @@ describe('versions', () => {
   })
 })
 
-describe('arguments', () => {
-  test('the first of repeated ones counts', () => {
+describe('query parameters', () => {
+  test('the first value of a repeated parameter wins', () => {
     assert.equal(parseQuery('a=1&a=2&b=%20x+y').a, '1')
     assert.equal(parseQuery('a=1&a=2&b=%20x+y').b, ' x y')
     assert.equal(parseQuery('__proto__=1').__proto__, '1')
@@ -46,7 +46,7 @@ describe('arguments', () => {
     assert.equal(lenientBoolean({}, 'force'), false)
   })
 
-  test('strict booleans are those of Go', () => {
+  test('strict booleans accept the same values as Go', () => {
     for (const value of ['1', 't', 'T', 'TRUE', 'true', 'True']) {
       assert.equal(strictBoolean({ status: value }, 'status'), true)
     }
@@ -80,14 +80,14 @@ describe('filters', () => {
   const parse = (value: unknown, accepted?: readonly string[]) =>
     Filters.parse({ filters: typeof value === 'string' ? value : JSON.stringify(value) }, accepted)
 
-  test('are read in both of their forms, without the booleans', () => {
+  test('are parsed in both formats, and their booleans are ignored', () => {
     assert.deepEqual(parse({ id: { a: true, b: false } }).get('id'), ['a', 'b'])
     assert.deepEqual(parse({ id: ['a', 'b', 'a'] }).get('id'), ['a', 'b'])
     assert.deepEqual(parse('').get('id'), [])
     assert.deepEqual(parse('null').get('id'), [])
   })
 
-  test('are refused if they are malformed', () => {
+  test('are rejected if they are malformed', () => {
     for (const value of ['zz', '5', '[]', '{"id":5}', '{"id":[1]}', '{"id":{"a":1}}']) {
       assert.throws(() => parse(value), { message: 'invalid filter', code: 'InvalidArgument' }, value)
     }
@@ -110,7 +110,7 @@ describe('filters', () => {
     }
   })
 
-  test('known words are checked in any case, and empty ones are ignored', () => {
+  test('enumerated values are case-insensitive, and empty ones are ignored', () => {
     assert.deepEqual(parse({ role: ['Manager', ''] }).words('role', ['manager']), ['manager'])
     assert.throws(() => parse({ role: ['a'] }).words('role', ['manager']), {
       message: "Invalid role filter: 'a'",
@@ -119,7 +119,7 @@ describe('filters', () => {
   })
 })
 
-test('errors have the status of their class', () => {
+test('each error code maps to its HTTP status', () => {
   const expected: Record<ErrorCode, number> = {
     InvalidArgument: 400,
     FailedPrecondition: 400,
@@ -142,7 +142,7 @@ test('errors have the status of their class', () => {
   assert.equal(httpStatus('x'), 500)
 })
 
-test('large whole numbers are written with all their digits, within what Go can read', () => {
+test('large integers are written with exact digits, within the range that Go can parse', () => {
   assert.equal(
     stringifyExact({ a: 2 ** 57, b: [Number('9223372036854775807')] }),
     '{"a":144115188075855872,"b":[9223372036854775807]}',

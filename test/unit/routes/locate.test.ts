@@ -15,7 +15,7 @@ const status = (containerId: string) => ({
   container: container(containerId),
 })
 
-test('containers of tasks are found by name and by a long part of their ID', async () => {
+test('task containers are found by name or by a long ID prefix', async () => {
   const store = instantStore(new SimulatedEnv(1))
   const ids = ['a'.repeat(64), `${'a'.repeat(12)}${'b'.repeat(52)}`, 'c'.repeat(64)]
   await store.update((tx) => {
@@ -31,7 +31,7 @@ test('containers of tasks are found by name and by a long part of their ID', asy
   assert.deepEqual(locate(view, `/${taskName(task)}`), found)
   assert.deepEqual(locate(view, 'c'.repeat(64)), found)
   assert.deepEqual(locate(view, 'c'.repeat(12)), found)
-  // Too little, ambiguous, no ID, of no container yet, another name with the task's ID.
+  // In order: too short, ambiguous, not an ID, no container yet, and wrong names that contain a task's ID.
   for (const reference of ['c'.repeat(11), 'a'.repeat(12), 'web', 'waits', 't2', 'x.1.t2', '']) {
     assert.equal(locate(view, reference), undefined, reference)
   }

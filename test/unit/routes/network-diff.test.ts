@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { diffText } from '../../../src/cli/net/text.js'
 import { networkDiff, testApp } from './fake-backend.js'
 
-test('the difference between kernel and tables can be asked for, whole and for one network', async () => {
+test('the network diff is available for all networks or for one', async () => {
   const { app, swarm } = testApp()
   const all = await app.inject({ method: 'GET', url: '/skep/v1/network/diff' })
   assert.equal(all.statusCode, 200)

@@ -103,7 +103,7 @@ describe('networks of the cluster and of the host', () => {
     assert.equal((await app.app.inject('/networks/')).body, (await app.app.inject('/networks')).body)
   })
 
-  test('a pattern cannot hold up the daemon', async (t) => {
+  test('a slow regular expression cannot block the daemon', async (t) => {
     const app = await networkApp(t)
     await app.control.createNetwork({ spec: { Name: 'a'.repeat(60), Driver: 'overlay' } })
     const start = performance.now()
@@ -111,7 +111,7 @@ describe('networks of the cluster and of the host', () => {
     assert.ok(performance.now() - start < 5000)
   })
 
-  test('lists hold nothing of the cluster without a manager, and nothing of the host without an engine', async (t) => {
+  test('lists omit cluster networks without a manager, and host networks without an engine', async (t) => {
     const app = await networkApp(t)
     app.swarm.refusal = new SwarmError('Unavailable', 'no manager')
     assert.deepEqual(await names(app), ['local/bridge', 'local/mine', 'local/both'])
@@ -195,7 +195,7 @@ describe('networks of the cluster and of the host', () => {
       if (path === '/networks') return { status: 200, json: [] }
       if (method === 'GET') return path.startsWith('/plugins/acme%2F') ? { status: 200, json: {} } : undefined
       const { Driver, Scope } = body as { Driver: string; Scope?: string }
-      // As Docker 20.10 answers.
+      // Respond as Docker 20.10 does.
       const message = Scope === 'local' ? refusals[Driver] : 'This node is not a swarm manager. Use …'
       return { status: 403, json: { message } }
     }
@@ -217,10 +217,10 @@ describe('networks of the cluster and of the host', () => {
     assert.equal(await create('acme/wan'), '403 This node is not a swarm manager. Use …')
   })
 
-  test('a name belongs to one network, on older engines and on workers too', async (t) => {
+  test('network names are unique, even on older engines and on workers', async (t) => {
     const app = await networkApp(t)
     const create = (body: object) => outcome(app, 'POST', '/networks/create', body)
-    // Clients of API 1.44 and later send no such member; older ones may say false.
+    // Clients omit `CheckDuplicate` since API 1.44, and older clients may set it to false.
     for (const sent of [{}, { checkduplicate: false }]) {
       await create({ Name: 'new', ...sent })
       assert.deepEqual(app.engine.calls.at(-1)?.body, { Name: 'new', CheckDuplicate: true })
@@ -292,7 +292,7 @@ describe('networks of the cluster and of the host', () => {
     )
   })
 
-  test('the network of the engine that carries one of the cluster is shown as that one', async (t) => {
+  test('an engine network that implements a cluster network is shown as that cluster network', async (t) => {
     const app = await networkApp(t)
     const carrier = (digit: string, id: string, name: string) =>
       local(localId(digit), name, {
@@ -315,7 +315,7 @@ describe('networks of the cluster and of the host', () => {
     }
     assert.equal(await outcome(app, 'DELETE', `/networks/${web.Id}`), '204')
 
-    // A worker knows the cluster's networks only by what carries them.
+    // A worker knows only the cluster networks that exist on its engine.
     app.swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
     assert.deepEqual(await names(app), ['local/bridge', 'swarm/web', 'swarm/former'])
     const [, seen] = (await app.app.inject('/networks')).json<{ Driver: string; Labels: object }[]>()
@@ -323,7 +323,7 @@ describe('networks of the cluster and of the host', () => {
     assert.equal(await outcome(app, 'DELETE', '/networks/web'), '503 This node is not a swarm manager.')
   })
 
-  /** Notes which containers the routes connect and update. */
+  /** Records which containers the routes connect and update. */
   function attachTo(app: TestApp): string[] {
     const told: string[] = []
     app.swarm.attachments = {
@@ -344,7 +344,7 @@ describe('networks of the cluster and of the host', () => {
     return told
   }
 
-  test('the engine connects containers to its own networks, and refuses bad requests', async (t) => {
+  test('the engine connects containers to its own networks, and rejects bad requests', async (t) => {
     const app = await networkApp(t)
     const told = attachTo(app)
     const connect = async (network: string, payload: object) =>
@@ -359,7 +359,7 @@ describe('networks of the cluster and of the host', () => {
     assert.deepEqual(told, ['connect c mine', 'connect c nosuch', 'connect c web db'])
   })
 
-  test('containers leave a network of the cluster by its name, its ID and the ID that lists show', async (t) => {
+  test('a container can be disconnected from a cluster network by name, by ID, or by the ID in lists', async (t) => {
     const app = await networkApp(t)
     const told = attachTo(app)
     const id = 'q3n8v0s5k7m2x9c4b6z1a8d5f'
@@ -382,7 +382,7 @@ describe('networks of the cluster and of the host', () => {
     assert.deepEqual(told, ['update box', 'update box', 'update box'])
   })
 
-  test('a manager shows who is in a network of the cluster, wherever they run', async (t) => {
+  test('a manager shows the members of a cluster network on all nodes', async (t) => {
     const app = await networkApp(t)
     const status = (containerId: string) => ({
       state: TaskState.Running,
@@ -467,7 +467,7 @@ describe('networks of the cluster and of the host', () => {
     })
   })
 
-  test('docker info names networks whose addresses run out', async (t) => {
+  test('docker info warns about networks that are running out of addresses', async (t) => {
     const app = await networkApp(t)
     const join = (id: string) =>
       app.store.update((tx) => {
@@ -501,7 +501,7 @@ describe('networks of the cluster and of the host', () => {
     )
   })
 
-  test('users are warned if no node can carry overlay networks', async (t) => {
+  test('users are warned if no node supports overlay networks', async (t) => {
     const app = await networkApp(t)
     const create = async (url: string, body: object) =>
       (await app.app.inject({ method: 'POST', url, headers: json, payload: JSON.stringify(body) })).json<{

@@ -84,7 +84,7 @@ const report = {
   ],
 }
 
-/** Copies of `value` with one part replaced by `by`, or with a part that nobody knows. */
+/** Yields copies of `value`, each with one part replaced by `by` or with an unknown field added. */
 function* variants(value: unknown, by: unknown): Generator {
   yield by
   if (typeof value !== 'object' || value === null) return
@@ -95,7 +95,7 @@ function* variants(value: unknown, by: unknown): Generator {
   }
 }
 
-/** All that a manager takes of it. */
+/** Returns the hostile variants of a message that a manager accepts. */
 function taken(message: unknown): readonly AgentMessage[] {
   return hostile
     .flatMap((by) => [...variants(message, by)])
@@ -109,7 +109,7 @@ function taken(message: unknown): readonly AgentMessage[] {
     })
 }
 
-test('no value from a node makes an answer unreadable', async (t) => {
+test('no value from a node makes an API response unparsable', async (t) => {
   const nodes: Node[] = []
   const tasks: Task[] = []
   for (const message of [...taken(hello), ...taken(report)]) {
@@ -130,7 +130,7 @@ test('no value from a node makes an answer unreadable', async (t) => {
     assert.equal(statusCode, 200, body)
     const list = parseJson(body).value
     assert.ok(Array.isArray(list))
-    // As a client in Go reads it, or fails to.
+    // Decode the response as a Go client would, so that invalid values throw.
     return list.map((each) => decode(schema, each))
   }
   const shownNodes = (await read('/nodes', NodeSchema)) as { Description?: { Hostname?: string } }[]

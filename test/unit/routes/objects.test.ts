@@ -23,7 +23,7 @@ async function appWith(
   return tested
 }
 
-/** IDs of what a list shows. */
+/** Returns the IDs of the objects in a list response. */
 async function listed({ app }: TestApp, path: string, filters?: object): Promise<readonly string[]> {
   const query = filters === undefined ? '' : `?filters=${encodeURIComponent(JSON.stringify(filters))}`
   const response = await app.inject(`${path}${query}`)
@@ -177,7 +177,7 @@ describe('services', () => {
     assert.equal(store.view.services.size, 0)
   })
 
-  test('an update gets a new encoded form, an unchanged object keeps its own', async (t) => {
+  test('an updated object is encoded again, and an unchanged one stays cached', async (t) => {
     const { app, control, store } = await appWith(t, { services })
     const before = await app.inject('/services')
     assert.equal((await app.inject('/services')).body, before.body)
@@ -189,7 +189,7 @@ describe('services', () => {
     assert.equal(after.length, 4)
   })
 
-  test('large numbers come back as they are', async (t) => {
+  test('large numbers are returned unchanged', async (t) => {
     const { app } = await appWith(t)
     const payload =
       '{"Name":"big","TaskTemplate":{"ContainerSpec":{"Image":"b","Ulimits":[{"Name":"nofile","Hard":9223372036854775807,"Soft":-1}]},"RestartPolicy":{"MaxAttempts":18446744073709551615}}}'
@@ -255,7 +255,7 @@ describe('tasks', () => {
     assert.equal(await refused(app, '/tasks/zz'), '404 task zz not found')
   })
 
-  test('show their networks as they are now', async (t) => {
+  test('show the current state of their networks', async (t) => {
     const attached = aTask({
       id: 't9',
       networks: [{ networkId: 'net', addresses: ['10.0.0.2/24'], aliases: [] }],
@@ -281,7 +281,7 @@ describe('tasks', () => {
     assert.deepEqual(await driver(), [{ ID: 'net', DriverState: undefined, Addresses: ['10.0.0.2/24'] }])
   })
 
-  test('a long list is whole', async (t) => {
+  test('a long list is complete', async (t) => {
     const many = Array.from({ length: 2501 }, (_, at) =>
       aTask({ id: `t${String(at).padStart(5, '0')}`, serviceId: 's1' }),
     )
@@ -349,7 +349,7 @@ describe('nodes', () => {
 })
 
 describe('secrets and configs', () => {
-  test('13.7 data of a secret never comes back, that of a config always', async (t) => {
+  test('13.7 the data of a secret is never returned, and the data of a config always is', async (t) => {
     const { app } = await appWith(t)
     for (const kind of ['secrets', 'configs']) {
       const payload = '{"Name":"Some","Labels":{"x":"1"},"Data":"YQ=="}'

@@ -40,7 +40,7 @@ interface Document {
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> }
 }
 
-/** Whether a generator has to make a type for it. */
+/** True if a code generator must create a named type for this schema. */
 function needsName({ type, enum: words, items }: Schema): boolean {
   return type === 'object' || words !== undefined || (items !== undefined && needsName(items))
 }
@@ -62,7 +62,7 @@ describe('the OpenAPI document', async () => {
 
   const names = operations.map(({ path, method }) => `${method.toUpperCase()} ${path}`)
 
-  test('holds the routes that Skep passes to the engine', () => {
+  test('includes the routes that Skep passes to the engine', () => {
     const passed = Object.keys(engineOperations)
     assert.ok(passed.length > 30)
     assert.deepEqual(
@@ -71,7 +71,7 @@ describe('the OpenAPI document', async () => {
     )
   })
 
-  test('holds every route that Skep answers itself, once', () => {
+  test("includes each of Skep's own routes exactly once", () => {
     const own = names.filter((name) => !(name in engineOperations))
     assert.deepEqual(own.sort(), [
       'DELETE /configs/{id}',
@@ -144,7 +144,7 @@ describe('the OpenAPI document', async () => {
     ])
   })
 
-  test('gives generators what they need', () => {
+  test('has the information that code generators need', () => {
     assert.equal(document.openapi, '3.0.3')
     const ids = operations.map(({ operation }) => operation.operationId)
     assert.equal(new Set(ids).size, ids.length)
@@ -171,7 +171,7 @@ describe('the OpenAPI document', async () => {
     }
   })
 
-  test('names each struct once, and every reference leads somewhere', () => {
+  test('defines each struct once, and has no dangling references', () => {
     const { schemas } = document.components
     const text = JSON.stringify(document)
     const refs = new Set(
@@ -203,9 +203,9 @@ describe('the OpenAPI document', async () => {
     assert.deepEqual(document.components.schemas.ObjectVersion?.required, ['Index'])
   })
 
-  test('leaves generators the names that they make up themselves', () => {
+  test('avoids the type names that code generators create themselves', () => {
     const { schemas } = document.components
-    // Of an operation's answer and arguments, and of what a member holds where that has no name of its own.
+    // Generators derive type names for an operation's response and parameters, and for fields with an inline type.
     const ofOperations = operations.flatMap(({ operation: { operationId = '' } }) =>
       ['Response', 'Params', 'JSONBody', 'JSONRequestBody'].map((end) => operationId + end),
     )
@@ -223,7 +223,7 @@ describe('the OpenAPI document', async () => {
   })
 
   test('has no unions, and only text or bytes in bodies that are not JSON', () => {
-    // Generators refuse the whole document otherwise, or write functions that fail.
+    // With unions, generators reject the whole document or generate functions that fail.
     assert.doesNotMatch(JSON.stringify(document), /"(anyOf|oneOf)"/)
     const bodies = operations.flatMap(({ operation: { requestBody, responses } }) =>
       [requestBody, ...Object.values(responses)].flatMap((body) => Object.entries(body?.content ?? {})),
@@ -234,7 +234,7 @@ describe('the OpenAPI document', async () => {
     )
   })
 
-  test('gives every member a type, except those that can hold anything', () => {
+  test('gives every field a type, except those that can hold anything', () => {
     const isFree = ({ $ref, allOf, type, properties, additionalProperties }: Schema) =>
       type === undefined
         ? $ref === undefined && allOf === undefined

@@ -44,7 +44,7 @@ test('a prune on an older engine keeps named volumes, unless it is for all volum
   assert.equal(engine.passed.at(-1)?.path, '/volumes/prune')
 })
 
-test('older clients still prune all volumes on an engine that has forgotten their API', async (t) => {
+test('older clients still prune all volumes on an engine that no longer supports their API version', async (t) => {
   const { engine, post } = setUp(t, '1.44', '1.52')
   await post(`/v1.41/volumes/prune${filtered({ label: ['a'] })}`)
   assert.equal(engine.passed.at(-1)?.path, `/volumes/prune${filtered({ label: ['a'], all: ['true'] })}`)
@@ -52,7 +52,7 @@ test('older clients still prune all volumes on an engine that has forgotten thei
   assert.equal(engine.passed.at(-1)?.path, '/volumes/prune')
 })
 
-test('the limit of the build cache has the name that the engine knows', async (t) => {
+test("the build cache limit is renamed to match the engine's API version", async (t) => {
   const { engine, post } = setUp(t, '1.12', '1.41')
   await post('/build/prune?all=1&reserved-space=5')
   assert.equal(engine.passed.at(-1)?.path, '/build/prune?all=1&keep-storage=5')

@@ -23,7 +23,7 @@ test('recover: options are passed on, and have defaults', async () => {
   )
 })
 
-test('backup: the answer is an archive', async () => {
+test('backup: the response is an archive', async () => {
   const { app, swarm } = testApp()
   const payload = { unlockKey: 'SWMKEY-1-x', stale: true }
   const reply = await app.inject({ method: 'POST', url: '/skep/v1/backup', headers: json, payload })
@@ -46,7 +46,7 @@ test('restore: the body is streamed, and has no size limit', async () => {
   ])
 })
 
-test('restore: a refusal comes after the whole body', async () => {
+test('restore: an error is sent only after the whole body was read', async () => {
   const { app, swarm } = testApp()
   Object.assign(swarm, { restore: () => Promise.reject(new SwarmError('Unavailable', 'in a swarm already')) })
   const headers = { 'content-type': 'application/x-tar' }
@@ -71,7 +71,7 @@ test('restore: the response waits for the end of the body', async (t) => {
   assert.equal((await reply).statusCode, 200)
 })
 
-test('restore: a body that is not an archive is refused', async () => {
+test('restore: a body that is not an archive is rejected', async () => {
   const { app, swarm } = testApp()
   const reply = await app.inject({ method: 'POST', url: '/skep/v1/restore', headers: json, payload: {} })
   assert.equal(reply.statusCode, 400)

@@ -16,8 +16,8 @@ import { aNode, newObject } from '../../lib/builders.js'
 import { testApp, type TestApp } from './fake-backend.js'
 
 /**
- * Whatever a client may send has to come back: tools compare what they asked for with what is there, and see a change
- * each time otherwise. The specs are made from the schemas, so a new member is covered as soon as it is declared.
+ * The API must return every field that a client sends. Otherwise, tools that compare desired and actual state report a
+ * change on every run. The specs are generated from the schemas, so new fields are covered automatically.
  */
 
 interface Schema {
@@ -28,20 +28,20 @@ interface Schema {
   readonly items?: Schema
 }
 
-/** By path (`IPAM.Config[].Subnet`), what stands there in place of a made-up value. Undefined leaves it out. */
+/** Values to use instead of generated ones, by path (`IPAM.Config[].Subnet`). Undefined omits the field. */
 type Given = Readonly<Record<string, unknown>>
 
 interface Kind {
   readonly schema: TSchema
-  /** One spec for each set of values: some members exclude each other. */
+  /** Several specs are needed, because some fields exclude each other. */
   readonly specs: readonly Given[]
-  /** Members that do not come back, and why. */
+  /** The fields that the API deliberately does not return, each with the reason. */
   readonly accepted?: Readonly<Record<string, string>>
-  /** Stores the spec. @returns what an inspect shows, in the form that was sent. */
+  /** Stores the spec. @returns the inspect response, converted to the shape of the request. */
   readonly exchange: (spec: Readonly<Record<string, unknown>>) => Promise<unknown>
 }
 
-/** Large enough for every number that has a least value: 4 MiB, 1 ms, a thousandth of a CPU. */
+/** Large enough to satisfy every minimum: 4 MiB, 1 ms, and a thousandth of a CPU. */
 const number = 5_000_000
 
 function fullSpec(schema: Schema, given: Given, path = ''): unknown {
@@ -69,7 +69,7 @@ function allPaths(schema: Schema, path = ''): readonly string[] {
   return schema.items === undefined ? [path] : allPaths(schema.items, `${path}[]`)
 }
 
-/** Paths of the schema that a value has, and whether `shown` has the same there. */
+/** Maps each schema path that `sent` sets to whether `shown` has the same value there. */
 function compare(schema: Schema, sent: unknown, shown: unknown, path = ''): Map<string, boolean> {
   const members = Object.entries(schema.properties ?? {})
   const results = new Map<string, boolean>()

@@ -21,7 +21,7 @@ async function post({ app }: TestApp, path: string, body: object) {
   return { status: response.statusCode, json: response.json<Record<string, unknown>>() }
 }
 
-test('a plan shows what changes in each service, and what fits on no node', async () => {
+test('a plan shows the changes to each service, and the services that fit on no node', async () => {
   const context = testApp()
   await context.store.update((tx) => {
     tx.create('nodes', {
@@ -53,7 +53,7 @@ test('a plan shows what changes in each service, and what fits on no node', asyn
   await context.app.close()
 })
 
-test('a deployment by an old plan is refused with 409', async () => {
+test('a deployment based on an outdated plan is rejected with 409', async () => {
   const context = testApp()
   const { json } = await post(context, '/plan', stack())
   assert.equal((await post(context, '', stack({ Args: ['other'] }))).status, 200)

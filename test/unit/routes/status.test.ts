@@ -10,7 +10,7 @@ import { testApp, type TestApp } from './fake-backend.js'
 const running = { state: TaskState.Running, timestampMs: 0, message: 'started' }
 const down: Node['status'] = { state: 'down', message: '', addr: '' }
 
-/** Two stacks on two nodes: `shop` runs, `blog` has lost the node of one of its two tasks. */
+/** Creates two stacks on two nodes: `shop` is healthy, and one of the two tasks of `blog` is on a lost node. */
 async function swarm(t: TestContext, nodeB: Node['status'] = down): Promise<TestApp> {
   const service = (id: string, stack: string, Replicas: number) =>
     aService({
@@ -94,7 +94,7 @@ test('the status can be limited to one service or one stack', async (t) => {
   assert.deepEqual([response.statusCode, response.json()], [404, { message: 'service nosuch not found' }])
 })
 
-test('without a leader the status says so, and shows what this manager knew last', async (t) => {
+test("without a leader, the status reports that and shows this manager's last known state", async (t) => {
   const tested = await swarm(t, aNode({ id: 'b' }).status)
   tested.swarm.refusal = new SwarmError('Unknown', 'The swarm does not have a leader.')
   const { converged, summary, services } = await statusOf(tested)
@@ -103,7 +103,7 @@ test('without a leader the status says so, and shows what this manager knew last
   assert.equal(services.length, 2)
 })
 
-test('a node that is no manager refuses to give the status', async (t) => {
+test('a node that is not a manager rejects status requests', async (t) => {
   const tested = await swarm(t)
   tested.swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
   const response = await tested.app.inject('/skep/v1/status')
@@ -125,7 +125,7 @@ test('`docker service ls` does not count tasks on a node that is down', async (t
   assert.deepEqual(await counts(), [2, 1])
 })
 
-test('the text of a status has the last change below the reason', () => {
+test('the status text shows the last change below the reason', () => {
   const text = statusText(
     {
       converged: false,

@@ -64,7 +64,7 @@ describe('logs', () => {
     const plain = await app.inject(`${logPath}?stdout=1&stderr=1`)
     assert.equal(`${plain.body}${plain.body}`, exchanges[1]?.response.body)
 
-    // 03:33:51.892386236Z, and another task's line with zeros at the end of its time.
+    // Two messages: one at 03:33:51.892386236Z, and a later one from another task.
     swarm.logMessages = () =>
       from([
         message(),
@@ -76,7 +76,7 @@ describe('logs', () => {
     assert.equal(text(detailed.rawPayload), text(Buffer.from(recorded.base64, 'base64')))
   })
 
-  test('have the types of their API version and terminal', async (t) => {
+  test('have the content type that matches the API version and the terminal setting', async (t) => {
     const { app } = await logApp(t)
     const type = async (url: string) => (await app.inject(url)).headers['content-type']
     assert.equal(await type(`/v1.42${logPath}?stdout=1`), 'application/vnd.docker.multiplexed-stream')
@@ -109,14 +109,14 @@ describe('logs', () => {
     ])
   })
 
-  test('escape details, in order', async (t) => {
+  test('have escaped and sorted details', async (t) => {
     const { app, swarm } = await logApp(t)
     swarm.logMessages = () => from([message({ attrs: { z: 'a b', 'a,b': 'c=d*' } })])
     const { body } = await app.inject(`${logPath}?stdout=1&details=1`)
     assert.match(body.slice(8), /^a%2Cb=c%3Dd%2A,com\.docker\.swarm\.node\.id=\w+,.*,z=a\+b out-line\n$/)
   })
 
-  test('are refused before they begin', async (t) => {
+  test('reject invalid requests before the stream starts', async (t) => {
     const { app } = await logApp(t)
     for (const [url, expected] of [
       [logPath, `400 must specify at least one of 'stdout' or 'stderr'`],
@@ -135,7 +135,7 @@ describe('logs', () => {
     }
   })
 
-  test('say on stderr which node is away, if the client reads stderr', async (t) => {
+  test('report an unavailable node on stderr, if the client reads stderr', async (t) => {
     const { app, swarm } = await logApp(t)
     swarm.logMessages = async function* () {
       yield { messages: [message()], absent: [place] }
@@ -208,7 +208,7 @@ describe('events', () => {
 
   const secret = (Name: string, Labels = {}) => ({ spec: { Name, Labels, Data: 'YQ==' } })
 
-  /** The answer of a request whose `until` is now or will be reached by `env`. */
+  /** Returns the response to an events request that ends at `until`, advancing the simulated clock if needed. */
   async function ended({ app, env }: { app: TestApp['app']; env: SimulatedEnv }, url: string, headers = {}) {
     const response = app.inject({ url, headers })
     const state = { isDone: false }
@@ -218,7 +218,7 @@ describe('events', () => {
     return response
   }
 
-  test('include past ones for a range of time', async (t) => {
+  test('include past events if a time range is given', async (t) => {
     const tested = await eventApp(t)
     const { control, env } = tested
     const startS = env.nowMs() / 1000
@@ -380,7 +380,7 @@ describe('events', () => {
     assert.match(merged.body, /^\{"Type":"container"/m)
   })
 
-  test('are refused with invalid times', async (t) => {
+  test('are rejected if a time is invalid', async (t) => {
     const { app } = await eventApp(t)
     const refusal = async (query: string) =>
       (await app.inject(`/events?${query}`)).json<{ message: string }>().message
@@ -427,7 +427,7 @@ describe('events', () => {
     ])
   })
 
-  test('say that tasks of nodes that vanish together stay, and move later', async (t) => {
+  test('report that tasks stay in place when many nodes fail together, and move later', async (t) => {
     const tested = await eventApp(t)
     const { store, env } = tested
     const status = { state: 'ready', message: '', addr: '' } as const
@@ -465,7 +465,7 @@ describe('events', () => {
     t.after(() => app.close())
     const manager = swarm.state
     swarm.state = { ...manager, state: 'inactive', controlAvailable: false }
-    // The app looked when it was made: this one sees a node without a manager first.
+    // Send a request now, so that the event hub sees that this node has no manager.
     await app.inject('/_ping')
     const response = app.inject('/events')
     swarm.state = manager

@@ -21,7 +21,7 @@ function setUp(t: TestContext) {
   engine.answer = ({ path }) => ({ status: 200, json: path.startsWith('/networks') ? [carrier] : containers })
   const query = (filters: object, more = '') =>
     `?filters=${encodeURIComponent(JSON.stringify(filters))}${more}`
-  /** What the engine was asked for. */
+  /** Parses the query of a request that the engine received. */
   const asked = (path = '') => {
     const parameters = new URLSearchParams(path.split('?')[1])
     const { filters, ...others } = Object.fromEntries(parameters)
@@ -41,7 +41,7 @@ test('docker ps can select containers of tasks', async (t) => {
     return response.json<{ Id: string }[]>().map(({ Id }) => Id)
   }
   assert.deepEqual(await list(), ['c2', 'c3'])
-  // The engine would count the task.
+  // Skep must apply the limit itself, because the engine would count the task's container.
   assert.deepEqual(await list('&limit=1'), ['c2'])
   assert.deepEqual(asked(engine.calls.at(-1)?.path), { all: '1', filters: {} })
 
@@ -57,7 +57,7 @@ test('containers and events are found by the name and the ID of a network of the
     await app.inject(`/containers/json${query({ network: [network] })}`)
     assert.deepEqual(asked(engine.passed.at(-1)?.path), { filters })
     const before = engine.calls.length
-    // Ends with the app.
+    // This request stays open until the app closes.
     void app.inject(`/events${query({ network: [network] })}`)
     const call = await eventually('the engine is asked for its events', () =>
       engine.calls.slice(before).find(({ path }) => path.startsWith('/events')),

@@ -4,7 +4,7 @@ import { TaskState } from '../../../src/model/task-state.js'
 import { encodeTask } from '../../../src/routes/convert/task.js'
 import { aTask } from '../../lib/builders.js'
 
-/** `ContainerStatus` in the API of a task without a container. */
+/** Returns the `ContainerStatus` that the API shows for a task without a container. */
 function containerStatus(state: TaskState, nodeId?: string): unknown {
   const status = { state, timestampMs: 0, message: '' }
   const task = aTask({ id: 'task1', status, ...(nodeId !== undefined && { nodeId }) })

@@ -25,7 +25,7 @@ function pick(headers: Readonly<Record<string, unknown>>): object {
 }
 
 describe('what all routes have in common', () => {
-  test('standard headers, with and without version, and the exact type', async (t) => {
+  test('responses have the standard headers and exact content type, with or without a version prefix', async (t) => {
     const { app } = await started(t)
     for (const url of ['/nodes', '/v1.24/nodes', '/v1.41/nodes', '/v1.56/nodes', '/v1.40.3/nodes']) {
       const response = await app.inject(url)
@@ -36,7 +36,7 @@ describe('what all routes have in common', () => {
     }
   })
 
-  test('versions out of range are refused', async (t) => {
+  test('unsupported API versions are rejected', async (t) => {
     const { app } = await started(t)
     const { 'docker-experimental': _missing, ...gateHeaders } = standardHeaders
     for (const path of ['nodes', '_ping', 'containers/json']) {
@@ -57,7 +57,7 @@ describe('what all routes have in common', () => {
     }
   })
 
-  test('routes with a first version of their own', async (t) => {
+  test('a route is rejected in API versions that predate it', async (t) => {
     const { app } = await started(t)
     for (const [method, url, since] of [
       ['GET', '/secrets', '1.25'],
@@ -71,7 +71,7 @@ describe('what all routes have in common', () => {
     }
   })
 
-  test('unknown paths and methods are refused', async (t) => {
+  test('unknown paths and methods are rejected', async (t) => {
     const { app } = await started(t)
     for (const [method, url] of [
       ['GET', '/nosuch'],
@@ -93,14 +93,14 @@ describe('what all routes have in common', () => {
     }
   })
 
-  test('paths that are not clean are redirected', async (t) => {
+  test('non-canonical paths are redirected', async (t) => {
     const { app } = await started(t)
     const response = await app.inject('//v1.41/nodes?a=b')
     assert.equal(response.statusCode, 301)
     assert.equal(response.headers.location, '/v1.41/nodes?a=b')
   })
 
-  test('OPTIONS on any path', async (t) => {
+  test('OPTIONS succeeds on any path', async (t) => {
     const { app } = await started(t)
     for (const url of ['/v1.41/nodes', '/whatever']) {
       const response = await app.inject({ method: 'OPTIONS', url })
@@ -118,7 +118,7 @@ describe('what all routes have in common', () => {
     assert.equal(response.body, '{"message":"boom"}\n')
   })
 
-  test('a node that is not a manager refuses requests for managers', async (t) => {
+  test('a node that is not a manager rejects manager-only requests', async (t) => {
     const { app, swarm } = await started(t)
     swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
     const requests: InjectOptions[] = [
@@ -133,7 +133,7 @@ describe('what all routes have in common', () => {
       assert.equal(response.statusCode, 503, JSON.stringify(request))
       assert.deepEqual(response.json(), { message: 'This node is not a swarm manager.' })
     }
-    // Filters are looked at before, but not those of tasks.
+    // Filters are validated before the manager check, except for tasks.
     const filters = encodeURIComponent('{"zz":["a"]}')
     for (const kind of ['nodes', 'services', 'secrets', 'configs']) {
       assert.equal((await app.inject(`/${kind}?filters=${filters}`)).statusCode, 400, kind)
@@ -143,7 +143,7 @@ describe('what all routes have in common', () => {
 })
 
 describe('ping', () => {
-  test('GET and HEAD answer in every state', async (t) => {
+  test('GET and HEAD respond in every node state', async (t) => {
     const { app, swarm } = await started(t)
     for (const [state, controlAvailable, header] of [
       ['inactive', false, 'inactive'],

@@ -18,7 +18,7 @@ function serve(t: TestContext, mode: UiMode) {
   return app
 }
 
-test('every address below /ui is the page, which knows what it may offer', async (t) => {
+test('every path under /ui returns the page, marked with the dashboard mode', async (t) => {
   const app = serve(t, 'read')
   for (const url of ['/ui', '/ui/', '/ui/services/web']) {
     const { statusCode, headers, body } = await app.inject(url)
@@ -30,7 +30,7 @@ test('every address below /ui is the page, which knows what it may offer', async
   }
 })
 
-test('files are sent compressed, and browsers keep them', async (t) => {
+test('assets are sent compressed and can be cached', async (t) => {
   const app = serve(t, 'full')
   const url = '/ui/assets/main-1.js'
   const compressed = await app.inject({ url, headers: { 'accept-encoding': 'br, gzip' } })
@@ -40,7 +40,7 @@ test('files are sent compressed, and browsers keep them', async (t) => {
   assert.equal((await app.inject(url)).body, 'run()')
 })
 
-test('files of another build are not found', async (t) => {
+test('assets of another build are not found', async (t) => {
   const app = serve(t, 'full')
   assert.equal((await app.inject('/ui/assets/main-0.js')).statusCode, 404)
   assert.equal((await app.inject('/ui/assets/..%2Findex.html')).statusCode, 404)

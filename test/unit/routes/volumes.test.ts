@@ -5,7 +5,7 @@ import { inactive, testApp, type Answer } from './fake-backend.js'
 const local = { Name: 'local', Driver: 'local', Scope: 'local' }
 const spec = { AccessMode: { MountVolume: {} } }
 
-/** An engine with one volume. */
+/** Responds like an engine that has one volume. */
 const engineResponse: Answer = ({ method, path }) => {
   if (path.startsWith('/volumes?') || path === '/volumes')
     return { status: 200, json: { Volumes: [local], Warnings: null } }
@@ -30,7 +30,7 @@ function setUp(t: TestContext) {
   return { ...tested, call }
 }
 
-test('without cluster volumes, the engine answers all requests about volumes', async (t) => {
+test('without cluster volumes, the engine handles all volume requests', async (t) => {
   const { call, engine } = setUp(t)
   assert.equal((await call('GET', '/volumes')).body, 'from the engine')
   assert.equal((await call('GET', '/volumes/a/b')).body, 'from the engine')
@@ -46,7 +46,7 @@ test('cluster volumes are listed beside those of the engine', async (t) => {
   const body = { Name: 'shared', Driver: 'csi', Labels: { a: 'b' }, ClusterVolumeSpec: spec }
   const made = await call('POST', '/volumes/create', body)
   assert.equal(made.status, 201)
-  // Without `Status`, in which typed clients expect objects: texts there cost them the whole list.
+  // `Status` must be absent: typed clients expect objects in it, and fail to parse the whole list otherwise.
   const { ClusterVolume: _cluster, CreatedAt: _createdAt, ...volume } = made.json ?? {}
   assert.deepEqual(volume, {
     Driver: 'csi',
@@ -73,7 +73,7 @@ test('cluster volumes are listed beside those of the engine', async (t) => {
   assert.equal((await call('GET', '/volumes/shared')).body, 'from the engine')
 })
 
-test('updates name the version that they start from', async (t) => {
+test('an update must name the version that it is based on', async (t) => {
   const { call, store } = setUp(t)
   await call('POST', '/volumes/create', { Name: 'shared', ClusterVolumeSpec: spec })
   const [volume] = store.view.volumes.list()

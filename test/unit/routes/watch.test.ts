@@ -15,7 +15,7 @@ interface Line {
 }
 
 interface Client {
-  /** The next line, after all that happens by itself within some seconds. */
+  /** Returns the next line, advancing the simulated clock by a few seconds. */
   readonly next: () => Promise<Line | undefined>
 }
 
@@ -41,7 +41,7 @@ async function setUp(t: TestContext) {
   return { ...tested, watch, createConfig, list }
 }
 
-/** `+config web`, `-config ID` */
+/** Summarises a line's changes as `+config web` (created or updated) or `-config ID` (removed). */
 const summary = (line: Line | undefined) =>
   line?.changes.map(({ kind, id, object }) =>
     object === null ? `-${kind} ${id}` : `+${kind} ${object.Spec.Name}`,
@@ -62,7 +62,7 @@ test('a new client is told to list everything, and then gets each change as the 
   assert.equal(line?.changes[0]?.object?.Spec.Data, undefined)
 })
 
-test('a client that was away gets the newest state of what changed, and what was removed', async (t) => {
+test('a client that reconnects gets the latest state of changed objects, and the removals', async (t) => {
   const { watch, createConfig, control } = await setUp(t)
   const { id } = await createConfig('gone')
   await createConfig('stays')
@@ -94,14 +94,14 @@ test('a client with an unknown version must list everything again', async (t) =>
   assert.equal((await (await watch(17)).next())?.listAgain, true)
 })
 
-test('the stream ends when this node has another manager, or none', async (t) => {
+test("the stream ends when this node's manager restarts or stops", async (t) => {
   const { watch } = await setUp(t)
   const client = await watch(0, () => false)
   await client.next()
   assert.equal(await client.next(), undefined)
 })
 
-test('a malformed version is refused', async (t) => {
+test('a malformed version is rejected', async (t) => {
   const { app } = await setUp(t)
   const response = await app.inject('/skep/v1/watch?since=last')
   assert.equal(response.statusCode, 400)

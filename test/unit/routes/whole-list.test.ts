@@ -4,7 +4,7 @@ import { TaskState } from '../../../src/model/task-state.js'
 import { aNetwork, aTask } from '../../lib/builders.js'
 import { testApp } from './fake-backend.js'
 
-/** Tasks enough for an answer to be put together in several turns. */
+/** Creates an app with `count` tasks. With enough tasks, encoding the list takes several event loop turns. */
 async function setUp(t: TestContext, count: number) {
   const { app, store } = testApp()
   t.after(() => app.close())
@@ -42,7 +42,7 @@ test('simultaneous and later clients get the same list, with its length', async 
   assert.equal(third.body, first.body)
 })
 
-test('a list shows each change, also of networks in its tasks', async (t) => {
+test('a cached list reflects every change, including changes to the networks of its tasks', async (t) => {
   const { app, store, ids } = await setUp(t, 300)
   const shown = async () => (await app.inject('/tasks')).json<ShownTask[]>()
   await shown()
@@ -60,7 +60,7 @@ test('a list shows each change, also of networks in its tasks', async (t) => {
   assert.equal((await app.inject('/tasks')).body, '[]\n')
 })
 
-test('a list shows the moment of the request, even if objects change meanwhile', async (t) => {
+test('a list shows the state at the time of the request, even if objects change meanwhile', async (t) => {
   const { app, store } = await setUp(t, 1000)
   const before = app.inject('/tasks')
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve))

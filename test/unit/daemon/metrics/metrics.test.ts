@@ -18,7 +18,7 @@ interface Family {
   readonly buckets?: readonly string[]
 }
 
-/** What dockerd has and Skep has not, by the beginning of its name. */
+/** Name prefixes of the dockerd metrics that Skep lacks, each with the reason. */
 const withoutCounterpart: Readonly<Record<string, string>> = {
   builder_: 'the engine behind skepd builds',
   logger_: 'the engine behind skepd writes logs',
@@ -30,7 +30,7 @@ const withoutCounterpart: Readonly<Record<string, string>> = {
   engine_daemon_network_actions: 'the engine makes local networks',
 }
 
-/** The families of a page in Prometheus' text format. */
+/** Parses a page in the Prometheus text format into metric families. */
 function parse(page: string): ReadonlyMap<string, Family> {
   const families = new Map<string, Family>()
   for (const block of page.split(/^# HELP /m).slice(1)) {
@@ -52,7 +52,7 @@ function parse(page: string): ReadonlyMap<string, Family> {
   return families
 }
 
-/** Two nodes, one of them down; a stack with one service that has lost a replica to it. */
+/** Returns the metrics of a two-node swarm in which one node is down, and a stack's service has lost a replica. */
 async function page(change: (tested: ReturnType<typeof testApp>) => void = () => undefined): Promise<string> {
   const tested = testApp()
   const { env, store, swarm, engine } = tested
@@ -95,7 +95,7 @@ test('the metrics have the names, types, texts, labels and buckets of dockerd in
   for (const family of missing) assert.deepEqual(own.get(family.name), family)
 })
 
-test('the metrics count what the managers know', async () => {
+test("the metrics count the objects in the managers' store", async () => {
   const text = await page()
   const node = `node_id="${activeManager.nodeId}",hostname="${activeManager.nodeId}"`
   for (const line of [
@@ -117,7 +117,7 @@ test('the metrics count what the managers know', async () => {
   }
 })
 
-test('labels of users cannot end a line of the page, or a value', async () => {
+test('user-supplied label values are escaped', async () => {
   const env = new SimulatedEnv()
   const store = instantStore(env)
   const Labels = { 'com.docker.stack.namespace': 'a"b\\c\nd' }
@@ -146,7 +146,7 @@ test('a worker, and a node without a swarm, report zeros', async () => {
   assert.doesNotMatch(text, /^skep_service_state\{/m)
 })
 
-test('the alerts and the board that come with Skep use metrics that exist', async () => {
+test('the bundled alerts and dashboard use only metrics that exist', async () => {
   const own = parse(
     await page(({ swarm }) => {
       swarm.state = { ...activeManager, certificateExpiresMs: 1 }

@@ -2,7 +2,7 @@ import type { AssignedTask, Dependencies } from '../../../../src/worker/executor
 import type { ContainerSpec, TaskSpec } from '../../../../src/model/spec/index.js'
 import { TaskState } from '../../../../src/model/task-state.js'
 
-/** A task as its node gets it. */
+/** Builds a task as the dispatcher assigns it to a node. */
 export const task = (
   container: ContainerSpec,
   more: Partial<AssignedTask> = {},

@@ -13,7 +13,7 @@ import { TaskError } from '../../../../src/worker/executor/index.js'
 import { dependencies, task } from './builders.js'
 
 describe('container of a task', () => {
-  it('has Docker’s names for images', () => {
+  it('formats image names as Docker does', () => {
     const digest = `sha256:${'a'.repeat(64)}`
     assert.equal(familiarImage('docker.io/library/nginx'), 'nginx:latest')
     assert.equal(familiarImage('me/app:1'), 'me/app:1')
@@ -23,7 +23,7 @@ describe('container of a task', () => {
     assert.equal(familiarImage('a'.repeat(64)), 'a'.repeat(64))
   })
 
-  it('takes Command as entrypoint, and Args alone as arguments', () => {
+  it('uses Command as the entrypoint, and Args as the arguments', () => {
     const { Entrypoint, Cmd } = containerConfig(task({ Command: ['a'], Args: ['b'] }), dependencies)
     assert.deepEqual([Entrypoint, Cmd], [['a'], ['b']])
     const alone = containerConfig(task({ Args: ['b'] }), dependencies)
@@ -33,7 +33,7 @@ describe('container of a task', () => {
     assert.deepEqual([cleared([]), cleared(['b'])], [[], ['']])
   })
 
-  it('carries the labels of the spec and those of the system, which win', () => {
+  it('has the labels of the spec, overridden by the system labels', () => {
     const { Labels } = containerConfig(
       task({ Labels: { a: 'b', 'com.docker.swarm.task.id': 'forged' } }),
       dependencies,
@@ -117,7 +117,7 @@ describe('container of a task', () => {
     assert.equal(HostConfig?.RestartPolicy, undefined)
   })
 
-  it('keeps options of a log, a volume or a health check without a driver or command', () => {
+  it('keeps log, volume and health check options that have no driver or command', () => {
     const Options = { 'max-size': '1m' }
     const volume = { DriverConfig: { Options: { type: 'nfs' } } }
     const container = {
@@ -143,18 +143,18 @@ describe('container of a task', () => {
     [{ Type: 'tmpfs', Source: 'a', Target: '/b' }, 'invalid tmpfs source, source must be empty'],
     [{ Type: 'odd', Target: '/b' }, 'invalid mount type: odd'],
   ] as const) {
-    it(`is refused: ${message}`, () => {
+    it(`is rejected: ${message}`, () => {
       assert.throws(() => containerConfig(task({ Mounts: [mount] }), dependencies), new TaskError(message))
     })
   }
 
-  it('is refused with GPUs on Podman, which would ignore them', () => {
+  it('is rejected with GPUs on Podman, which would ignore them', () => {
     const labels = { 'skep.gpus': 'all' }
     const body = containerConfig(task({}, { serviceAnnotations: { name: 'web', labels } }), dependencies)
     assert.throws(() => forPodman(body), { name: 'TaskError', message: /^Podman takes no GPUs/ })
   })
 
-  it('is refused by an engine that would mount something else', () => {
+  it('is rejected if an older engine would ignore a mount option', () => {
     const whole = { Type: 'volume', Source: 'v', Target: '/v' }
     const part = { ...whole, VolumeOptions: { Subpath: 'a' } }
     checkMountOptions([whole], '1.41')
@@ -166,14 +166,14 @@ describe('container of a task', () => {
     })
   })
 
-  it('names the malformed template', () => {
+  it('is rejected with an error that names a malformed template', () => {
     assert.throws(
       () => containerConfig(task({ Hostname: '{{.Nope}}' }), dependencies),
       /expanding hostname failed/,
     )
   })
 
-  it('rounds its time to stop up to whole seconds', () => {
+  it('rounds the stop grace period up to whole seconds', () => {
     assert.equal(stopTimeoutSeconds(task({})), 10)
     assert.equal(stopTimeoutSeconds(task({ StopGracePeriod: 0 })), 0)
     assert.equal(stopTimeoutSeconds(task({ StopGracePeriod: 500e6 })), 1)
@@ -205,7 +205,7 @@ describe('files of a task', () => {
 })
 
 describe('node options', () => {
-  it('name generic resources by name or number', () => {
+  it('accept named and counted generic resources', () => {
     assert.deepEqual(parseGenericResources(['GPU=u1', 'SSD=3,GPU=u2']), [
       { NamedResourceSpec: { Kind: 'GPU', Value: 'u1' } },
       { DiscreteResourceSpec: { Kind: 'SSD', Value: 3 } },
@@ -214,7 +214,7 @@ describe('node options', () => {
     assert.throws(() => parseGenericResources(['GPU']), /could not parse GenericResource: GPU/)
   })
 
-  it('use the last of two equal labels', () => {
+  it('use the last value of a repeated label', () => {
     assert.deepEqual(parseLabels(['a=1', 'b', 'a=2=3']), { a: '2=3', b: '' })
   })
 })

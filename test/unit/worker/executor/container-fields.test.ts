@@ -11,7 +11,7 @@ import { newerCases } from '../../../conformance/containers/newer.js'
 import { dependencies, task } from './builders.js'
 
 for (const { name, container, template, config, hostConfig } of newerCases) {
-  test(`a container as a current Docker makes it: ${name}`, () => {
+  test(`a container matches that of a current Docker: ${name}`, () => {
     const serviceAnnotations = { name: 'web', labels: { path: '/of/label' } }
     const made = task(container ?? {}, { serviceAnnotations }, template)
     const { HostConfig, ...rest } = containerConfig(made, dependencies)
@@ -32,7 +32,7 @@ interface Row {
 }
 
 const page = readFileSync('docs/containers.md', 'utf8')
-/** `ContainerSpec.` goes without saying: no member of it is also one of the task template. */
+/** The table's rows. They omit the prefix `ContainerSpec.`, because no field name also exists in the task template. */
 const rows: readonly Row[] = [
   ...section('Field by field').matchAll(/^\| (`.*?`) \| (.*?) \| (.*?) \|/gm),
 ].map(([, fields = '', container = '', since = '']) => ({
@@ -66,7 +66,7 @@ function rowOf(leaf: string): Row | undefined {
   return rows.filter(({ fields }) => fields.some(covers)).sort((a, b) => longest(b) - longest(a))[0]
 }
 
-/** The fields that a spec sets, in the words of the page. */
+/** Returns the fields that a spec sets, named as in docs/containers.md. */
 function fieldsIn(value: unknown, path = ''): readonly string[] {
   if (Array.isArray(value)) return value.flatMap((item) => fieldsIn(item, path))
   if (typeof value !== 'object' || value === null) return value === undefined ? [] : [path]
@@ -79,7 +79,7 @@ function fieldsIn(value: unknown, path = ''): readonly string[] {
 const taskSpec: TSchema = TaskSpecSchema
 const leaves = leavesOf(taskSpec)
 
-test('docs/containers.md has a row for each field of a task, and none that is no field', () => {
+test('docs/containers.md has a row for each task field, and no other rows', () => {
   assert.deepEqual(
     leaves.filter((leaf) => rowOf(leaf) === undefined),
     [],
@@ -92,7 +92,7 @@ test('docs/containers.md has a row for each field of a task, and none that is no
   )
 })
 
-test('a case covers each field that reaches the container, with a real engine if that knows the field', () => {
+test('a case covers each field that reaches the container, on a real engine if it supports the field', () => {
   const shownBy = (list: readonly { container?: object; template?: object }[]) =>
     new Set(list.flatMap(({ container, template }) => [...fieldsIn(container), ...fieldsIn(template)]))
   const live = shownBy(cases)

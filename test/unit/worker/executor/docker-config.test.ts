@@ -28,7 +28,7 @@ describe('the logins of Docker’s CLI', () => {
     writeFileSync(join(dir, `docker-credential-${name}`), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
   const auth = (text: string) => Buffer.from(text).toString('base64')
 
-  it('are none without a configuration', async () => {
+  it('are absent without a configuration file', async () => {
     assert.equal(await credentials.find('docker.io'), undefined)
   })
 
@@ -94,7 +94,7 @@ describe('the logins of Docker’s CLI', () => {
     )
   })
 
-  it('do not wait for a helper that hangs', async () => {
+  it('time out if a helper hangs', async () => {
     configure({ credHelpers: { 'r.example.com': 'hangs' } })
     helper('hangs', `touch ${dir}/hangs; exec sleep 1000`)
     const env = new SimulatedEnv(1)
@@ -107,7 +107,7 @@ describe('the logins of Docker’s CLI', () => {
     await asked
   })
 
-  it('are refused with an error that does not quote a malformed file', async () => {
+  it('fail with an error that does not quote a malformed file', async () => {
     for (const text of ['{"auths": secret', '{"auths": {"a": {"auth": 1}}}']) {
       writeFileSync(path, text)
       await assert.rejects(
@@ -117,7 +117,7 @@ describe('the logins of Docker’s CLI', () => {
     }
   })
 
-  it('are encoded with padding, as engines want them', () => {
+  it('are encoded with padding, which engines require', () => {
     assert.equal(registryAuthHeader({ username: '~~~?' }), 'eyJ1c2VybmFtZSI6In5-fj8ifQ==')
   })
 })

@@ -15,8 +15,8 @@ import { eventually } from '../../../lib/eventually.js'
 
 const never = new AbortController().signal
 
-/** An engine that can be taken away and given back, with the containers going on behind it. */
-describe('an engine that goes away and comes back', () => {
+/** In these tests, the engine's API goes down and comes back while its containers keep running. */
+describe('an engine outage', () => {
   const env = systemEnv(silentLog)
   let dir = ''
   let simulated: SimulatedEngine
@@ -80,7 +80,7 @@ describe('an engine that goes away and comes back', () => {
     await controller.remove(never)
   })
 
-  it('continues to wait for a container that still runs', async () => {
+  it('does not end the wait for a container that is still running', async () => {
     const { controller, container } = await running({})
     let settled = false
     const waiting = controller.wait(never).finally(() => {
@@ -97,7 +97,7 @@ describe('an engine that goes away and comes back', () => {
   })
 
   for (const restarts of [true, false]) {
-    it(`${restarts ? 'fails' : 'completes'} an on-failure task that exited with 0 unseen, if the engine ${restarts ? 'restarted' : 'ran on'}`, async (t) => {
+    it(`${restarts ? 'fails' : 'completes'} an on-failure task that exited with 0 meanwhile, if the engine ${restarts ? 'restarted' : 'kept running'}`, async (t) => {
       const plain = aTask({ Image: 'busybox' })
       const task = { ...plain, spec: { ...plain.spec, RestartPolicy: { Condition: 'on-failure' } } }
       const first = executor.controller(task, dependencies())

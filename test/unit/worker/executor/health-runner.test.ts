@@ -43,7 +43,7 @@ test('a check is due one interval after the last one, and later if a timer of th
   }
 })
 
-/** An engine with one container whose check takes `runMs`, and a timer that runs it by itself, or none. */
+/** Creates an engine with one container whose health check takes `runMs`. With `timerMs`, the engine runs it too. */
 function bed(runMs: number, timerMs?: number) {
   const env = new SimulatedEnv()
   const startedMs = env.nowMs()
@@ -75,7 +75,7 @@ test('checks that the engine does not run are run at their interval', async () =
   let told = 0
   const stop = runner.watch('c1', () => told++)
   await env.advanceAsync(20_000)
-  // The first one when no timer has come; then an interval from end to start.
+  // The first check waits for the engine's timer. Each later check starts one interval after the previous one ends.
   assert.deepEqual(runs, [6500, 12_500, 18_500])
   assert.equal(told, 3)
   stop()
@@ -93,7 +93,7 @@ test('the interval of checks does not depend on the wall clock', async () => {
   stop()
 })
 
-test('checks that a timer of the engine runs are left to it', async () => {
+test("Skep does not run checks that the engine's timer runs", async () => {
   const { env, runner, runs } = bed(1000, 5900)
   const stop = runner.watch('c1', () => undefined)
   await env.advanceAsync(60_000)

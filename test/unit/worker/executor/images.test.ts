@@ -11,11 +11,11 @@ const never = new AbortController().signal
 const image = 'registry.example.com/app:1'
 const refused = 'unauthorized: authentication required'
 
-/** A registry that takes some logins, and has the image or not. */
+/** A fake engine and registry. Tests choose which credentials work, and whether the image exists locally. */
 class FakeApi {
   readonly logins: (string | undefined)[] = []
   local = false
-  /** What a pull with this login fails with. */
+  /** Returns the error message for a pull with these credentials, or undefined if the pull succeeds. */
   readonly answer: (login: string | undefined) => string | undefined
 
   constructor(response: FakeApi['answer']) {
@@ -62,7 +62,7 @@ describe('images of tasks', () => {
     assert.deepEqual(api.logins, ['a', 'b', 'a'], 'the tag may have moved')
   })
 
-  it('are pulled with the login of the node if the registry refuses that of the service', async () => {
+  it("are pulled with the node's login if the registry rejects the service's", async () => {
     const api = new FakeApi((used) => (used === header ? undefined : refused))
     const asked: string[] = []
     const credentials = {
@@ -84,7 +84,7 @@ describe('images of tasks', () => {
     )
   })
 
-  it('fail with the reason: refused, refused twice, or a broken helper', async () => {
+  it('fail with the reason: rejected once, rejected twice, or a broken helper', async () => {
     const api = new FakeApi(() => refused)
     await fails(ensure(api), `No such image: ${image} (${refused})`)
     await fails(
@@ -97,7 +97,7 @@ describe('images of tasks', () => {
     )
   })
 
-  it('are used as they are if the registry does not answer', async () => {
+  it('fall back to the local copy if the registry does not respond', async () => {
     const api = new FakeApi(() => 'no route to host')
     api.local = true
     await ensure(api)

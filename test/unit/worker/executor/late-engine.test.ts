@@ -42,7 +42,7 @@ async function latePodman(t: TestContext) {
   return { executor, dataPath, created }
 }
 
-test('a Podman that answers late gets no network driver of Docker', async (t) => {
+test('a Podman that responds late is not given the network driver for Docker', async (t) => {
   const { executor, created } = await latePodman(t)
   assert.equal(await executor.dataPathProblem(new AbortController().signal), undefined)
   assert.deepEqual(created, [])

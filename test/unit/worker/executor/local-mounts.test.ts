@@ -23,8 +23,8 @@ test('the innermost and latest mount decides whether a path is local', () => {
   )
 })
 
-test('the node looks at the volumes and files that exist', async (t) => {
-  // The usual temporary folder may be a tmpfs.
+test('local mounts are determined from the actual volumes and files', async (t) => {
+  // Use /var/tmp, because the default temporary folder may be a tmpfs.
   const folder = mkdtempSync('/var/tmp/skep-mounts-')
   t.after(() => rmSync(folder, { recursive: true }))
   execFileSync('mkfifo', [join(folder, 'pipe')])

@@ -6,7 +6,7 @@ import { seededRandom } from '../../../lib/simulated-env.js'
 const time = (fraction: number) => `2026-01-02T03:04:05.${String(fraction).padStart(9, '0')}Z`
 const atNs = (fraction: number) => BigInt(Date.UTC(2026, 0, 2, 3, 4, 5)) * 1_000_000n + BigInt(fraction)
 
-/** As it comes from a socket. */
+/** Yields the text in chunks of random size, as a socket would. */
 async function* chunked(text: string, seed: number): AsyncGenerator<Buffer> {
   const random = seededRandom(seed)
   for (let at = 0; at < text.length;) {
@@ -41,7 +41,7 @@ describe('the log of a terminal', () => {
     }
   })
 
-  it('is cut into parts if the engine does not cut it, and the parts have the same time', async () => {
+  it('splits a long line if the engine did not, and gives all parts the same timestamp', async () => {
     const text = `${time(1)} ${part}${part}yy\n${time(2)} two\n`
     for (let seed = 1; seed <= 20; seed++) {
       assert.deepEqual(await read(text, seed), [
@@ -53,7 +53,7 @@ describe('the log of a terminal', () => {
     }
   })
 
-  it('is cut differently by Podman, which knows only whole seconds', async () => {
+  it("handles Podman's shorter parts and whole-second timestamps", async () => {
     const part = 'x'.repeat(4095)
     const second = '2026-01-02T03:04:05Z'
     const text = `${second} ${part}${second} end\n${second} two\n`

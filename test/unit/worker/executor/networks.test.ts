@@ -18,10 +18,10 @@ import { eventually } from '../../../lib/eventually.js'
 import { MemoryDataPath } from '../../../lib/memory-data-path.js'
 
 const never = new AbortController().signal
-// Many tasks share it.
+// Many tasks listen to this one signal, so disable the listener limit.
 setMaxListeners(0, never)
 
-/** The simulated engine has no plugins. */
+/** Fakes Skep's network plugin, because the simulated engine has no plugins. */
 class ApiWithPlugin extends EngineApi {
   readonly made: NetworkCreateBody[] = []
 
@@ -172,12 +172,12 @@ describe('networks of the swarm on an engine', () => {
     mine('192.168.0.0/24')
     const { NetworkMode } = await networks.plan(taskIn(['mine', 60, 2]), never)
     assert.equal(NetworkMode, 'mine.netmine')
-    // Found again by a daemon that has not made it.
+    // A restarted daemon finds the renamed network.
     const again = await new EngineNetworks(env, api).plan(taskIn(['mine', 60, 3]), never)
     assert.equal(again.NetworkMode, 'mine.netmine')
   })
 
-  it('are refused if their subnet is in use, with the name of the other network', async () => {
+  it('are rejected if their subnet is in use, with the name of the other network', async () => {
     mine('10.60.0.0/16')
     await assert.rejects(
       networks.plan(taskIn(['web', 60, 2]), never),
@@ -230,7 +230,7 @@ describe('networks of the swarm on an engine', () => {
     assert.deepEqual(custom(), ['web'])
   })
 
-  it('connect only containers of this node if the engine cannot join the data path, and say why', async () => {
+  it('connect only local containers if the engine cannot use the data path, and report why', async () => {
     const problemOf = async (isLocal: boolean) => {
       const gateway = new GatewayNetwork(env, api, () => Promise.resolve(isLocal))
       const joined = new EngineNetworks(env, api, { dataPath: new MemoryDataPath(), gateway })
@@ -246,7 +246,7 @@ describe('networks of the swarm on an engine', () => {
     )
   })
 
-  it('are created beside a bridge network from before the data path while containers use that', async () => {
+  it('are created next to an old fallback bridge while containers still use it', async () => {
     const old = taskIn(['web', 60, 2])
     const { NetworkMode = '', NetworkingConfig = {} } = await networks.plan(old, never)
     const id = await api.createContainer(

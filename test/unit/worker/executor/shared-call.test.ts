@@ -17,7 +17,7 @@ function setup() {
 }
 
 describe('a shared call', () => {
-  it('gives nobody the result of a call that began before the request', async () => {
+  it('never returns the result of a call that started before the request', async () => {
     const { calls, shared } = setup()
     const early = shared.run(never)
     await setImmediate()
@@ -30,7 +30,7 @@ describe('a shared call', () => {
     assert.equal(shared.hasCallers, false)
   })
 
-  it('lets later callers pass a call that hangs', async () => {
+  it('does not block later callers behind a call that hangs', async () => {
     const { env, calls, shared } = setup()
     void shared.run(never)
     await setImmediate()
@@ -44,7 +44,7 @@ describe('a shared call', () => {
     assert.equal(calls.length, 3)
   })
 
-  it('goes on until its last caller gives up, and then holds up nobody', async () => {
+  it('continues until its last caller aborts, and then blocks nobody', async () => {
     const { calls, shared } = setup()
     const [a, b] = [new AbortController(), new AbortController()]
     const [ofA, ofB] = [shared.run(a.signal), shared.run(b.signal)]
@@ -61,7 +61,7 @@ describe('a shared call', () => {
     assert.equal(await next, 'next')
   })
 
-  it('does not fail for a new caller because an earlier one gave up while it waited', async () => {
+  it('does not fail for a new caller because an earlier one aborted while waiting', async () => {
     const { calls, shared } = setup()
     const first = shared.run(never)
     await setImmediate()

@@ -66,7 +66,7 @@ test(
       isArchive: true,
     } as const
     const write = () => store.write('task', [{ ...file, data: packFiles(entries) }], { uid: 0, gid: 0 })
-    // A task writes its files once more before it starts.
+    // Write twice, because a task writes its files again before it starts.
     await write()
     const source = (await write())[0]?.source ?? ''
     assert.deepEqual(entriesOf(source), entries)
@@ -75,7 +75,7 @@ test(
   },
 )
 
-test("a folder gets the places of the image's volumes, but none behind a link", () => {
+test("a folder gets mount points for the image's volumes, but not behind a symbolic link", () => {
   const link = { ...emptyFolder, path: './link', kind: 'link' } as const
   const volumes = ['/app/a/b/', 'app/c', '/app/link/d', '/app/../e', '/app', '/application']
   assert.deepEqual(
@@ -93,7 +93,7 @@ test("a file of the node replaces an empty folder as a mount point, but not the 
   )
 })
 
-test('the time of a file and the umask of its owner change no archive', (t) => {
+test('an archive does not depend on file times or the umask', (t) => {
   const file = join(temporaryFolder(t), 'a')
   writeFileSync(file, 'text', { mode: 0o644 })
   const before = packFiles(entriesOf(file))
@@ -128,7 +128,7 @@ test('an archive cannot write outside its root', async () => {
     await assert.rejects(unpackFiles(packFiles(entries)), /outside/, entries.at(-1)?.path)
 })
 
-test('a swarm takes shipped files only when all managers know them', () => {
+test('a swarm accepts shipped files only when all managers support them', () => {
   const spec = { TaskTemplate: { ContainerSpec: { Labels: { 'skep.files': '["/a"]' } } } }
   assert.deepEqual(featuresOfWrite('deployStack', { stack: { services: [spec] } }), ['shippedFiles'])
 })
