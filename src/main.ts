@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { loadConfig } from './daemon/config.js'
 import { runDaemon } from './daemon/daemon.js'
-import { isOfMachine } from './daemon/fatal-errors.js'
+import { isHostError } from './daemon/fatal-errors.js'
 import { programOf } from './daemon/program.js'
 import { findDockerd } from './worker/engine/spawn/find-dockerd.js'
 import { packageVersion } from './env/package-version.js'
@@ -42,7 +42,7 @@ async function main(): Promise<number> {
 try {
   process.exitCode = await main()
 } catch (error) {
-  const isExpected = error instanceof OptionError || error instanceof SwarmError || isOfMachine(error)
+  const isExpected = error instanceof OptionError || error instanceof SwarmError || isHostError(error)
   console.error(isExpected ? `${program}: ${error.message}` : stackTrace(error))
   process.exit(1)
 }

@@ -90,7 +90,7 @@ export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   ]
   const openTcp =
     options['allow-insecure-tcp'] ??
-    (defaults.takesNoTlsAsConsent && (options.tls === false || options.tlsverify === false))
+    (defaults.noTlsAllowsOpenTcp && (options.tls === false || options.tlsverify === false))
   for (const listener of listeners) refuseInsecure(listener, tls, openTcp)
   for (const label of options.label ?? []) {
     if (!/^[^=]+=/.test(label)) throw new OptionError(`bad attribute format: ${label} (labels are KEY=VALUE)`)
@@ -250,7 +250,7 @@ function browserRules(
   return {
     hosts: [ownName, hostname(), ...hosts].map((name) => name.toLowerCase()),
     isCertified: (name) => certificate?.checkHost(name) !== undefined,
-    takesPrivateNames: listeners.some((address) => address.kind === 'tcp' && !isLoopback(address.host)),
+    acceptsPrivateNames: listeners.some((address) => address.kind === 'tcp' && !isLoopback(address.host)),
     origins: origins.map((origin) => origin.toLowerCase()),
   }
 }

@@ -29,7 +29,7 @@ import {
   trackEngineOfTasks,
   type EngineChoice,
 } from './known-engine.js'
-import { endOnErrors } from './fatal-errors.js'
+import { exitOnErrors } from './fatal-errors.js'
 import { Listeners } from './listeners.js'
 import { createLog } from './log.js'
 import { trimAtRest } from './memory-trimmer.js'
@@ -39,7 +39,7 @@ import { ownMemory } from './own-memory.js'
 import type { Program } from './program.js'
 import { StateDump } from './state-dump.js'
 import { stopScope } from './stop-scope.js'
-import { tellSystemd } from './systemd.js'
+import { notifySystemd } from './systemd.js'
 
 /** Runs shutdown steps in reverse order of registration. If a step fails, the remaining steps still run. */
 class Cleanup {
@@ -85,7 +85,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
   const metrics =
     config.metrics === undefined ? undefined : new (await import('./metrics/index.js')).Metrics()
   const env = systemEnv(createLog(config.logLevel, config.logFormat), metrics?.measure)
-  endOnErrors(env)
+  exitOnErrors(env)
   const dump = new StateDump(env)
   // The umask protects a socket between bind and chmod. Behaviour: dockerd sets the same umask.
   process.umask(0o022)
@@ -106,7 +106,7 @@ export async function runDaemon(config: DaemonConfig, invocation: Invocation): P
     throw error
   }
   cleanup.add('the trimming of memory', trimAtRest(env, ownMemory))
-  await tellSystemd(env, '--ready')
+  await notifySystemd(env, '--ready')
   env.log.info({ signal: await signal }, 'stopping')
   return stop(env, config, cleanup, base)
 }
@@ -262,7 +262,7 @@ async function start(
     const text = () =>
       metrics.text(env, backend, () => prepared.spawned?.metrics() ?? Promise.resolve(undefined))
     const page = { contentType: metrics.contentType, text }
-    const rules = { ...config.browsers, takesPrivateNames: !isLoopback(config.metrics.host) }
+    const rules = { ...config.browsers, acceptsPrivateNames: !isLoopback(config.metrics.host) }
     const served = await serveMetrics(env, config.metrics, new BrowserGuard(rules), page)
     cleanup.add('the metrics', served.close)
     env.log.info({ port: served.port }, 'serving metrics')
@@ -309,7 +309,7 @@ async function stop(env: Env, config: DaemonConfig, cleanup: Cleanup, base: Clea
     env.log.warn({ signal }, 'second signal; exiting now')
     process.exit(1)
   })
-  await tellSystemd(env, '--stopping')
+  await notifySystemd(env, '--stopping')
   const timeoutMs = config.shutdownTimeoutMs
   const timeout = new Promise<'timeout'>((resolve) => {
     if (timeoutMs !== undefined) env.after(timeoutMs, () => resolve('timeout'))

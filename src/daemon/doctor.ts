@@ -139,12 +139,12 @@ async function quorumOf(env: Env, node: Node): Promise<Facts['quorum']> {
     name: description?.Hostname ?? id,
     ...status,
   }))
-  const answering = managers.filter(({ reachability }) => reachability === 'reachable')
+  const reachable = managers.filter(({ reachability }) => reachability === 'reachable')
   return {
     ...countManagers(manager),
     hasLeader: leading === true,
-    silent: managers.filter((one) => !answering.includes(one)).map(({ name }) => name),
-    lags: new Map(answering.flatMap(({ name, lag }) => (lag === undefined ? [] : [[name, lag] as const]))),
+    silent: managers.filter((one) => !reachable.includes(one)).map(({ name }) => name),
+    lags: new Map(reachable.flatMap(({ name, lag }) => (lag === undefined ? [] : [[name, lag] as const]))),
   }
 }
 

@@ -48,14 +48,14 @@ export class Listeners {
       this.#http.emit('connection', socket)
     }
     const accept =
-      address.kind === 'tcp' && this.#tls !== undefined ? secured(this.#tls, this.#handshakes, serve) : serve
+      address.kind === 'tcp' && this.#tls !== undefined ? withTls(this.#tls, this.#handshakes, serve) : serve
     // Clients may half-close the connection after their last request and still wait for the response.
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       this.#sockets.add(socket)
       socket.once('close', () => this.#sockets.delete(socket))
       accept(socket)
     })
-    if (address.kind === 'unix') await makeRoomForSocket(address.path)
+    if (address.kind === 'unix') await prepareSocketPath(address.path)
     await bind(server, address)
     this.#servers.push(server)
     const bound = server.address()
@@ -82,7 +82,7 @@ export class Listeners {
 }
 
 /** Returns a connection handler that performs the TLS handshake and then passes the socket to `serve`. */
-function secured(
+function withTls(
   tls: TlsFiles,
   handshakes: ConnectionCounter,
   serve: (socket: Socket) => void,
@@ -130,18 +130,18 @@ function tlsOptions(tls: TlsFiles) {
 }
 
 /** Creates the socket's directory, and removes a stale socket file that a crashed daemon left behind. */
-async function makeRoomForSocket(path: string): Promise<void> {
+async function prepareSocketPath(path: string): Promise<void> {
   mkdirSync(dirname(path), { recursive: true })
   const stat = statSync(path, { throwIfNoEntry: false })
   if (stat === undefined) return
   if (!stat.isSocket())
     throw new OptionError(`cannot listen on unix://${path}: this file exists and is not a socket`)
-  if (await answers(path))
+  if (await acceptsConnections(path))
     throw new OptionError(`cannot listen on unix://${path}: another process uses this socket`)
   rmSync(path)
 }
 
-function answers(path: string): Promise<boolean> {
+function acceptsConnections(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = createConnection(path)
     probe.once('connect', () => {

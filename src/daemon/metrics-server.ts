@@ -38,7 +38,7 @@ export async function serveMetrics(
     }
     const { method = '', url = '' } = request
     const isPage = url.split('?')[0] === '/metrics' && ['GET', 'HEAD'].includes(method)
-    if (isPage) void answer(env, { ...page, text }, response)
+    if (isPage) void respond(env, { ...page, text }, response)
     else response.writeHead(404, { 'Content-Type': 'text/plain' }).end('see /metrics\n')
   })
   limitRequests(server)
@@ -60,7 +60,7 @@ export async function serveMetrics(
   }
 }
 
-async function answer(env: Env, { contentType, text }: Page, response: ServerResponse): Promise<void> {
+async function respond(env: Env, { contentType, text }: Page, response: ServerResponse): Promise<void> {
   try {
     const body = await text()
     response.writeHead(200, { 'Content-Type': contentType }).end(body)

@@ -10,7 +10,7 @@ export interface OptionSpec {
   readonly type: 'string' | 'boolean' | 'list' | 'number'
   readonly value?: string
   /** The smallest allowed value of a number. The default is 0. */
-  readonly least?: number
+  readonly minimum?: number
   readonly help: string
 }
 
@@ -187,7 +187,7 @@ export const optionSpecs = [
     flag: 'shutdown-timeout',
     configKey: 'shutdown-timeout',
     type: 'number',
-    least: -1,
+    minimum: -1,
     value: 'SECONDS',
     help: 'Time limit for an orderly stop; -1: no limit',
   },

@@ -175,8 +175,8 @@ function toNumber(spec: OptionSpec, value: string): number {
   return number
 }
 
-function fits({ type, least = 0 }: OptionSpec, value: unknown): boolean {
+function fits({ type, minimum = 0 }: OptionSpec, value: unknown): boolean {
   if (type === 'list') return Array.isArray(value) && value.every((item) => typeof item === 'string')
-  if (type === 'number') return typeof value === 'number' && Number.isSafeInteger(value) && value >= least
+  if (type === 'number') return typeof value === 'number' && Number.isSafeInteger(value) && value >= minimum
   return typeof value === type
 }

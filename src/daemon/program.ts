@@ -36,7 +36,7 @@ export interface Defaults {
   /** Directory that contains `ca.pem`, `cert.pem` and `key.pem`. */
   readonly certificates: string | undefined
   /** True if `--tls=false` or `--tlsverify=false` is enough to allow an unauthenticated TCP listener. */
-  readonly takesNoTlsAsConsent: boolean
+  readonly noTlsAllowsOpenTcp: boolean
 }
 
 /**
@@ -58,7 +58,7 @@ export function defaultsOf({ program, isRoot, environment }: Machine): Defaults 
       execRoot: undefined,
       group: undefined,
       certificates: undefined,
-      takesNoTlsAsConsent: false,
+      noTlsAllowsOpenTcp: false,
     }
   }
   const configFile = '/etc/docker/daemon.json'
@@ -75,6 +75,6 @@ export function defaultsOf({ program, isRoot, environment }: Machine): Defaults 
     execRoot: '/var/run/docker',
     group: 'docker',
     certificates: environment['DOCKER_CERT_PATH'] ?? join(homedir(), '.docker'),
-    takesNoTlsAsConsent: true,
+    noTlsAllowsOpenTcp: true,
   }
 }

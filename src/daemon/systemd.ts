@@ -5,7 +5,7 @@ import type { Env } from '../env/env.js'
  * Notifies systemd that the daemon is ready or stopping, as units of `Type=notify` (such as dockerd's) require. Runs
  * `systemd-notify`, because Node.js cannot write to a unix datagram socket.
  */
-export function tellSystemd(env: Env, what: '--ready' | '--stopping'): Promise<void> {
+export function notifySystemd(env: Env, what: '--ready' | '--stopping'): Promise<void> {
   if (process.env['NOTIFY_SOCKET'] === undefined) return Promise.resolve()
   const args = what === '--ready' ? ['--ready'] : ['STOPPING=1']
   return new Promise((resolve) => {

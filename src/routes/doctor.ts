@@ -84,7 +84,7 @@ function removal({ id, role }: Node): string {
 /** Other nodes are not trusted. Their responses are limited in size, validated, and stripped of terminal escapes. */
 const maxResponseBytes = 256 * 1024
 const ResponseSchema = Type.Array(FindingSchema)
-const answerShape = new Shape(ResponseSchema)
+const responseShape = new Shape(ResponseSchema)
 
 async function ask(swarm: SwarmBackend, nodeId: string, signal: AbortSignal): Promise<readonly Finding[]> {
   const dialer = {
@@ -101,6 +101,6 @@ async function ask(swarm: SwarmBackend, nodeId: string, signal: AbortSignal): Pr
   }
   if (status === 403) throw new Error('its skepd is too old for `skep doctor`')
   const response: unknown = JSON.parse(Buffer.concat(chunks).toString())
-  if (!answerShape.validate(response)) throw new Error('its answer is malformed')
+  if (!responseShape.validate(response)) throw new Error('its answer is malformed')
   return plain(ResponseSchema, response) as readonly Finding[]
 }

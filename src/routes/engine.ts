@@ -16,17 +16,20 @@ import type { WebSockets } from './web-sockets.js'
 type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE'
 
 /** The routes that Skep passes through to the engine. `*` matches the rest of the path. */
-const passedOn: readonly (readonly [methods: readonly Method[], paths: readonly string[], since?: string])[] =
-  [
-    [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
-    [['GET', 'POST'], ['/exec/*']],
-    [['GET', 'POST', 'DELETE'], ['/images/*']],
-    [['POST'], ['/build/*', '/commit', '/auth', '/session', '/grpc']],
-    [['GET', 'POST', 'DELETE', 'PUT'], ['/plugins/*']],
-    [['POST'], ['/volumes/*']],
-    [['GET'], ['/plugins']],
-    [['GET'], ['/distribution/*'], '1.30'],
-  ]
+const passThroughRoutes: readonly (readonly [
+  methods: readonly Method[],
+  paths: readonly string[],
+  since?: string,
+])[] = [
+  [['GET', 'POST', 'DELETE', 'HEAD', 'PUT'], ['/containers/*']],
+  [['GET', 'POST'], ['/exec/*']],
+  [['GET', 'POST', 'DELETE'], ['/images/*']],
+  [['POST'], ['/build/*', '/commit', '/auth', '/session', '/grpc']],
+  [['GET', 'POST', 'DELETE', 'PUT'], ['/plugins/*']],
+  [['POST'], ['/volumes/*']],
+  [['GET'], ['/plugins']],
+  [['GET'], ['/distribution/*'], '1.30'],
+]
 
 /** Paths on which a client may hijack the connection with an HTTP upgrade. */
 const upgradable = [
@@ -38,7 +41,7 @@ const upgradable = [
 
 /** Registers the routes that Skep passes through to the engine unchanged. */
 export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote }: RouteContext): void {
-  for (const [methods, paths, since] of passedOn) {
+  for (const [methods, paths, since] of passThroughRoutes) {
     for (const url of paths) {
       app.route({
         method: [...methods],
@@ -49,7 +52,7 @@ export function engineRoutes(app: FastifyInstance, { backend: { engine }, remote
         onRequest: async (request, reply) => {
           const call = remote.find(request.method, request.url)
           if (call === undefined) handOver(engine, request, reply)
-          else await remote.answer(call, request, reply)
+          else await remote.forward(call, request, reply)
         },
         handler: (_request, reply) => reply,
       })

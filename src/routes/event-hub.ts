@@ -32,7 +32,7 @@ export class EventHub {
   /** Calls `listener` for every future event. Returns a function that unsubscribes. */
   listen(listener: EventListener): () => void {
     this.#listeners.add(listener)
-    this.#look()
+    this.#poll()
     return () => {
       this.#listeners.delete(listener)
       if (this.#listeners.size === 0) this.close()
@@ -59,11 +59,11 @@ export class EventHub {
     })
   }
 
-  #look(): void {
+  #poll(): void {
     this.attach()
     this.#cancelTimer ??= this.#env.after(attachPeriodMs, () => {
       this.#cancelTimer = undefined
-      if (this.#listeners.size > 0) this.#look()
+      if (this.#listeners.size > 0) this.#poll()
     })
   }
 }

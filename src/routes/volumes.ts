@@ -21,7 +21,7 @@ interface WithPath extends Plain {
   Params: { '*': string }
 }
 
-const engineIsSilent = 'the container engine does not answer: its own volumes are missing'
+const engineDownWarning = 'the container engine does not answer: its own volumes are missing'
 /** The first API version that supports cluster volumes. */
 const since = '1.42'
 /** The list filters that apply to cluster volumes. A cluster volume is dangling if no service mounts it. */
@@ -38,8 +38,8 @@ export function volumeRoutes(app: FastifyInstance, { backend }: RouteContext): v
     '/volumes',
     { schema: operations.list, onRequest: unless(({ volumes }) => volumes.size > 0) },
     async ({ url, query }, reply) => {
-      const answer = await latestResponse(engine, url)
-      const local = (answer === undefined ? { Warnings: [engineIsSilent] } : contentOf(answer)) as {
+      const latest = await latestResponse(engine, url)
+      const local = (latest === undefined ? { Warnings: [engineDownWarning] } : contentOf(latest)) as {
         readonly Volumes?: readonly object[] | null
       }
       const { view } = await swarm.manager()

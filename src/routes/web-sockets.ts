@@ -86,17 +86,17 @@ export class WebSockets {
         'Content-Length': Buffer.byteLength(body),
       },
     })
-    const answered = new Promise<{ answer: IncomingMessage; process?: Duplex; head?: Buffer }>(
+    const started = new Promise<{ response: IncomingMessage; process?: Duplex; head?: Buffer }>(
       (resolve, reject) => {
-        request.once('upgrade', (answer, process, head) => resolve({ answer, process, head }))
-        request.once('response', (answer) => resolve({ answer }))
+        request.once('upgrade', (response, process, head) => resolve({ response, process, head }))
+        request.once('response', (response) => resolve({ response }))
         request.once('error', reject)
       },
     )
     request.end(body)
-    const { answer, process, head } = await answered
+    const { response, process, head } = await started
     if (process === undefined) {
-      terminal.end(await readAll(answer))
+      terminal.end(await readAll(response))
       return
     }
     if (head !== undefined && head.length > 0) terminal.write(head)

@@ -15,15 +15,15 @@ const absent = Symbol('absent')
 /** All differences between two runs of the same script. */
 export function compareRuns(docker: readonly Exchange[], skep: readonly Exchange[]): Difference[] {
   const byName = new Map(skep.map((exchange) => [exchange.name, exchange]))
-  return docker.flatMap(({ name, answer }) => {
+  return docker.flatMap(({ name, response }) => {
     const other = byName.get(name)
     const differences: Difference[] = []
     const note = (at: string, a: unknown, b: unknown) => {
       differences.push({ step: name, at, docker: show(a), skep: show(b) })
     }
     if (other === undefined) note('step', 'recorded', absent)
-    else if (other.failure !== undefined) note('step', 'answered', other.failure)
-    else compareValues('', answer, other.answer, note)
+    else if (other.failure !== undefined) note('step', 'responded', other.failure)
+    else compareValues('', response, other.response, note)
     return differences
   })
 }

@@ -21,12 +21,12 @@ const acceptedFaults: readonly AcceptedFault[] = [
   },
   {
     name: 'id-of-created-objects',
-    reason: 'The member of secrets and configs is ID, not Id.',
+    reason: 'The field of secrets and configs is ID, not Id.',
     fault: /^(Secret|Config)Create 201: (\/ID is not documented|the body must have required properties Id )/,
   },
   {
     name: 'health-check',
-    reason: 'The member is Healthcheck, not HealthCheck.',
+    reason: 'The field is Healthcheck, not HealthCheck.',
     fault: /^\w+ 200: \S+\/ContainerSpec\/Healthcheck is not documented/,
   },
   {

@@ -1,7 +1,7 @@
 import type { Reply } from '../lib/http-client.js'
 
 /** The parts of a response that are compared: everything that is stable from run to run. */
-export interface Answer {
+export interface NormalisedResponse {
   readonly status: number
   /** Null when the header is absent. */
   readonly contentType: string | null
@@ -22,7 +22,7 @@ const dockerHeaders = ['api-version', 'docker-experimental', 'ostype', 'server']
  * Replaces the IDs, times, keys and machine-specific numbers in a response with placeholders.
  * @param pick keeps only these fields of the body.
  */
-export function normalise(reply: Reply, names: Names, pick?: readonly string[]): Answer {
+export function normalise(reply: Reply, names: Names, pick?: readonly string[]): NormalisedResponse {
   const contentType = reply.headers['content-type'] ?? null
   const isJson = contentType?.startsWith('application/json') === true && reply.text !== ''
   return {
@@ -47,9 +47,9 @@ function parse(text: string): unknown {
   return values.length === 1 ? values[0] : values
 }
 
-function picked(body: unknown, members: readonly string[] | undefined): unknown {
-  if (members === undefined) return body
-  return Object.fromEntries(Object.entries(body as object).filter(([key]) => members.includes(key)))
+function picked(body: unknown, fields: readonly string[] | undefined): unknown {
+  if (fields === undefined) return body
+  return Object.fromEntries(Object.entries(body as object).filter(([key]) => fields.includes(key)))
 }
 
 /** Gives a list a stable order, because the API sorts by random IDs. The API's order is asserted elsewhere. */
@@ -76,7 +76,7 @@ function normaliseValue(value: unknown, path: string, names: Names): unknown {
     ])
     return Object.fromEntries(entries)
   }
-  if (typeof value === 'number' && ofTheMachine.test(path)) return value > 0 ? '<number>' : value
+  if (typeof value === 'number' && variesByRun.test(path)) return value > 0 ? '<number>' : value
   if (typeof value === 'string') {
     if (path.endsWith('.CertIssuerPublicKey')) return '<public key>'
     if (path.endsWith('.EngineVersion')) return '<version>'
@@ -87,7 +87,7 @@ function normaliseValue(value: unknown, path: string, names: Names): unknown {
 }
 
 /** Values that vary between runs: versions count all writes of the cluster, and PIDs and sizes depend on the machine. */
-const ofTheMachine =
+const variesByRun =
   /(\.Version\.Index|\.JobIteration\.Index|\.PID|\.Description\.Resources\.(NanoCPUs|MemoryBytes)|\.DriverState\.Options\..*|\.time|\.timeNano)$/
 
 const zeroTime = '0001-01-01T00:00:00Z'

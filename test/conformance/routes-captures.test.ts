@@ -42,10 +42,10 @@ function firstBody(name: string): unknown {
 
 /** Truncates timestamps to milliseconds, the precision that Skep stores. */
 function toMilliseconds<T>(value: T): T {
-  return JSON.parse(JSON.stringify(value), (_name, member: unknown) =>
-    typeof member === 'string' && /^20\d\d-\d\d-\d\dT[\d:.]+Z$/.test(member)
-      ? formatTime(parseTime(member))
-      : member,
+  return JSON.parse(JSON.stringify(value), (_name, field: unknown) =>
+    typeof field === 'string' && /^20\d\d-\d\d-\d\dT[\d:.]+Z$/.test(field)
+      ? formatTime(parseTime(field))
+      : field,
   ) as T
 }
 
@@ -219,18 +219,18 @@ describe('services', () => {
   for (const { request, response } of exchanges) {
     test(request.path, async (t) => {
       const { app } = await appWith(t, { services })
-      const answer = await app.inject(request.path)
-      assert.equal(answer.statusCode, response.status)
-      assertSameJson(answer.body, response.body)
+      const actual = await app.inject(request.path)
+      assert.equal(actual.statusCode, response.status)
+      assertSameJson(actual.body, response.body)
     })
   }
 
   test('the list shows all services as recorded', async (t) => {
     const { app } = await appWith(t, { services })
     const shown = exchanges.slice(0, 3).map(({ response }) => response.body as DockerService)
-    const answer = await app.inject('/v1.41/services')
+    const actual = await app.inject('/v1.41/services')
     assertSameJson(
-      answer.body,
+      actual.body,
       shown.sort((a, b) => (a.ID < b.ID ? -1 : 1)),
     )
   })
@@ -251,8 +251,8 @@ describe('tasks', () => {
   for (const task of shown) {
     test(`task ${task.ID}`, async (t) => {
       const { app } = await appWith(t, { tasks: [fromTask(task)], networks })
-      const answer = await app.inject(`/v1.41/tasks/${task.ID}`)
-      assertSameJson(answer.body, withVolumes(task))
+      const actual = await app.inject(`/v1.41/tasks/${task.ID}`)
+      assertSameJson(actual.body, withVolumes(task))
     })
   }
 
@@ -329,7 +329,7 @@ describe('the swarm', () => {
   test('GET /info includes the cluster info', async (t) => {
     const states = readCapture('info-swarm-section-states').states as Record<string, object>
     const { app, swarm, engine } = await appWith(t, { clusters: [cluster()] })
-    engine.answer = () => ({ status: 200, json: { ID: 'x', Swarm: { LocalNodeState: 'inactive' } } })
+    engine.respond = () => ({ status: 200, json: { ID: 'x', Swarm: { LocalNodeState: 'inactive' } } })
     const section = async () =>
       JSON.stringify((await app.inject('/v1.41/info')).json<{ Swarm: object }>().Swarm)
     const { JoinTokens: _tokens, ...info } = toMilliseconds(shown)
@@ -377,7 +377,7 @@ describe('the swarm', () => {
       status: { state: 'ready', message: '', addr: '' },
     })
     const { app, engine } = await appWith(t, { clusters: [cluster()], nodes: [node('a'), node('b')] })
-    engine.answer = () => ({ status: 200, json: { Warnings: ['old'] } })
+    engine.respond = () => ({ status: 200, json: { Warnings: ['old'] } })
     const info = (await app.inject('/info')).json<{
       Warnings: string[]
       Swarm: { Warnings: string[]; Nodes: number; Managers: number }
@@ -467,7 +467,7 @@ describe('networks', () => {
       spec: { Name: 'host', Driver: 'host', Labels: { [predefinedNetworkLabel]: 'true' } },
     }
     const { app, engine } = await appWith(t, { networks: [...networks, twin] })
-    engine.answer = () => ({ status: 200, json: shown.filter(({ Scope }) => Scope === 'local') })
+    engine.respond = () => ({ status: 200, json: shown.filter(({ Scope }) => Scope === 'local') })
     assertSameJson(
       (await app.inject('/v1.41/networks')).body,
       shown.map((network) => asNow(network, true)),
@@ -480,13 +480,13 @@ describe('networks', () => {
     const { app, engine } = await appWith(t, {
       networks: [toStored(swarmOne?.response.body as ShownNetwork)],
     })
-    engine.answer = ({ path }) => ({ status: 200, json: path === '/networks' ? [local] : local })
+    engine.respond = ({ path }) => ({ status: 200, json: path === '/networks' ? [local] : local })
     for (const exchange of [ambiguous, swarmOne, localOne, removal]) {
       const { request, response } = exchange as Exchange
-      const answer = await app.inject({ method: request.method, url: request.path })
-      assert.equal(answer.statusCode, response.status)
+      const actual = await app.inject({ method: request.method, url: request.path })
+      assert.equal(actual.statusCode, response.status)
       const isNetwork = response.status === 200
-      assertSameJson(answer.body, isNetwork ? asNow(response.body as ShownNetwork, false) : response.body)
+      assertSameJson(actual.body, isNetwork ? asNow(response.body as ShownNetwork, false) : response.body)
     }
   })
 })
@@ -542,16 +542,16 @@ describe('rejected services', () => {
     const { message } = response.body as { message: string }
     test(message, async (t) => {
       const { app } = await appWith(t, {})
-      const answer = await app.inject({
+      const actual = await app.inject({
         method: 'POST',
         url: request.path,
         headers: { 'content-type': 'application/json' },
         payload: JSON.stringify(request.body),
       })
-      assert.equal(answer.statusCode, 400)
+      assert.equal(actual.statusCode, 400)
       // In this error message, current Go versions name the outermost struct.
       const now = message.replace(/struct field \w+/, 'struct field ServiceSpec')
-      assert.deepEqual(answer.json(), { message: `invalid JSON: ${now}` })
+      assert.deepEqual(actual.json(), { message: `invalid JSON: ${now}` })
     })
   }
 })

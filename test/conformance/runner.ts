@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { hostname } from 'node:os'
 import { eventually } from '../lib/eventually.js'
 import type { Reply, RequestOptions } from '../lib/http-client.js'
-import { normalise, type Answer } from './normalise.js'
+import { normalise, type NormalisedResponse } from './normalise.js'
 import type { Call, Context, Step } from './script.js'
 
 /** A daemon that the script is run against. */
@@ -15,7 +15,7 @@ export interface Target {
 
 export interface Exchange {
   readonly name: string
-  readonly answer: Answer
+  readonly response: NormalisedResponse
   /** The reason why the step could not run. If set, the response is meaningless. */
   readonly failure?: string
 }
@@ -36,16 +36,22 @@ export async function runScript(target: Target, steps: readonly Step[]): Promise
       const reply = await send(target, typeof step.call === 'function' ? await step.call(context) : step.call)
       if (step.save !== undefined && reply.status < 300) context.save(step.save, idIn(reply.json()))
       if (step.byId === true && reply.status === 200) assertById(reply.json())
-      exchanges.push({ name: step.name, answer: normalise(reply, names, step.pick) })
+      exchanges.push({ name: step.name, response: normalise(reply, names, step.pick) })
     } catch (error) {
       if (isGone(error)) throw new Error(`the daemon is gone before or at: ${step.name}`, { cause: error })
-      exchanges.push({ name: step.name, answer: noResponse, failure: failureText(error) })
+      exchanges.push({ name: step.name, response: noResponse, failure: failureText(error) })
     }
   }
   return exchanges
 }
 
-const noResponse: Answer = { status: 0, contentType: null, headers: [], finalNewline: false, body: null }
+const noResponse: NormalisedResponse = {
+  status: 0,
+  contentType: null,
+  headers: [],
+  finalNewline: false,
+  body: null,
+}
 
 function contextOf(target: Target, ids: Map<string, string>, names: Map<string, string>): Context {
   const get = async (path: string): Promise<unknown> => {
@@ -89,7 +95,7 @@ function idIn(body: unknown): string {
   if (typeof body === 'string') return body
   const { ID, Id } = body as { ID?: string; Id?: string }
   const id = ID ?? Id
-  if (id === undefined) throw new Error('the answer holds no ID')
+  if (id === undefined) throw new Error('the response has no ID')
   return id
 }
 

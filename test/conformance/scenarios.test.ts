@@ -7,20 +7,20 @@ import { needOf, usualDockerVersions, type DockerVersion } from '../lib/docker-v
 import { DocumentedProxy } from '../lib/documented-proxy.js'
 import { needs } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
-import type { Stage } from './scenarios/actor.js'
+import type { ScenarioTarget } from './scenarios/actor.js'
 import { acceptedScenarios } from './scenarios/accepted.js'
-import { play, type Story } from './scenarios/play.js'
+import { play, type ScenarioResult } from './scenarios/play.js'
 import { wrongStep } from './scenarios/steps.js'
 import { nodeScenarios, scenarios } from './scenarios/scenarios.js'
 
-interface Theatre extends Stage {
+interface OpenScenarioTarget extends ScenarioTarget {
   readonly stop: () => Promise<void>
 }
 
 const atATime = 9
 
 /** Starts a private dockerd in swarm mode. */
-async function openDockerd(version: DockerVersion): Promise<Theatre> {
+async function openDockerd(version: DockerVersion): Promise<OpenScenarioTarget> {
   const dockerd = await Dockerd.start({ version })
   await dockerd.importBusybox()
   const docker = new DockerCli(dockerd.host)
@@ -36,7 +36,7 @@ async function openDockerd(version: DockerVersion): Promise<Theatre> {
 }
 
 /** Starts a skepd on a private engine. */
-async function openSkepd(version: DockerVersion): Promise<Theatre> {
+async function openSkepd(version: DockerVersion): Promise<OpenScenarioTarget> {
   const dockerd = await Dockerd.start({ version })
   await dockerd.importBusybox()
   const skepd = await Skepd.start({ engine: dockerd.host })
@@ -55,7 +55,7 @@ async function openSkepd(version: DockerVersion): Promise<Theatre> {
   }
 }
 
-async function playAll(opening: Promise<Theatre>): Promise<ReadonlyMap<string, Story>> {
+async function playAll(opening: Promise<OpenScenarioTarget>): Promise<ReadonlyMap<string, ScenarioResult>> {
   const theatre = await opening
   try {
     const services = await play(theatre, scenarios, atATime)
@@ -72,8 +72,8 @@ for (const version of usualDockerVersions) {
 }
 
 function compareWith(version: DockerVersion): void {
-  let docker: ReadonlyMap<string, Story> = new Map()
-  let skep: ReadonlyMap<string, Story> = new Map()
+  let docker: ReadonlyMap<string, ScenarioResult> = new Map()
+  let skep: ReadonlyMap<string, ScenarioResult> = new Map()
   before(async () => {
     ;[docker, skep] = await Promise.all([playAll(openDockerd(version)), playAll(openSkepd(version))])
   })

@@ -49,7 +49,7 @@ export class BrowserProxy {
   readonly #guard = new BrowserGuard({
     hosts: [],
     isCertified: () => false,
-    takesPrivateNames: false,
+    acceptsPrivateNames: false,
     origins: [],
   })
   #isCodeUsed = false

@@ -17,7 +17,7 @@ const measured: readonly (readonly [name: string, help: string, duration: Durati
  * reads are plain lookups, and a database replaces snapshots. The histograms exist, empty, so that dashboards find
  * them.
  */
-const neverHappens: readonly (readonly [name: string, help: string])[] = [
+const emptyHistograms: readonly (readonly [name: string, help: string])[] = [
   ['swarm_raft_snapshot_latency_seconds', 'Raft snapshot create latency.'],
   ['swarm_store_batch_latency_seconds', 'Raft store batch latency.'],
   ['swarm_store_lookup_latency_seconds', 'Raft store read latency.'],
@@ -31,7 +31,7 @@ const neverHappens: readonly (readonly [name: string, help: string])[] = [
 /** Registers the duration histograms. Like Docker's, they use the default buckets of Prometheus. */
 export function durationHistograms(registry: Registry): Measure {
   const newHistogram = (name: string, help: string) => new Histogram({ name, help, registers: [registry] })
-  for (const [name, help] of neverHappens) newHistogram(name, help)
+  for (const [name, help] of emptyHistograms) newHistogram(name, help)
   const histograms = measured.map(([name, help, duration]) => ({
     duration,
     histogram: newHistogram(name, help),

@@ -4,7 +4,7 @@ import type { Plain, RouteContext } from '../context.js'
 import { handOverWithBody } from '../engine.js'
 import { parseForEngine, readBody } from '../http/body.js'
 import { relay } from '../http/engine.js'
-import { createContainer, isBeyond } from './old-engines.js'
+import { createContainer, needsEmulation } from './old-engines.js'
 import { rewrite, type ContainerRewriter } from './rewriter.js'
 
 /** Handles `docker create`: applies the rewriters to the request body and sends it to the engine. */
@@ -24,7 +24,8 @@ export function createRoute(
         const create = (final: CreateBody) => createContainer(engine, request, final)
         const response = await swarm.attachments?.create(body, create)
         if (response !== undefined) return relay(reply, response)
-        if (body === asked && !isBeyond(engine, body)) return handOverWithBody(engine, request, reply, bytes)
+        if (body === asked && !needsEmulation(engine, body))
+          return handOverWithBody(engine, request, reply, bytes)
         return relay(reply, await create(body))
       },
     },

@@ -17,7 +17,7 @@ function endpointsOf({ NetworkingConfig: networking }: Partial<ContainerCreateBo
  * True if the engine is too old for this request: it would reject several networks, or ignore an endpoint's MAC
  * address. Podman handles both.
  */
-export function isBeyond(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
+export function needsEmulation(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
   if (engine.kind === 'podman' || compareVersions(engine.apiVersion, severalEndpointsSince) >= 0) return false
   const endpoints = endpointsOf(body)
   return endpoints.length > 1 || endpoints.some(([, { MacAddress = '' }]) => MacAddress !== '')
@@ -32,7 +32,7 @@ export async function createContainer(
   { url: path, apiVersion }: Pick<FastifyRequest, 'url' | 'apiVersion'>,
   body: Partial<ContainerCreateBody>,
 ): Promise<EngineResponse> {
-  if (!isBeyond(engine, body)) return engine.call({ method: 'POST', path, apiVersion, body })
+  if (!needsEmulation(engine, body)) return engine.call({ method: 'POST', path, apiVersion, body })
   const endpoints = endpointsOf(body)
   const first = endpoints.find(([name]) => name === body.HostConfig?.NetworkMode) ?? endpoints[0]
   const { MacAddress = '' } = first?.[1] ?? {}

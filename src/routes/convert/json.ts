@@ -19,10 +19,10 @@ function write(value: unknown): string {
   }
   if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'null'
   if (Array.isArray(value)) return `[${value.map(write).join(',')}]`
-  const members = Object.entries(value)
-    .filter(([, member]) => member !== undefined)
-    .map(([name, member]) => `${JSON.stringify(name)}:${write(member)}`)
-  return `{${members.join(',')}}`
+  const fields = Object.entries(value)
+    .filter(([, field]) => field !== undefined)
+    .map(([name, field]) => `${JSON.stringify(name)}:${write(field)}`)
+  return `{${fields.join(',')}}`
 }
 
 function wholeNumber(value: number): string {

@@ -29,6 +29,6 @@ export function unlessEmpty<N extends string, T>(name: N, value: T | undefined):
 }
 
 /** Strips the braces from an encoded JSON object, so that its fields can be spliced into another object. */
-export function membersOf(json: string): string {
+export function withoutBraces(json: string): string {
   return json.slice(1, -1)
 }

@@ -16,7 +16,7 @@ export interface NetworkInspect {
   readonly Labels: Readonly<Record<string, string>> | null
   readonly Options?: StringMap | null
   readonly Containers?: unknown
-  readonly [member: string]: unknown
+  readonly [field: string]: unknown
 }
 
 /** Converts a cluster network to the JSON that engines use for their own networks. Shape: moby api/types/network. */
@@ -81,8 +81,8 @@ export const encodeAttachedNetwork = cached((network: Network) => {
 
 /** The default ingress network, which is created with the cluster, shows no driver name. */
 function driverConfiguration({ spec }: Network): object {
-  const isBornWith = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
-  return isBornWith ? {} : unlessEmpty('Name', spec.Driver)
+  const isDefaultIngress = spec.Ingress === true && (spec.IPAM?.Driver ?? '') === ''
+  return isDefaultIngress ? {} : unlessEmpty('Name', spec.Driver)
 }
 
 function desiredIpam({

@@ -5,7 +5,7 @@ import { TaskState, taskStateName } from '../../model/task-state.js'
 import { formatTime } from '../../model/time.js'
 import { toPorts } from './endpoint.js'
 import { stringifyExact } from './json.js'
-import { head, membersOf, unlessEmpty, versionObject } from './meta.js'
+import { head, withoutBraces, unlessEmpty, versionObject } from './meta.js'
 import { encodeAttachedNetwork } from './network.js'
 
 /** Finds a network by ID. The JSON of a task embeds a copy of each of its networks. */
@@ -50,11 +50,11 @@ function encode(task: Task, networks: readonly (Network | undefined)[]): string 
   }
   const attachments = task.networks.map((attachment, at) => encodeAttachment(attachment, networks[at]))
   return [
-    `{${membersOf(stringifyExact(start))}`,
+    `{${withoutBraces(stringifyExact(start))}`,
     `"Spec":${encodeTaskSpec(task.spec)}`,
-    membersOf(stringifyExact(middle)),
+    withoutBraces(stringifyExact(middle)),
     ...(attachments.length === 0 ? [] : [`"NetworksAttachments":[${attachments.join(',')}]`]),
-    `${membersOf(stringifyExact(end))}}`,
+    `${withoutBraces(stringifyExact(end))}}`,
   ].join(',')
 }
 

@@ -29,11 +29,11 @@ export function decode(schema: TSchema, value: JsonValue): object {
 }
 
 /** The path to the field being decoded, for error messages. Undefined outside any struct. */
-interface Place {
-  readonly parent: Place | undefined
+interface FieldPath {
+  readonly parent: FieldPath | undefined
   /** Name of the outermost struct, if it has one. */
   readonly struct: string | undefined
-  readonly member: string
+  readonly field: string
 }
 
 class Decoder {
@@ -44,50 +44,50 @@ class Decoder {
    * Decodes one value. Returns undefined if it is null or has the wrong type.
    * @param previous the value from an earlier occurrence of the same field.
    */
-  read(schema: SchemaNode, value: JsonValue, place: Place | undefined, previous: unknown): unknown {
+  read(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined, previous: unknown): unknown {
     if (value === null) return undefined
-    if (schema.properties !== undefined) return this.#struct(schema, value, place, previous)
+    if (schema.properties !== undefined) return this.#struct(schema, value, path, previous)
     switch (schema.type) {
       case 'string':
-        if (typeof value !== 'string') return this.#mismatch(schema, value, place)
-        return schema.format === 'byte' ? this.#bytes(schema, value, place) : value
+        if (typeof value !== 'string') return this.#mismatch(schema, value, path)
+        return schema.format === 'byte' ? this.#bytes(schema, value, path) : value
       case 'boolean':
-        return typeof value === 'boolean' ? value : this.#mismatch(schema, value, place)
+        return typeof value === 'boolean' ? value : this.#mismatch(schema, value, path)
       case 'integer':
       case 'number':
-        return this.#number(schema, value, place)
+        return this.#number(schema, value, path)
       case 'array':
-        return this.#array(schema, value, place)
+        return this.#array(schema, value, path)
       case 'object':
-        return this.#map(schema, value, place, previous)
+        return this.#map(schema, value, path, previous)
       default:
         return toPlain(value)
     }
   }
 
-  #struct(schema: SchemaNode, value: JsonValue, place: Place | undefined, previous: unknown): unknown {
-    if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, place)
+  #struct(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined, previous: unknown): unknown {
+    if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, path)
     const found: Record<string, unknown> = Object.assign(Object.create(null), previous)
-    const members = membersOf(schema)
-    for (const [givenName, memberValue] of value.members) {
-      const name = members.names.get(givenName) ?? members.names.get(givenName.toLowerCase())
-      const member = name === undefined ? undefined : schema.properties?.[name]
-      if (name === undefined || member === undefined) continue
-      const inner = { parent: place, struct: place?.struct ?? schema.title, member: name }
-      const decoded = this.read(member, memberValue, inner, found[name])
+    const fields = fieldsOf(schema)
+    for (const [givenName, fieldValue] of value.fields) {
+      const name = fields.names.get(givenName) ?? fields.names.get(givenName.toLowerCase())
+      const field = name === undefined ? undefined : schema.properties?.[name]
+      if (name === undefined || field === undefined) continue
+      const inner = { parent: path, struct: path?.struct ?? schema.title, field: name }
+      const decoded = this.read(field, fieldValue, inner, found[name])
       if (decoded !== undefined) found[name] = decoded
-      else if (memberValue === null && isNullable(member)) found[name] = undefined
+      else if (fieldValue === null && isNullable(field)) found[name] = undefined
     }
     const ordered: Record<string, unknown> = {}
-    for (const name of members.inOrder) if (found[name] !== undefined) ordered[name] = found[name]
+    for (const name of fields.inOrder) if (found[name] !== undefined) ordered[name] = found[name]
     return ordered
   }
 
-  #map(schema: SchemaNode, value: JsonValue, place: Place | undefined, previous: unknown): unknown {
-    if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, place)
+  #map(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined, previous: unknown): unknown {
+    if (!(value instanceof JsonObject)) return this.#mismatch(schema, value, path)
     const item = itemOf(schema)
-    const entries = value.members.map(
-      ([name, memberValue]) => [name, this.read(item, memberValue, place, undefined) ?? zero(item)] as const,
+    const entries = value.fields.map(
+      ([name, fieldValue]) => [name, this.read(item, fieldValue, path, undefined) ?? zero(item)] as const,
     )
     if (typeof previous !== 'object' || previous === null) return Object.fromEntries(entries)
     // Extend the map in place. Copying would be quadratic if a request repeats the field thousands of times.
@@ -97,65 +97,65 @@ class Decoder {
     return previous
   }
 
-  #array(schema: SchemaNode, value: JsonValue, place: Place | undefined): unknown {
-    if (!Array.isArray(value)) return this.#mismatch(schema, value, place)
+  #array(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined): unknown {
+    if (!Array.isArray(value)) return this.#mismatch(schema, value, path)
     const items = schema.items ?? {}
     return (value as readonly JsonValue[]).map(
-      (item) => this.read(items, item, place, undefined) ?? zero(items),
+      (item) => this.read(items, item, path, undefined) ?? zero(items),
     )
   }
 
-  #number(schema: SchemaNode, value: JsonValue, place: Place | undefined): unknown {
-    if (!(value instanceof JsonNumber)) return this.#mismatch(schema, value, place)
+  #number(schema: SchemaNode, value: JsonValue, path: FieldPath | undefined): unknown {
+    if (!(value instanceof JsonNumber)) return this.#mismatch(schema, value, path)
     const number = Number(value.text)
     const fits =
       schema.type === 'integer' ? isInRange(value.text, schema.format ?? 'int64') : Number.isFinite(number)
     // Adding 0 turns -0 into 0. Otherwise the value would differ from its stored JSON form.
-    return fits ? number + 0 : this.#mismatch(schema, value, place, `number ${value.text}`)
+    return fits ? number + 0 : this.#mismatch(schema, value, path, `number ${value.text}`)
   }
 
   /** Validates a base64 string and returns it in canonical form. */
-  #bytes(schema: SchemaNode, text: string, place: Place | undefined): string | undefined {
+  #bytes(schema: SchemaNode, text: string, path: FieldPath | undefined): string | undefined {
     const fault = base64Fault(text)
     if (fault === undefined) return Buffer.from(text, 'base64').toString('base64')
-    return this.#mismatch(schema, text, place, 'string', `: illegal base64 data at input byte ${fault}`)
+    return this.#mismatch(schema, text, path, 'string', `: illegal base64 data at input byte ${fault}`)
   }
 
   #mismatch(
     schema: SchemaNode,
     value: JsonValue,
-    place: Place | undefined,
+    path: FieldPath | undefined,
     what = kindOf(value),
     reason = '',
   ): undefined {
     const target =
-      place?.struct === undefined
+      path?.struct === undefined
         ? `Go value of type ${goType(schema)}`
-        : `Go struct field ${place.struct}.${pathOf(place)} of type ${goType(schema)}`
+        : `Go struct field ${path.struct}.${pathOf(path)} of type ${goType(schema)}`
     this.firstError ??= new DecodeError(`json: cannot unmarshal ${what} into ${target}${reason}`)
     return undefined
   }
 }
 
-interface Members {
+interface Fields {
   /** Maps both the exact and the lower-case spelling to the field's name. An exact match wins. */
   readonly names: ReadonlyMap<string, string>
   readonly inOrder: readonly string[]
 }
 
-const membersBySchema = new WeakMap<SchemaNode, Members>()
+const fieldsBySchema = new WeakMap<SchemaNode, Fields>()
 
-function membersOf(schema: SchemaNode): Members {
-  let members = membersBySchema.get(schema)
-  if (members === undefined) {
+function fieldsOf(schema: SchemaNode): Fields {
+  let fields = fieldsBySchema.get(schema)
+  if (fields === undefined) {
     const inOrder = Object.keys(schema.properties ?? {})
     const names = new Map([
       ...inOrder.map((name) => [name.toLowerCase(), name] as const),
       ...inOrder.map((name) => [name, name] as const),
     ])
-    membersBySchema.set(schema, (members = { names, inOrder }))
+    fieldsBySchema.set(schema, (fields = { names, inOrder }))
   }
-  return members
+  return fields
 }
 
 /** In Go, null resets pointers, slices and maps, and leaves other types unchanged. */
@@ -244,14 +244,14 @@ function goType(schema: SchemaNode): string {
   }
 }
 
-function pathOf({ parent, member }: Place): string {
-  return parent === undefined ? member : `${pathOf(parent)}.${member}`
+function pathOf({ parent, field }: FieldPath): string {
+  return parent === undefined ? field : `${pathOf(parent)}.${field}`
 }
 
 function toPlain(value: JsonValue): unknown {
   if (value instanceof JsonNumber) return Number(value.text)
   if (value instanceof JsonObject) {
-    return Object.fromEntries(value.members.map(([name, member]) => [name, toPlain(member)]))
+    return Object.fromEntries(value.fields.map(([name, field]) => [name, toPlain(field)]))
   }
   return Array.isArray(value) ? (value as readonly JsonValue[]).map(toPlain) : value
 }

@@ -6,18 +6,18 @@ interface Gate {
   /** The first API version that accepts the fields. */
   readonly since: string
   /** Dot-separated field paths. `[]` stands for every item of a list. */
-  readonly members: readonly string[]
+  readonly fields: readonly string[]
 }
 
 const container = 'TaskTemplate.ContainerSpec'
 
 /** Source: moby daemon/server/router/swarm/helpers.go, adjustForAPIVersion. */
 const serviceGates: readonly Gate[] = [
-  { since: '1.52', members: ['TaskTemplate.Resources.SwapBytes', 'TaskTemplate.Resources.MemorySwappiness'] },
-  { since: '1.46', members: [`${container}.OomScoreAdj`, `${container}.Mounts[].TmpfsOptions.Options`] },
+  { since: '1.52', fields: ['TaskTemplate.Resources.SwapBytes', 'TaskTemplate.Resources.MemorySwappiness'] },
+  { since: '1.46', fields: [`${container}.OomScoreAdj`, `${container}.Mounts[].TmpfsOptions.Options`] },
   {
     since: '1.44',
-    members: [
+    fields: [
       `${container}.Privileges.Seccomp`,
       `${container}.Privileges.AppArmor`,
       `${container}.Privileges.NoNewPrivileges`,
@@ -26,7 +26,7 @@ const serviceGates: readonly Gate[] = [
   },
   {
     since: '1.41',
-    members: [
+    fields: [
       `${container}.CapabilityAdd`,
       `${container}.CapabilityDrop`,
       `${container}.Ulimits`,
@@ -37,7 +37,7 @@ const serviceGates: readonly Gate[] = [
   },
   {
     since: '1.40',
-    members: [
+    fields: [
       `${container}.Sysctls`,
       `${container}.Privileges.CredentialSpec.Config`,
       `${container}.Configs[].Runtime`,
@@ -47,46 +47,46 @@ const serviceGates: readonly Gate[] = [
 ]
 
 /** From this API version on, a service's networks are read only from its task template. */
-const lastPlaceOfNetworks = '1.44'
+const taskNetworksOnlySince = '1.44'
 
 /** Removes the fields of a service spec that the given API version does not support. */
 export function gateServiceSpec(spec: ServiceSpec, version: string): ServiceSpec {
   const gated = applyGates(spec, version, serviceGates)
-  return isOlderThan(version, lastPlaceOfNetworks) ? gated : without(gated, ['Networks'])
+  return isOlderThan(version, taskNetworksOnlySince) ? gated : without(gated, ['Networks'])
 }
 
 /** Removes the fields of a `POST /swarm/init` body that the given API version does not support. */
 export function gateSwarmInit(request: SwarmInitRequest, version: string): SwarmInitRequest {
   return applyGates(request, version, [
-    { since: '1.40', members: ['DataPathPort'] },
-    { since: '1.39', members: ['DefaultAddrPool', 'SubnetSize'] },
+    { since: '1.40', fields: ['DataPathPort'] },
+    { since: '1.39', fields: ['DefaultAddrPool', 'SubnetSize'] },
   ])
 }
 
 /** Removes the fields of a `POST /networks/create` body that the given API version does not support. */
 export function gateNetworkSpec(spec: NetworkSpec, version: string): NetworkSpec {
-  return applyGates(spec, version, [{ since: '1.48', members: ['EnableIPv4'] }])
+  return applyGates(spec, version, [{ since: '1.48', fields: ['EnableIPv4'] }])
 }
 
 function applyGates<T extends object>(value: T, version: string, gates: readonly Gate[]): T {
   return gates
     .filter(({ since }) => isOlderThan(version, since))
-    .flatMap(({ members }) => members)
-    .reduce((left, member) => without(left, member.split('.')), value)
+    .flatMap(({ fields }) => fields)
+    .reduce((left, field) => without(left, field.split('.')), value)
 }
 
 /** Returns a copy of `value` without the field at the given path, or `value` itself if the field is absent. */
 function without<T extends object>(value: T, [step = '', ...rest]: readonly string[]): T {
   const isList = step.endsWith('[]')
   const name = isList ? step.slice(0, -2) : step
-  const member = (value as Readonly<Record<string, unknown>>)[name]
-  if (member === undefined) return value
+  const field = (value as Readonly<Record<string, unknown>>)[name]
+  if (field === undefined) return value
   if (rest.length === 0) {
     const { [name]: _dropped, ...left } = value as Record<string, unknown>
     return left as T
   }
   const inner = isList
-    ? (member as readonly object[]).map((item) => without(item, rest))
-    : without(member as object, rest)
+    ? (field as readonly object[]).map((item) => without(item, rest))
+    : without(field as object, rest)
   return { ...value, [name]: inner }
 }

@@ -15,10 +15,10 @@ export class JsonNumber {
 
 /** A JSON object, with its fields in source order and duplicates kept. */
 export class JsonObject {
-  readonly members: readonly (readonly [name: string, value: JsonValue])[]
+  readonly fields: readonly (readonly [name: string, value: JsonValue])[]
 
-  constructor(members: readonly (readonly [string, JsonValue])[]) {
-    this.members = members
+  constructor(fields: readonly (readonly [string, JsonValue])[]) {
+    this.fields = fields
   }
 }
 
@@ -80,19 +80,19 @@ class Parser {
   }
 
   #object(depth: number): JsonObject {
-    const members: [string, JsonValue][] = []
+    const fields: [string, JsonValue][] = []
     this.at++
     this.#skipSpace()
-    if (this.#take('}')) return new JsonObject(members)
+    if (this.#take('}')) return new JsonObject(fields)
     for (;;) {
       this.#skipSpace()
       if (this.#text[this.at] !== '"') throw this.#unexpected('looking for beginning of object key string')
       const name = this.#string()
       this.#skipSpace()
       if (!this.#take(':')) throw this.#unexpected('after object key')
-      members.push([name, this.value(depth + 1)])
+      fields.push([name, this.value(depth + 1)])
       this.#skipSpace()
-      if (this.#take('}')) return new JsonObject(members)
+      if (this.#take('}')) return new JsonObject(fields)
       if (!this.#take(',')) throw this.#unexpected('after object key:value pair')
     }
   }

@@ -21,14 +21,14 @@ export class EventFormat {
 
   /** @param line one event as JSON, without a trailing newline. */
   encode(line: string): string {
-    const text = this.#isLegacy ? line : withoutLegacyMembers(line)
+    const text = this.#isLegacy ? line : withoutLegacyFields(line)
     return `${this.contentType === 'application/json-seq' ? recordSeparator : ''}${text}\n`
   }
 }
 
-const legacyMembers = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
+const legacyFields = /^\{(?:"(?:status|id|from)":"(?:[^"\\]|\\.)*",)+/
 
 /** Edits the JSON as text, because parsing it would round the nanosecond timestamp. */
-function withoutLegacyMembers(line: string): string {
-  return line.replace(legacyMembers, '{')
+function withoutLegacyFields(line: string): string {
+  return line.replace(legacyFields, '{')
 }

@@ -10,7 +10,7 @@ export interface BrowserRules {
   /** True if the server's certificate is valid for this host name. */
   readonly isCertified: (host: string) => boolean
   /** True to accept all names that exist only in private networks. Set if a listener is not on loopback. */
-  readonly takesPrivateNames: boolean
+  readonly acceptsPrivateNames: boolean
   /** Web sites that may call the API, such as `https://portainer.example.com`. */
   readonly origins: readonly string[]
 }
@@ -53,7 +53,7 @@ export class BrowserGuard {
       .replace(/:\d*$/, '')
       .replace(/^\[(.*)\]$/, '$1')
       .replace(/\.$/, '')
-    if (!this.#leadsHere(name)) {
+    if (!this.#isKnownHost(name)) {
       throw new SwarmError(
         'PermissionDenied',
         `${name} is not a known name of this host: to allow it, start skepd with --allowed-host ${name}`,
@@ -69,8 +69,8 @@ export class BrowserGuard {
     )
   }
 
-  #leadsHere(name: string): boolean {
-    const { hosts, isCertified, takesPrivateNames } = this.#rules
+  #isKnownHost(name: string): boolean {
+    const { hosts, isCertified, acceptsPrivateNames } = this.#rules
     return (
       // A request without `Host` is safe, because browsers always send that header.
       name === '' ||
@@ -79,7 +79,7 @@ export class BrowserGuard {
       namesOfClients.includes(name) ||
       hosts.includes(name) ||
       isCertified(name) ||
-      (takesPrivateNames && /^[^.]+$|\.(internal|local)$/.test(name))
+      (acceptsPrivateNames && /^[^.]+$|\.(internal|local)$/.test(name))
     )
   }
 

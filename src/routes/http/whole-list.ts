@@ -2,14 +2,14 @@ import type { FastifyReply } from 'fastify'
 import { assembleList, sendEncoded, sendList } from './response.js'
 
 /** Longer lists are streamed instead of cached, because they are too large: 100,000 tasks take 130 MB. */
-const keptLength = 20_000
+const maxCachedLength = 20_000
 
 /** Lists from the store. Each list keeps its identity until one of its objects changes. */
 type Sources = readonly [readonly object[], ...(readonly object[])[]]
 
-interface Kept {
+interface CacheEntry {
   readonly sources: Sources
-  answer: Buffer | Promise<Buffer>
+  body: Buffer | Promise<Buffer>
 }
 
 /**
@@ -17,7 +17,7 @@ interface Kept {
  * by all clients until the list changes, and garbage-collected with that list.
  */
 export class WholeLists {
-  readonly #kept = new WeakMap<readonly object[], Kept>()
+  readonly #kept = new WeakMap<readonly object[], CacheEntry>()
 
   /**
    * @param sources all store lists that the response depends on.
@@ -29,19 +29,19 @@ export class WholeLists {
     select: () => readonly T[],
     encode: (object: T) => Buffer,
   ): Promise<FastifyReply> {
-    if (sources[0].length > keptLength) return sendList(reply, select(), encode)
+    if (sources[0].length > maxCachedLength) return sendList(reply, select(), encode)
     const known = this.#kept.get(sources[0])
     const isFresh = known?.sources.every((source, at) => source === sources[at])
-    if (known !== undefined && isFresh === true) return sendEncoded(reply, await known.answer)
-    const answer = assembleList(select(), encode)
-    const kept: Kept = { sources, answer }
+    if (known !== undefined && isFresh === true) return sendEncoded(reply, await known.body)
+    const body = assembleList(select(), encode)
+    const kept: CacheEntry = { sources, body }
     this.#kept.set(sources[0], kept)
     try {
-      kept.answer = await answer
+      kept.body = await body
     } catch (error) {
       this.#kept.delete(sources[0])
       throw error
     }
-    return sendEncoded(reply, kept.answer)
+    return sendEncoded(reply, kept.body)
   }
 }

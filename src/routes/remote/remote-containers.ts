@@ -75,7 +75,7 @@ export class RemoteContainers {
    * Forwards a request, whose body must still be unread, to the container's node and relays the response.
    * @throws {SwarmError} only before the response has started.
    */
-  async answer(call: RemoteCall, request: FastifyRequest, reply: FastifyReply): Promise<void> {
+  async forward(call: RemoteCall, request: FastifyRequest, reply: FastifyReply): Promise<void> {
     this.mustBeAllowed()
     const path = `/v${request.apiVersion}${call.path}`
     if (call.verb === 'exec') {
@@ -121,15 +121,15 @@ export class RemoteContainers {
   ): Promise<void> {
     const body = await readJson(request)
     const dialer = this.#dialer(call, request, commandOf(body))
-    const answer = await sendThrough(dialer, { method: 'POST', path, body })
-    const content = await readAll(answer.body)
-    if (answer.status === 201) this.#remember(content, call.container)
-    reply.raw.setHeader('Content-Type', answer.headers['content-type'] ?? 'application/json')
-    await reply.code(answer.status).send(content)
+    const response = await sendThrough(dialer, { method: 'POST', path, body })
+    const content = await readAll(response.body)
+    if (response.status === 201) this.#remember(content, call.container)
+    reply.raw.setHeader('Content-Type', response.headers['content-type'] ?? 'application/json')
+    await reply.code(response.status).send(content)
   }
 
-  #remember(answer: Buffer, container: TaskContainer): void {
-    const { Id } = JSON.parse(answer.toString()) as { Id?: unknown }
+  #remember(response: Buffer, container: TaskContainer): void {
+    const { Id } = JSON.parse(response.toString()) as { Id?: unknown }
     if (typeof Id !== 'string') return
     this.#execs.set(Id, container)
     const [oldest] = this.#execs.keys()

@@ -29,29 +29,29 @@ class Hoist {
     if (Array.isArray(value)) return value.map((item) => this.value(item))
     if (typeof value !== 'object' || value === null) return value
     const name = isStruct(value) ? componentName(value) : undefined
-    if (name === undefined) return this.#members(value)
+    if (name === undefined) return this.#fields(value)
     if (!this.#components.has(name)) {
       // Reserve the name first, because a struct may refer to itself.
       this.#components.set(name, undefined)
       const { title: _title, nullable: _nullable, ...rest } = value as Json
-      this.#components.set(name, this.#members(rest))
+      this.#components.set(name, this.#fields(rest))
     }
     const reference = { $ref: `#/components/schemas/${name}` }
     return 'nullable' in value ? { allOf: [reference], nullable: true } : reference
   }
 
-  #members(value: object): unknown {
-    const members = Object.entries(withWords(value)).filter(([name]) => !ownAnnotations.has(name))
-    return Object.fromEntries(members.map(([name, member]) => [name, this.#member(name, member)]))
+  #fields(value: object): unknown {
+    const fields = Object.entries(withKnownValues(value)).filter(([name]) => !ownAnnotations.has(name))
+    return Object.fromEntries(fields.map(([name, field]) => [name, this.#field(name, field)]))
   }
 
-  #member(name: string, member: unknown): unknown {
-    if (name === 'format' && typeof member === 'string') return formats[member] ?? member
+  #field(name: string, field: unknown): unknown {
+    if (name === 'format' && typeof field === 'string') return formats[field] ?? field
     // The keys under `properties` are field names. Keep them all, even one that is named like an annotation.
-    if (name === 'properties' && typeof member === 'object' && member !== null) {
-      return Object.fromEntries(Object.entries(member).map(([key, schema]) => [key, this.value(schema)]))
+    if (name === 'properties' && typeof field === 'object' && field !== null) {
+      return Object.fromEntries(Object.entries(field).map(([key, schema]) => [key, this.value(schema)]))
     }
-    return this.value(member)
+    return this.value(field)
   }
 }
 
@@ -59,7 +59,7 @@ class Hoist {
  * Lists a string's known values in its description. An `enum` would be too strict: the empty string is valid too, and
  * later versions may add values.
  */
-function withWords(schema: object): object {
+function withKnownValues(schema: object): object {
   if (!('examples' in schema) || !Array.isArray(schema.examples)) return schema
   const { description = '' } = schema as { readonly description?: string }
   const words = schema.examples.map((word) => `\`${String(word)}\``)

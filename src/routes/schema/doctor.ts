@@ -1,9 +1,9 @@
 import { Type } from 'typebox'
 import { example, list, text } from '../../model/spec/schema.js'
-import { answer, oneOf } from './response.js'
+import { responseStruct, oneOf } from './response.js'
 import { operation } from './operation.js'
 
-export const FindingSchema = answer(
+export const FindingSchema = responseStruct(
   'Finding',
   {
     check: example('disk latency', text('Name of the check.')),
@@ -17,7 +17,7 @@ export const FindingSchema = answer(
   'What one check found.',
 )
 
-const ExaminedNodeSchema = answer(
+const ExaminedNodeSchema = responseStruct(
   'ExaminedNode',
   {
     nodeId: text('ID of the node. Empty outside of a swarm.'),
@@ -27,7 +27,7 @@ const ExaminedNodeSchema = answer(
   'What was found on one node.',
 )
 
-const ExaminationSchema = answer(
+const ExaminationSchema = responseStruct(
   'Examination',
   { nodes: list(ExaminedNodeSchema, 'This node first, then the others by name.') },
   'Faults of nodes, and how to fix them.',

@@ -1,11 +1,11 @@
 import { Type } from 'typebox'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { serviceId } from './objects.js'
 import { idParams, operation } from './operation.js'
 
-export const SpecChangeSchema = answer(
+export const SpecChangeSchema = responseStruct(
   'SpecChange',
   {
     path: example(
@@ -25,7 +25,7 @@ export const SpecChangeSchema = answer(
 
 const revisionNumber = int64('Number of the revision. The spec that a service was created with has 1.')
 
-const RevisionSchema = answer(
+const RevisionSchema = responseStruct(
   'ServiceRevision',
   {
     revision: revisionNumber,
@@ -45,7 +45,7 @@ const RevisionSchema = answer(
   'A spec that a service has or had.',
 )
 
-export const ServiceHistorySchema = answer(
+export const ServiceHistorySchema = responseStruct(
   'ServiceHistory',
   {
     serviceId,
@@ -55,7 +55,7 @@ export const ServiceHistorySchema = answer(
   'The specs that a service has had.',
 )
 
-const ServiceRollbackResultSchema = answer(
+const ServiceRollbackResultSchema = responseStruct(
   'ServiceRollbackResult',
   { serviceId, revision: revisionNumber },
   'The revision to which a service returns.',

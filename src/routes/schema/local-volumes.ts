@@ -1,16 +1,16 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, text, type Spec } from '../../model/spec/schema.js'
 import { moveStates } from '../../model/volume-move.js'
-import { answer, oneOf, optional } from './response.js'
+import { responseStruct, oneOf, optional } from './response.js'
 import { nodeId } from './objects.js'
 import { flagArgument, operation } from './operation.js'
 
 const node = { nodeId, hostname: text('Host name of the node.') }
 const names = (description: string) => list(Type.String(), description)
 
-const VolumeNodeSchema = answer('VolumeNode', node, 'A node that has or gets a volume.')
+const VolumeNodeSchema = responseStruct('VolumeNode', node, 'A node that has or gets a volume.')
 
-const NodeVolumeSchema = answer(
+const NodeVolumeSchema = responseStruct(
   'NodeVolume',
   {
     name: example('db_data', text('Name of the volume, or the path of a bind mount.')),
@@ -26,7 +26,7 @@ const NodeVolumeSchema = answer(
   'One node’s copy of a volume.',
 )
 
-const NodeVolumeListSchema = answer(
+const NodeVolumeListSchema = responseStruct(
   'NodeVolumes',
   {
     volumes: list(NodeVolumeSchema, 'Sorted by name, then by host name.'),
@@ -36,7 +36,7 @@ const NodeVolumeListSchema = answer(
 )
 export type NodeVolumeList = Spec<typeof NodeVolumeListSchema>
 
-const VolumeMoveSchema = answer(
+const VolumeMoveSchema = responseStruct(
   'VolumeMove',
   {
     id: text('ID of the move.'),
@@ -54,7 +54,7 @@ const VolumeMoveSchema = answer(
 )
 export type VolumeMoveResponse = Spec<typeof VolumeMoveSchema>
 
-const ForgottenVolumeSchema = answer(
+const ForgottenVolumeSchema = responseStruct(
   'ForgottenVolume',
   { forgotten: list(VolumeNodeSchema, 'The nodes whose copy the swarm has forgotten.') },
   'The result of forgetting a volume.',

@@ -1,9 +1,9 @@
 import { Type } from 'typebox'
 import { example, int64, list, text, texts } from '../../model/spec/schema.js'
-import { answer } from './response.js'
+import { responseStruct } from './response.js'
 import { operation } from './operation.js'
 
-const NetworkDifferenceSchema = answer(
+const NetworkDifferenceSchema = responseStruct(
   'NetworkDifference',
   {
     network: text('Name of the network, or `host` for settings that all networks share.'),
@@ -15,7 +15,7 @@ const NetworkDifferenceSchema = answer(
   'A network setting of this host that is not as it should be.',
 )
 
-const NetworkDiffSchema = answer(
+const NetworkDiffSchema = responseStruct(
   'NetworkDiff',
   {
     problem: text('Why overlay networks do not work on this node. Empty if they work.'),

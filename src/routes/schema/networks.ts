@@ -17,11 +17,11 @@ import {
   texts,
   uint64,
 } from '../../model/spec/schema.js'
-import { answer, mapOf, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { EndpointSettingsSchema } from './engine/endpoint.js'
 import { filtersArgument, idParams, operation } from './operation.js'
 
-export const NetworkIPAMConfigSchema = answer(
+export const NetworkIPAMConfigSchema = responseStruct(
   'NetworkIPAMConfig',
   {
     Subnet: optional(ipamConfigFields.Subnet),
@@ -32,7 +32,7 @@ export const NetworkIPAMConfigSchema = answer(
   'A subnet of a network.',
 )
 
-export const NetworkIPAMSchema = answer(
+export const NetworkIPAMSchema = responseStruct(
   'NetworkIPAM',
   {
     Driver: text('Driver that manages the addresses.'),
@@ -42,7 +42,7 @@ export const NetworkIPAMSchema = answer(
   'Subnets of a network, and how containers get their addresses.',
 )
 
-export const EndpointResourceSchema = answer(
+export const EndpointResourceSchema = responseStruct(
   'EndpointResource',
   {
     Name: text('Name of the container.'),
@@ -75,9 +75,9 @@ const summary = {
   Labels: nullable(stringMap('Labels of the network.')),
 }
 
-export const NetworkSummarySchema = answer('NetworkSummary', summary, 'A network in a list.')
+export const NetworkSummarySchema = responseStruct('NetworkSummary', summary, 'A network in a list.')
 
-export const PeerInfoSchema = answer(
+export const PeerInfoSchema = responseStruct(
   'PeerInfo',
   {
     Name: example('kfilofok43d2', text('Beginning of the node’s ID.')),
@@ -86,7 +86,7 @@ export const PeerInfoSchema = answer(
   'A node with containers on a network of the swarm.',
 )
 
-export const NetworkTaskInfoSchema = answer(
+export const NetworkTaskInfoSchema = responseStruct(
   'NetworkTaskInfo',
   {
     Name: text('Name of the task.'),
@@ -97,7 +97,7 @@ export const NetworkTaskInfoSchema = answer(
   'A task on a network.',
 )
 
-export const ServiceInfoSchema = answer(
+export const ServiceInfoSchema = responseStruct(
   'ServiceInfo',
   {
     VIP: text('Virtual IP address of the service on this network. Empty in mode `dnsrr`.'),
@@ -108,7 +108,7 @@ export const ServiceInfoSchema = answer(
   'A service on a network.',
 )
 
-export const SubnetStatusSchema = answer(
+export const SubnetStatusSchema = responseStruct(
   'SubnetStatus',
   {
     IPsInUse: uint64('Number of addresses in use, including those that are always reserved.'),
@@ -118,19 +118,19 @@ export const SubnetStatusSchema = answer(
   'Use of a subnet.',
 )
 
-export const IPAMStatusSchema = answer(
+export const IPAMStatusSchema = responseStruct(
   'IPAMStatus',
   { Subnets: optional(mapOf(SubnetStatusSchema, 'Use of each subnet, by its CIDR notation.')) },
   'Use of a network’s addresses.',
 )
 
-export const NetworkStatusSchema = answer(
+export const NetworkStatusSchema = responseStruct(
   'NetworkStatus',
   { IPAM: optional(IPAMStatusSchema) },
   'The current state of a network.',
 )
 
-export const NetworkInspectSchema = answer(
+export const NetworkInspectSchema = responseStruct(
   'NetworkInspect',
   {
     ...summary,
@@ -154,13 +154,13 @@ export const NetworkInspectSchema = answer(
   'A network in detail.',
 )
 
-export const NetworkCreateResultSchema = answer(
+export const NetworkCreateResultSchema = responseStruct(
   'NetworkCreateResult',
   { Id: text('ID of the new network.'), Warning: text('Something that may be unexpected. Usually empty.') },
   'The new network.',
 )
 
-export const NetworkPruneResultSchema = answer(
+export const NetworkPruneResultSchema = responseStruct(
   'NetworkPruneResult',
   { NetworksDeleted: nullable(texts('Names of the removed networks. null if there are none.')) },
   'The networks that have been removed.',

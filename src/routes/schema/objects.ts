@@ -26,11 +26,11 @@ import {
   uint32,
   uint64,
 } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 
 /** Response schemas of the swarm's objects, for the OpenAPI document and for tests. */
 
-export const ObjectVersionSchema = answer(
+export const ObjectVersionSchema = responseStruct(
   'ObjectVersion',
   {
     Index: uint64(
@@ -41,7 +41,7 @@ export const ObjectVersionSchema = answer(
 )
 
 /** A counter that Docker encodes like a version. The object is empty if the counter is 0. */
-export const CounterSchema = answer(
+export const CounterSchema = responseStruct(
   'Counter',
   { Index: optional(uint64('Value of the counter. Absent if it is 0.')) },
   'A counter that starts at 0.',
@@ -65,7 +65,7 @@ export const head = {
   UpdatedAt: time('Time of the last change, by a user or by the swarm.'),
 }
 
-export const EndpointVirtualIPSchema = answer(
+export const EndpointVirtualIPSchema = responseStruct(
   'EndpointVirtualIP',
   {
     NetworkID: networkId,
@@ -76,7 +76,7 @@ export const EndpointVirtualIPSchema = answer(
 
 const publishedPorts = list(PortConfigSchema, 'Published ports, with the numbers that the swarm has chosen.')
 
-export const EndpointSchema = answer(
+export const EndpointSchema = responseStruct(
   'Endpoint',
   {
     Spec: EndpointSpecSchema,
@@ -88,7 +88,7 @@ export const EndpointSchema = answer(
   'Ports and addresses of a service as they are now.',
 )
 
-export const UpdateStatusSchema = answer(
+export const UpdateStatusSchema = responseStruct(
   'UpdateStatus',
   {
     State: oneOf(
@@ -102,7 +102,7 @@ export const UpdateStatusSchema = answer(
   'Progress of the last update or rollback of a service.',
 )
 
-export const ServiceStatusSchema = answer(
+export const ServiceStatusSchema = responseStruct(
   'ServiceStatus',
   {
     RunningTasks: uint64('Number of tasks that are running.'),
@@ -114,13 +114,13 @@ export const ServiceStatusSchema = answer(
   'Number of tasks of a service. Only in lists with `status=true`.',
 )
 
-export const JobStatusSchema = answer(
+export const JobStatusSchema = responseStruct(
   'JobStatus',
   { JobIteration: CounterSchema, LastExecution: time('Time at which the job last started.') },
   'How often and when a job has started. Every update starts it again.',
 )
 
-export const ServiceSchema = answer(
+export const ServiceSchema = responseStruct(
   'Service',
   {
     ...head,
@@ -152,7 +152,7 @@ export const taskStates = [
   'orphaned',
 ] as const
 
-export const ContainerStatusSchema = answer(
+export const ContainerStatusSchema = responseStruct(
   'ContainerStatus',
   {
     ContainerID: text(
@@ -164,7 +164,7 @@ export const ContainerStatusSchema = answer(
   'The container of a task.',
 )
 
-export const PortStatusSchema = answer(
+export const PortStatusSchema = responseStruct(
   'PortStatus',
   {
     Ports: optional(
@@ -174,7 +174,7 @@ export const PortStatusSchema = answer(
   'Ports that a task has published on its own node.',
 )
 
-export const TaskStatusSchema = answer(
+export const TaskStatusSchema = responseStruct(
   'TaskStatus',
   {
     Timestamp: time('Time at which the task entered this state.'),
@@ -195,21 +195,21 @@ export const TaskStatusSchema = answer(
   'What a task is doing now.',
 )
 
-const ipamMembers = {
+const ipamFields = {
   Subnet: optional(ipamConfigFields.Subnet),
   Range: optional(ipamConfigFields.IPRange),
   Gateway: optional(ipamConfigFields.Gateway),
 }
 
-export const SwarmIPAMConfigSchema = answer('SwarmIPAMConfig', ipamMembers, 'A subnet of a network.')
+export const SwarmIPAMConfigSchema = responseStruct('SwarmIPAMConfig', ipamFields, 'A subnet of a network.')
 
-export const SwarmIPAMOptionsSchema = answer(
+export const SwarmIPAMOptionsSchema = responseStruct(
   'SwarmIPAMOptions',
   { Driver: DriverSchema, Configs: optional(list(SwarmIPAMConfigSchema, 'Subnets of the network.')) },
   'Subnets of a network, and the driver that manages their addresses.',
 )
 
-export const SwarmNetworkSpecSchema = answer(
+export const SwarmNetworkSpecSchema = responseStruct(
   'SwarmNetworkSpec',
   {
     Name: optional(text('Name of the network.')),
@@ -226,7 +226,7 @@ export const SwarmNetworkSpecSchema = answer(
   'A network as it was requested.',
 )
 
-export const SwarmNetworkSchema = answer(
+export const SwarmNetworkSchema = responseStruct(
   'SwarmNetwork',
   {
     ID: networkId,
@@ -240,7 +240,7 @@ export const SwarmNetworkSchema = answer(
   'A network of a task. If the network has been removed, only `ID` is present.',
 )
 
-export const NetworkAttachmentSchema = answer(
+export const NetworkAttachmentSchema = responseStruct(
   'NetworkAttachment',
   {
     Network: SwarmNetworkSchema,
@@ -251,7 +251,7 @@ export const NetworkAttachmentSchema = answer(
   'The connection of a task to a network.',
 )
 
-export const VolumeAttachmentSchema = answer(
+export const VolumeAttachmentSchema = responseStruct(
   'VolumeAttachment',
   {
     ID: text('ID of the volume.'),
@@ -261,7 +261,7 @@ export const VolumeAttachmentSchema = answer(
   'A volume of the swarm that the scheduler has chosen for a mount.',
 )
 
-export const TaskSchema = answer(
+export const TaskSchema = responseStruct(
   'Task',
   {
     ...head,
@@ -297,7 +297,7 @@ export const TaskSchema = answer(
   'A task: one container of a service on one node. It is never restarted, but replaced by a new task.',
 )
 
-export const NodeStatusSchema = answer(
+export const NodeStatusSchema = responseStruct(
   'NodeStatus',
   {
     State: oneOf(
@@ -310,7 +310,7 @@ export const NodeStatusSchema = answer(
   'Whether the managers can reach a node.',
 )
 
-export const ManagerStatusSchema = answer(
+export const ManagerStatusSchema = responseStruct(
   'ManagerStatus',
   {
     Leader: optional(flag('This manager is the leader. Absent for the others.')),
@@ -323,7 +323,7 @@ export const ManagerStatusSchema = answer(
   'A node in its role as manager. Workers do not have it.',
 )
 
-export const NodeSchema = answer(
+export const NodeSchema = responseStruct(
   'Node',
   {
     ...head,
@@ -335,7 +335,7 @@ export const NodeSchema = answer(
   'A node: one host of the swarm.',
 )
 
-export const SecretInfoSpecSchema = answer(
+export const SecretInfoSpecSchema = responseStruct(
   'SecretInfoSpec',
   {
     Name: text('Name of the secret.'),
@@ -346,13 +346,13 @@ export const SecretInfoSpecSchema = answer(
   'A secret without its data.',
 )
 
-export const SecretSchema = answer(
+export const SecretSchema = responseStruct(
   'Secret',
   { ...head, Spec: SecretInfoSpecSchema },
   'A secret. Only containers of services that refer to it can read its data.',
 )
 
-export const ConfigInfoSpecSchema = answer(
+export const ConfigInfoSpecSchema = responseStruct(
   'ConfigInfoSpec',
   {
     Name: text('Name of the config.'),
@@ -363,13 +363,17 @@ export const ConfigInfoSpecSchema = answer(
   'A config as it is stored.',
 )
 
-export const ConfigSchema = answer(
+export const ConfigSchema = responseStruct(
   'Config',
   { ...head, Spec: ConfigInfoSpecSchema },
   'A config: a file for the containers of services that refer to it.',
 )
 
-export const IdResponseSchema = answer('IdResponse', { ID: text('ID of the new object.') }, 'The new object.')
+export const IdResponseSchema = responseStruct(
+  'IdResponse',
+  { ID: text('ID of the new object.') },
+  'The new object.',
+)
 
 const clusterInfo = {
   ...head,
@@ -383,7 +387,7 @@ const clusterInfo = {
   DataPathPort: example(4789, uint32('UDP port for traffic between containers.')),
 }
 
-export const ClusterInfoSchema = answer(
+export const ClusterInfoSchema = responseStruct(
   'ClusterInfo',
   {
     ...clusterInfo,
@@ -393,7 +397,7 @@ export const ClusterInfoSchema = answer(
   'The swarm without its join tokens.',
 )
 
-export const JoinTokensSchema = answer(
+export const JoinTokensSchema = responseStruct(
   'JoinTokens',
   {
     Worker: text('Token for nodes that join as workers.'),
@@ -402,13 +406,13 @@ export const JoinTokensSchema = answer(
   'Tokens with which nodes join the swarm. They are passwords.',
 )
 
-export const SwarmSchema = answer(
+export const SwarmSchema = responseStruct(
   'Swarm',
   { ...clusterInfo, JoinTokens: JoinTokensSchema },
   'The swarm that this node manages.',
 )
 
-export const PeerNodeSchema = answer(
+export const PeerNodeSchema = responseStruct(
   'PeerNode',
   {
     NodeID: nodeId,
@@ -417,7 +421,7 @@ export const PeerNodeSchema = answer(
   'A manager that this node knows.',
 )
 
-export const SwarmInfoSchema = answer(
+export const SwarmInfoSchema = responseStruct(
   'SwarmInfo',
   {
     NodeID: text('ID of this node. Empty outside of a swarm.'),

@@ -1,7 +1,7 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
 import { text } from '../../model/spec/schema.js'
-import { answer } from './response.js'
+import { responseStruct } from './response.js'
 
 /** The tags that group operations in the OpenAPI document. */
 export type Tag =
@@ -33,13 +33,13 @@ export interface Operation {
   readonly required?: readonly string[]
   readonly body?: TSchema
   /** Successful responses by HTTP status. A plain string describes a response without a body. */
-  readonly responses: Readonly<Record<number, Answer>>
+  readonly responses: Readonly<Record<number, ResponseSpec>>
   /** The HTTP statuses of expected errors. */
   readonly errors?: readonly number[]
 }
 
 /** A documented response: only a description, or a description with a body schema. The media type defaults to JSON. */
-export type Answer =
+export type ResponseSpec =
   | string
   | {
       readonly description: string
@@ -49,7 +49,7 @@ export type Answer =
       readonly itemSchema?: TSchema
     }
 
-export const ErrorResponseSchema = answer(
+export const ErrorResponseSchema = responseStruct(
   'ErrorResponse',
   { message: text('What went wrong and, where possible, how to solve it.') },
   'The body of every error.',
@@ -92,7 +92,7 @@ export function operation(op: Operation): FastifySchema {
   }
 }
 
-function responseOf(given: Answer): unknown {
+function responseOf(given: ResponseSpec): unknown {
   if (typeof given === 'string') return { description: given, type: 'null' }
   const { description, schema, mediaTypes, itemSchema } = given
   // OpenAPI 3.2 has `itemSchema` for streams. Our document is version 3.0, so it uses an `x-` extension.
@@ -104,9 +104,9 @@ function responseOf(given: Answer): unknown {
 /** Parameters that are required in every operation that has them. */
 const required: ReadonlySet<string> = new Set(['version', 'revision'])
 
-function argumentsOf(members: Readonly<Record<string, TSchema>>, more: readonly string[] = []): TSchema {
+function argumentsOf(fields: Readonly<Record<string, TSchema>>, more: readonly string[] = []): TSchema {
   const isRequired = (name: string) => required.has(name) || more.includes(name)
-  const entries = Object.entries(members).map(
+  const entries = Object.entries(fields).map(
     ([name, schema]) => [name, isRequired(name) ? schema : Type.Optional(schema)] as const,
   )
   return Type.Object(Object.fromEntries(entries))

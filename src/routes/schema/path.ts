@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, text } from '../../model/spec/schema.js'
-import { answer } from './response.js'
+import { responseStruct } from './response.js'
 import { operation } from './operation.js'
 
 export const pathOperation = operation({
@@ -19,7 +19,7 @@ export const pathOperation = operation({
   responses: {
     200: {
       description: 'The result.',
-      schema: answer(
+      schema: responseStruct(
         'PathComparison',
         {
           nodeId: text('ID of this node. Empty outside of a swarm.'),

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { strategies } from '../../model/placement.js'
 import { example, flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, oneOf, optional } from './response.js'
+import { responseStruct, oneOf, optional } from './response.js'
 import { nodeId, serviceId, taskId, taskStates } from './objects.js'
 import { flagArgument, idParams, operation } from './operation.js'
 import { LeftDataSchema } from './status.js'
@@ -12,19 +12,19 @@ const use = {
   free: int64('Amount left for other tasks. Negative if the node has lost resources.'),
 }
 
-const ResourceUseSchema = answer(
+const ResourceUseSchema = responseStruct(
   'ResourceUse',
   use,
   'Use of a node’s CPUs, in billionths of a CPU, or of its memory, in bytes.',
 )
 
-const GenericResourceUseSchema = answer(
+const GenericResourceUseSchema = responseStruct(
   'GenericResourceUse',
   { kind: example('GPU', text('Kind of resource.')), ...use },
   'Use of a generic resource of a node.',
 )
 
-const PlacementReasonSchema = answer(
+const PlacementReasonSchema = responseStruct(
   'PlacementReason',
   {
     filter: example('resources', text('Check of the scheduler that fails, such as `constraints`.')),
@@ -36,7 +36,7 @@ const PlacementReasonSchema = answer(
 const serviceName = text('Name of the service.')
 const taskName = example('web.1.r1pvusemvnc6xx3k0hykrliyc', text('Name of the task.'))
 
-const NodeVerdictSchema = answer(
+const NodeVerdictSchema = responseStruct(
   'NodeVerdict',
   {
     nodeId,
@@ -52,7 +52,7 @@ const NodeVerdictSchema = answer(
   'Whether a node can run a task, without counting what the task itself has reserved.',
 )
 
-export const TaskExplanationSchema = answer(
+export const TaskExplanationSchema = responseStruct(
   'TaskExplanation',
   {
     taskId,
@@ -81,7 +81,7 @@ export const TaskExplanationSchema = answer(
   'Why a task runs on its node, or does not run.',
 )
 
-const TaskMoveSchema = answer(
+const TaskMoveSchema = responseStruct(
   'TaskMove',
   {
     serviceId,
@@ -100,7 +100,7 @@ const TaskMoveSchema = answer(
   'A task that moves to another node.',
 )
 
-const RebalanceObstacleSchema = answer(
+const RebalanceObstacleSchema = responseStruct(
   'RebalanceObstacle',
   {
     serviceId,
@@ -111,7 +111,7 @@ const RebalanceObstacleSchema = answer(
   'A service whose tasks do not move.',
 )
 
-export const RebalancePreviewSchema = answer(
+export const RebalancePreviewSchema = responseStruct(
   'RebalancePreview',
   {
     dryRun: flag('This is only a preview: no task moves.'),

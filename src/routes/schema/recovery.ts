@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int64, list, struct, text } from '../../model/spec/schema.js'
-import { answer, oneOf, time } from './response.js'
+import { responseStruct, oneOf, time } from './response.js'
 import { nodeId } from './objects.js'
 import { operation } from './operation.js'
 
@@ -32,13 +32,13 @@ export const BackupRequestSchema = struct(
 
 const hostname = text('Host name of the node.')
 
-const FormerManagerSchema = answer(
+const FormerManagerSchema = responseStruct(
   'FormerManager',
   { nodeId, hostname },
   'A manager that is no longer part of the swarm’s Raft cluster. It joins again when it comes back.',
 )
 
-const RecoveredSchema = answer(
+const RecoveredSchema = responseStruct(
   'Recovered',
   {
     nodeId: text('ID of this node.'),
@@ -53,7 +53,7 @@ const RecoveredSchema = answer(
   'The recovered swarm, whose only manager is this node.',
 )
 
-const BackupManifestSchema = answer(
+const BackupManifestSchema = responseStruct(
   'BackupManifest',
   {
     format: text('Always `skep-backup`.'),

@@ -3,8 +3,8 @@ import { Type, type TProperties, type TSchema } from 'typebox'
 /** Building blocks for response schemas. Request schemas are in src/model/spec. */
 
 /** The schema of a response struct. Every field is always present unless it is marked `optional`. */
-export const answer = <P extends TProperties>(title: string, members: P, description: string) =>
-  Type.Object(members, { title, description })
+export const responseStruct = <P extends TProperties>(title: string, fields: P, description: string) =>
+  Type.Object(fields, { title, description })
 
 export const optional = Type.Optional
 

@@ -1,7 +1,7 @@
 import { Type } from 'typebox'
 import { ServiceSpecSchema } from '../../model/spec/index.js'
 import { text, texts } from '../../model/spec/schema.js'
-import { answer, nullable } from './response.js'
+import { responseStruct, nullable } from './response.js'
 import { ServiceSchema } from './objects.js'
 import {
   filtersArgument,
@@ -16,13 +16,13 @@ const warnings = nullable(
   texts('What may not work as expected, one sentence each. null if there is nothing.'),
 )
 
-export const ServiceCreateResultSchema = answer(
+export const ServiceCreateResultSchema = responseStruct(
   'ServiceCreateResult',
   { ID: text('ID of the new service.'), Warnings: warnings },
   'The new service.',
 )
 
-export const ServiceUpdateResultSchema = answer(
+export const ServiceUpdateResultSchema = responseStruct(
   'ServiceUpdateResult',
   { Warnings: warnings },
   'The outcome of an update.',

@@ -8,7 +8,7 @@ import {
   type Spec,
 } from '../../model/spec/index.js'
 import { example, flag, int64, list, struct, text } from '../../model/spec/schema.js'
-import { answer, oneOf, optional, time } from './response.js'
+import { responseStruct, oneOf, optional, time } from './response.js'
 import { SpecChangeSchema } from './history.js'
 import { flagArgument, operation } from './operation.js'
 
@@ -54,7 +54,7 @@ const StackSpecSchema = struct(
 )
 export type StackBody = Spec<typeof StackSpecSchema>
 
-const StackChangeSchema = answer(
+const StackChangeSchema = responseStruct(
   'StackChange',
   {
     kind: oneOf(['network', 'config', 'secret', 'service'], 'Kind of object.'),
@@ -70,12 +70,12 @@ const StackChangeSchema = answer(
   'What a deployment does to an object.',
 )
 
-const UnplacedServiceSchema = answer(
+const UnplacedServiceSchema = responseStruct(
   'UnplacedService',
   {
     serviceName: text('Name of the service.'),
     nodes: list(
-      answer(
+      responseStruct(
         'UnfitNode',
         {
           hostname: text('Host name of the node.'),
@@ -94,7 +94,7 @@ const changes = list(StackChangeSchema, 'All objects of the stack.')
 const params = Type.Object({ id: Type.String({ description: 'Name of the stack.' }) })
 const prune = flagArgument('Removes services and networks that the stack no longer has.')
 
-const DeploymentSchema = answer(
+const DeploymentSchema = responseStruct(
   'StackRevision',
   {
     deployment: int64('Number of the deployment, from 1.'),
@@ -120,7 +120,7 @@ export const stackOperations = {
     responses: {
       200: {
         description: 'The deployments.',
-        schema: answer(
+        schema: responseStruct(
           'StackHistory',
           {
             stackName: example('shop', text('Name of the stack.')),
@@ -143,7 +143,7 @@ export const stackOperations = {
     responses: {
       200: {
         description: 'The plan.',
-        schema: answer(
+        schema: responseStruct(
           'StackPlan',
           {
             basis,
@@ -188,7 +188,7 @@ export const stackOperations = {
     responses: {
       200: {
         description: 'The stack is stored, and its tasks are about to start.',
-        schema: answer('StackDeployment', { changes }, 'What a deployment has done.'),
+        schema: responseStruct('StackDeployment', { changes }, 'What a deployment has done.'),
       },
     },
     errors: [400, 403, 404, 409, 500, 503],

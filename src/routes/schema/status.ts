@@ -2,11 +2,11 @@ import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
 import { serviceStateNames } from '../../manager/orchestrator/status/service-state.js'
 import { stabilityNames } from '../../manager/orchestrator/status/stability.js'
-import { answer, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { SpecChangeSchema } from './history.js'
 import { operation } from './operation.js'
 
-const LastChangeSchema = answer(
+const LastChangeSchema = responseStruct(
   'ServiceLastChange',
   {
     revision: int64('Number of the revision in the history of the service.'),
@@ -21,7 +21,7 @@ const LastChangeSchema = answer(
   'The update that gave a service its current spec.',
 )
 
-export const LeftDataSchema = answer(
+export const LeftDataSchema = responseStruct(
   'LeftData',
   {
     type: oneOf(['volume', 'bind'], 'The type of the mount.'),
@@ -34,7 +34,7 @@ export const LeftDataSchema = answer(
   'Local data that stayed on a node when its replica started on another one.',
 )
 
-const ServiceStateSchema = answer(
+const ServiceStateSchema = responseStruct(
   'ServiceState',
   {
     serviceId: text('ID of the service.'),
@@ -68,7 +68,7 @@ const ServiceStateSchema = answer(
   'State of a service.',
 )
 
-const BuildSchema = answer(
+const BuildSchema = responseStruct(
   'SwarmBuild',
   {
     release: optional(
@@ -80,7 +80,7 @@ const BuildSchema = answer(
   'A build of skepd that nodes run.',
 )
 
-const VersionsSchema = answer(
+const VersionsSchema = responseStruct(
   'SwarmVersions',
   {
     clusterVersion: int64(
@@ -91,7 +91,7 @@ const VersionsSchema = answer(
   'The versions of the swarm and its nodes.',
 )
 
-const ManagerCountSchema = answer(
+const ManagerCountSchema = responseStruct(
   'ManagerCount',
   {
     total: int64('Managers of the swarm.'),
@@ -103,7 +103,7 @@ const ManagerCountSchema = answer(
   'How many managers the swarm has, and how many of them it can lose.',
 )
 
-const DownNodeSchema = answer(
+const DownNodeSchema = responseStruct(
   'DownNode',
   {
     nodeId: text('ID of the node.'),
@@ -112,7 +112,7 @@ const DownNodeSchema = answer(
   'A node that the managers cannot reach.',
 )
 
-export const SwarmStateSchema = answer(
+export const SwarmStateSchema = responseStruct(
   'SwarmState',
   {
     converged: flag('Every service is `converged`, `complete` or `stopped`, and the swarm has a leader.'),

@@ -6,11 +6,11 @@ import {
   SwarmUnlockRequestSchema,
 } from '../../model/spec/index.js'
 import { text } from '../../model/spec/schema.js'
-import { answer } from './response.js'
+import { responseStruct } from './response.js'
 import { SwarmSchema } from './objects.js'
 import { flagArgument, operation, versionArgument } from './operation.js'
 
-export const UnlockKeyResponseSchema = answer(
+export const UnlockKeyResponseSchema = responseStruct(
   'UnlockKeyResponse',
   { UnlockKey: text('The key, in the form `SWMKEY-1-…`. Empty if autolock is off.') },
   'The key that unlocks managers after a restart.',

@@ -1,13 +1,13 @@
 import { Type } from 'typebox'
 import { GenericResourceSchema } from '../../model/spec/index.js'
 import { example, flag, int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
-import { answer, mapOf, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, mapOf, nullable, oneOf, optional, time } from './response.js'
 import { SwarmInfoSchema } from './objects.js'
 
 /** A list of name-value pairs, meant for display. */
 const pairs = (description: string) => nullable(list(texts(), `${description} Each is a name and a value.`))
 
-const PluginsInfoSchema = answer(
+const PluginsInfoSchema = responseStruct(
   'PluginsInfo',
   {
     Volume: nullable(texts('Volume drivers.')),
@@ -18,7 +18,7 @@ const PluginsInfoSchema = answer(
   'Names of the engine’s drivers and plugins.',
 )
 
-const RegistryIndexSchema = answer(
+const RegistryIndexSchema = responseStruct(
   'RegistryIndex',
   {
     Name: example('docker.io', text('Host name of the registry, with its port.')),
@@ -29,7 +29,7 @@ const RegistryIndexSchema = answer(
   'Settings for a registry.',
 )
 
-const RegistryConfigSchema = answer(
+const RegistryConfigSchema = responseStruct(
   'RegistryConfig',
   {
     InsecureRegistryCIDRs: optional(
@@ -41,7 +41,7 @@ const RegistryConfigSchema = answer(
   'How the engine connects to registries.',
 )
 
-const RuntimeSchema = answer(
+const RuntimeSchema = responseStruct(
   'Runtime',
   {
     path: optional(
@@ -59,13 +59,13 @@ const RuntimeSchema = answer(
   'A program that starts containers.',
 )
 
-const CommitSchema = answer(
+const CommitSchema = responseStruct(
   'Commit',
   { ID: text('Version or commit of the program. May be `N/A`.') },
   'Version of a program that the engine uses.',
 )
 
-const AddressPoolSchema = answer(
+const AddressPoolSchema = responseStruct(
   'AddressPool',
   {
     Base: example('10.10.0.0/16', text('Address range in CIDR notation.')),
@@ -74,7 +74,7 @@ const AddressPoolSchema = answer(
   'An address range from which networks of this host get their subnets.',
 )
 
-const FirewallInfoSchema = answer(
+const FirewallInfoSchema = responseStruct(
   'FirewallInfo',
   {
     Driver: text('Firewall that the engine uses, such as `iptables` or `nftables`.'),
@@ -83,7 +83,7 @@ const FirewallInfoSchema = answer(
   'How the engine filters the traffic of containers.',
 )
 
-const DeviceInfoSchema = answer(
+const DeviceInfoSchema = responseStruct(
   'DeviceInfo',
   {
     Source: example('cdi', text('Driver that has found the device.')),
@@ -92,19 +92,19 @@ const DeviceInfoSchema = answer(
   'A device that containers can use.',
 )
 
-const NRIInfoSchema = answer(
+const NRIInfoSchema = responseStruct(
   'NRIInfo',
   { Info: optional(pairs('Details of the interface.')) },
   'The Node Resource Interface, with which plugins change containers.',
 )
 
-const ContainerdNamespacesSchema = answer(
+const ContainerdNamespacesSchema = responseStruct(
   'ContainerdNamespaces',
   { Containers: text('Namespace of the containers.'), Plugins: text('Namespace of the plugins.') },
   'Names under which the engine keeps its objects in containerd.',
 )
 
-const ContainerdInfoSchema = answer(
+const ContainerdInfoSchema = responseStruct(
   'ContainerdInfo',
   {
     Address: optional(text('Path of the containerd socket.')),
@@ -142,7 +142,7 @@ const proxies = {
   NoProxy: optional(text('Hosts that the engine reaches without a proxy, separated by commas.')),
 }
 
-export const SystemInfoSchema = answer(
+export const SystemInfoSchema = responseStruct(
   'SystemInfo',
   {
     ID: text('ID of the engine.'),

@@ -1,10 +1,10 @@
 import { Type } from 'typebox'
 import { example, flag, int64, list, stringMap, text } from '../../model/spec/schema.js'
-import { answer, optional } from './response.js'
+import { responseStruct, optional } from './response.js'
 import { filtersArgument, operation } from './operation.js'
 import { SystemInfoSchema } from './system-info.js'
 
-export const EventActorSchema = answer(
+export const EventActorSchema = responseStruct(
   'EventActor',
   {
     ID: text('ID of the object. Volumes have their name here.'),
@@ -16,7 +16,7 @@ export const EventActorSchema = answer(
   'The object that an event is about.',
 )
 
-export const EventMessageSchema = answer(
+export const EventMessageSchema = responseStruct(
   'EventMessage',
   {
     Type: text('Kind of object, such as `service`, `node`, `container` or `image`.'),
@@ -31,7 +31,7 @@ export const EventMessageSchema = answer(
   'Something that has happened to an object.',
 )
 
-export const VersionComponentSchema = answer(
+export const VersionComponentSchema = responseStruct(
   'VersionComponent',
   {
     Name: example('Engine', text('Name of the program.')),
@@ -41,13 +41,13 @@ export const VersionComponentSchema = answer(
   'A program that works for the API.',
 )
 
-export const PlatformNameSchema = answer(
+export const PlatformNameSchema = responseStruct(
   'PlatformName',
   { Name: text('Always `Skep` and its version.') },
   'The product that answers.',
 )
 
-export const SystemVersionSchema = answer(
+export const SystemVersionSchema = responseStruct(
   'SystemVersion',
   {
     Platform: PlatformNameSchema,

@@ -6,11 +6,11 @@ import {
   VolumeUpdateOptionsSchema,
 } from '../../model/spec/index.js'
 import { int64, list, stringMap, text, texts } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf, optional, time } from './response.js'
+import { responseStruct, nullable, oneOf, optional, time } from './response.js'
 import { head, nodeId } from './objects.js'
 import { filtersArgument, flagArgument, idParams, operation, versionArgument } from './operation.js'
 
-const VolumePublishStatusSchema = answer(
+const VolumePublishStatusSchema = responseStruct(
   'PublishStatus',
   {
     NodeID: nodeId,
@@ -23,7 +23,7 @@ const VolumePublishStatusSchema = answer(
   'Connection of a volume to a node.',
 )
 
-const ClusterVolumeInfoSchema = answer(
+const ClusterVolumeInfoSchema = responseStruct(
   'ClusterVolumeInfo',
   {
     CapacityBytes: optional(int64('Size in bytes. Absent if the plugin does not know it.')),
@@ -36,7 +36,7 @@ const ClusterVolumeInfoSchema = answer(
   'What the CSI plugin reports about a volume that it has created.',
 )
 
-export const ClusterVolumeSchema = answer(
+export const ClusterVolumeSchema = responseStruct(
   'ClusterVolume',
   {
     ...head,
@@ -49,7 +49,7 @@ export const ClusterVolumeSchema = answer(
   'What the swarm knows about one of its volumes.',
 )
 
-const VolumeUsageDataSchema = answer(
+const VolumeUsageDataSchema = responseStruct(
   'VolumeUsageData',
   {
     Size: int64('Disk space that the volume uses, in bytes. -1 means not known.'),
@@ -58,7 +58,7 @@ const VolumeUsageDataSchema = answer(
   'How much of this host a volume uses.',
 )
 
-export const VolumeSchema = answer(
+export const VolumeSchema = responseStruct(
   'Volume',
   {
     ClusterVolume: optional(ClusterVolumeSchema),
@@ -79,7 +79,7 @@ export const VolumeSchema = answer(
   'A volume of this host or of the swarm.',
 )
 
-const VolumeListResultSchema = answer(
+const VolumeListResultSchema = responseStruct(
   'VolumeListResult',
   {
     Volumes: list(VolumeSchema, 'The volumes.'),

@@ -1,9 +1,9 @@
 import { Type } from 'typebox'
 import { flag, int64, list, text } from '../../model/spec/schema.js'
-import { answer, nullable, oneOf } from './response.js'
+import { responseStruct, nullable, oneOf } from './response.js'
 import { operation } from './operation.js'
 
-const ChangedObjectSchema = answer(
+const ChangedObjectSchema = responseStruct(
   'ChangedObject',
   {
     kind: oneOf(['node', 'service', 'task', 'network', 'secret', 'config', 'volume'], 'Kind of the object.'),
@@ -17,7 +17,7 @@ const ChangedObjectSchema = answer(
   'An object that was created, updated or removed.',
 )
 
-export const WatchMessageSchema = answer(
+export const WatchMessageSchema = responseStruct(
   'WatchMessage',
   {
     version: int64(

@@ -46,19 +46,19 @@ function flatten(spec: ServiceSpec): Map<string, Leaf> {
 function visit(value: unknown, path: string, leaves: Map<string, Leaf>): void {
   if (value === undefined || value === null) return
   if (path.endsWith('.Env') && Array.isArray(value)) visitEnv(value, path, leaves)
-  else if (typeof value === 'object' && !Array.isArray(value)) visitMembers(value, path, leaves)
+  else if (typeof value === 'object' && !Array.isArray(value)) visitFields(value, path, leaves)
   else leaves.set(path, { compared: JSON.stringify(value), shown: value })
 }
 
-function visitMembers(value: object, path: string, leaves: Map<string, Leaf>): void {
+function visitFields(value: object, path: string, leaves: Map<string, Leaf>): void {
   // Map keys go in brackets, because users choose them and they may contain dots.
   const isMap = /(Labels|Options|Sysctls)$/.test(path)
-  const members = Object.entries(value)
+  const fields = Object.entries(value)
   // An empty object differs from a missing one, as in `Mode: { Global: {} }`.
-  if (members.length === 0 && !isMap) leaves.set(path, { compared: '{}', shown: {} })
-  for (const [name, member] of members) {
+  if (fields.length === 0 && !isMap) leaves.set(path, { compared: '{}', shown: {} })
+  for (const [name, field] of fields) {
     const below = path === '' ? name : `${path}.${name}`
-    visit(member, isMap ? `${path}[${name}]` : below, leaves)
+    visit(field, isMap ? `${path}[${name}]` : below, leaves)
   }
 }
 

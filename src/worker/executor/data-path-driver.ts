@@ -50,9 +50,9 @@ export const dataPathDriver: OverlayDriver = {
 export const successorDriver: OverlayDriver = {
   ...dataPathDriver,
   hidesSubnets: true,
-  endpoint(task, place) {
-    const { DriverOpts } = dataPathDriver.endpoint(task, place)
-    return { DriverOpts: { ...DriverOpts, [addressOption]: place?.addresses[0] ?? '' } }
+  endpoint(task, attachment) {
+    const { DriverOpts } = dataPathDriver.endpoint(task, attachment)
+    return { DriverOpts: { ...DriverOpts, [addressOption]: attachment?.addresses[0] ?? '' } }
   },
 }
 

@@ -19,7 +19,7 @@ export interface OverlayDriver {
   /** The engine network for containers that publish ports but are in no overlay network. */
   readonly gatewayNetwork?: string
   network(network: AssignedNetwork['network']): Pick<NetworkCreateBody, 'Internal' | 'Options'>
-  endpoint(task: AssignedTask, place?: AssignedNetwork): EndpointSettings
+  endpoint(task: AssignedTask, attachment?: AssignedNetwork): EndpointSettings
 }
 
 /** The fallback for a node without a data path: an overlay network becomes a bridge for this node's containers. */
@@ -34,8 +34,8 @@ export const bridgeDriver: OverlayDriver = {
    * Registers the service's names as aliases in Docker's DNS. The engine itself adds the container's name.
    * Behaviour: moby daemon/libnetwork/service_common.go, addEndpointNameResolution.
    */
-  endpoint(task, place) {
-    const names = [task.serviceAnnotations.name, ...(place?.aliases ?? [])].filter((name) => name !== '')
+  endpoint(task, attachment) {
+    const names = [task.serviceAnnotations.name, ...(attachment?.aliases ?? [])].filter((name) => name !== '')
     return { Aliases: [...new Set(names), ...[...new Set(names)].map((name) => `tasks.${name}`)] }
   },
 }
@@ -122,10 +122,10 @@ export function nodeLocalNetwork(
 /** Builds the endpoint settings for one of a task's networks, with the addresses that the managers assigned. */
 export function endpointSettings(
   task: AssignedTask,
-  place: AssignedNetwork,
+  attachment: AssignedNetwork,
   driver: OverlayDriver,
 ): EndpointSettings {
-  const addresses = place.addresses.map(withoutPrefix).filter((address) => address !== '')
+  const addresses = attachment.addresses.map(withoutPrefix).filter((address) => address !== '')
   const IPv4Address = addresses.find((address) => !isIpv6(address))
   const IPv6Address = addresses.find(isIpv6)
   const IPAMConfig = {
@@ -133,5 +133,5 @@ export function endpointSettings(
     ...(IPv6Address !== undefined && { IPv6Address }),
   }
   const isTold = addresses.length > 0 && driver.hidesSubnets !== true
-  return { ...(isTold && { IPAMConfig }), ...driver.endpoint(task, place) }
+  return { ...(isTold && { IPAMConfig }), ...driver.endpoint(task, attachment) }
 }

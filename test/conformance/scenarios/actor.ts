@@ -3,7 +3,7 @@ import { eventually } from '../../lib/eventually.js'
 import type { Reply } from '../../lib/http-client.js'
 
 /** A daemon that scenarios run against. */
-export interface Stage {
+export interface ScenarioTarget {
   readonly docker: DockerCli
   readonly request: (method: string, path: string) => Promise<Reply>
 }
@@ -50,10 +50,10 @@ export interface CommandSeen {
 export class Actor {
   readonly name: string
   readonly seen: CommandSeen[] = []
-  readonly #stage: Stage
+  readonly #stage: ScenarioTarget
   #serviceId = ''
 
-  constructor(stage: Stage, name: string) {
+  constructor(stage: ScenarioTarget, name: string) {
     this.#stage = stage
     this.name = name
   }

@@ -1,13 +1,13 @@
-import { Actor, type CommandSeen, type Stage, type TaskObject } from './actor.js'
+import { Actor, type CommandSeen, type ScenarioTarget, type TaskObject } from './actor.js'
 import type { Scenario } from './scenarios.js'
 
 /** The history of one slot: the final state of each of its tasks, oldest first. */
-export type SlotStory = readonly string[]
+export type SlotHistory = readonly string[]
 
-export interface Story {
+export interface ScenarioResult {
   readonly commands: readonly CommandSeen[]
   /** Sorted independently of slot numbers, because the order in which slots are updated is not guaranteed. */
-  readonly slots: readonly SlotStory[]
+  readonly slots: readonly SlotHistory[]
   /** The states and messages observed for each task, in order. */
   readonly steps: ReadonlyMap<string, readonly Step[]>
 }
@@ -20,13 +20,13 @@ export interface Step {
 
 /** Runs scenarios, a few at a time, and records the states of all tasks meanwhile. */
 export async function play(
-  stage: Stage,
+  stage: ScenarioTarget,
   scenarios: readonly Scenario[],
   atATime: number,
-): Promise<ReadonlyMap<string, Story>> {
+): Promise<ReadonlyMap<string, ScenarioResult>> {
   const watcher = new Watcher(stage)
   const watching = watcher.run()
-  const stories = new Map<string, Story>()
+  const stories = new Map<string, ScenarioResult>()
   const queue = [...scenarios.entries()]
   const work = async () => {
     for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
@@ -53,11 +53,11 @@ export async function play(
 
 /** Polls all tasks to record their states. It can miss short-lived states. */
 class Watcher {
-  readonly #stage: Stage
+  readonly #stage: ScenarioTarget
   readonly #steps = new Map<string, Map<string, Step[]>>()
   #over = false
 
-  constructor(stage: Stage) {
+  constructor(stage: ScenarioTarget) {
     this.#stage = stage
   }
 
@@ -88,7 +88,7 @@ class Watcher {
   }
 }
 
-function slotsOf(tasks: readonly TaskObject[]): readonly SlotStory[] {
+function slotsOf(tasks: readonly TaskObject[]): readonly SlotHistory[] {
   const slots = new Map<string, TaskObject[]>()
   for (const task of tasks.toSorted((a, b) => (a.CreatedAt < b.CreatedAt ? -1 : 1))) {
     const slot = task.Slot === undefined ? (task.NodeID ?? '') : String(task.Slot)

@@ -72,8 +72,8 @@ describe('flags', () => {
     const { browsers } = configOf('-H', 'tcp://127.0.0.1', '--hostname', 'here', ...flags)
     assert.deepEqual(browsers.hosts, ['here', hostname().toLowerCase(), 'engine.example.org'])
     assert.deepEqual(browsers.origins, ['https://example.org:8443'])
-    assert.equal(browsers.takesPrivateNames, false)
-    assert.ok(configOf('-H', 'tcp://0.0.0.0', '--allow-insecure-tcp').browsers.takesPrivateNames)
+    assert.equal(browsers.acceptsPrivateNames, false)
+    assert.ok(configOf('-H', 'tcp://0.0.0.0', '--allow-insecure-tcp').browsers.acceptsPrivateNames)
   })
 
   test('an invalid flag causes a one-line error that names it', () => {

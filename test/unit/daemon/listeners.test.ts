@@ -18,7 +18,7 @@ async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ p
   const guard = new BrowserGuard({
     hosts: [],
     isCertified: () => false,
-    takesPrivateNames: false,
+    acceptsPrivateNames: false,
     origins: [],
   })
   const listeners = new Listeners(http, guard, tls)
@@ -33,18 +33,18 @@ async function listen(t: TestContext, http: Server, tls?: TlsFiles): Promise<{ p
 }
 
 /** Sends `text` on a new connection, and returns everything received until the daemon closes it. */
-async function answerTo(t: TestContext, http: Server, text: string, tls?: TlsFiles): Promise<string> {
+async function responseTo(t: TestContext, http: Server, text: string, tls?: TlsFiles): Promise<string> {
   const socket = connect(await listen(t, http, tls))
   socket.write(text)
-  let answer = ''
-  socket.on('data', (chunk: Buffer) => (answer += chunk.toString())).on('error', () => undefined)
+  let received = ''
+  socket.on('data', (chunk: Buffer) => (received += chunk.toString())).on('error', () => undefined)
   await once(socket, 'close')
-  return answer
+  return received
 }
 
 test('a request whose headers do not end times out', { timeout: 60_000 }, async (t) => {
   const http = createServer({ headersTimeout: 50, requestTimeout: 0, connectionsCheckingInterval: 10 })
-  assert.match(await answerTo(t, http, 'GET /nodes HTTP/1.1\r\nHost:'), /^HTTP\/1.1 408 /)
+  assert.match(await responseTo(t, http, 'GET /nodes HTTP/1.1\r\nHost:'), /^HTTP\/1.1 408 /)
 })
 
 test('a request whose body stops arriving times out', { timeout: 60_000 }, async (t) => {
@@ -55,7 +55,7 @@ test('a request whose body stops arriving times out', { timeout: 60_000 }, async
     env.advance(60_000)
   })
   const head = 'POST /configs/create HTTP/1.1\r\nHost: a\r\nContent-Length: 100\r\n\r\n'
-  assert.equal(await answerTo(t, http, `${head}{"Name`), '')
+  assert.equal(await responseTo(t, http, `${head}{"Name`), '')
   assert.match(String(failure), /the client did not finish its request/)
 })
 
@@ -67,7 +67,7 @@ function newTlsFiles(): TlsFiles {
 
 test('plain HTTP on the TLS port gets the error of dockerd', { timeout: 60_000 }, async (t) => {
   assert.equal(
-    await answerTo(t, createServer(), 'GET /_ping HTTP/1.1\r\nHost: a\r\n\r\n', newTlsFiles()),
+    await responseTo(t, createServer(), 'GET /_ping HTTP/1.1\r\nHost: a\r\n\r\n', newTlsFiles()),
     'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n',
   )
 })
@@ -77,7 +77,7 @@ test('TLS works on the same port', { timeout: 60_000 }, async (t) => {
   const http = createServer((request, response) => response.end(`you asked for ${request.url}`))
   const socket = connectTls({ ...(await listen(t, http, tls)), rejectUnauthorized: false })
   socket.end('GET /_ping HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')
-  let answer = ''
-  for await (const chunk of socket) answer += String(chunk)
-  assert.match(answer, /^HTTP\/1.1 200 .*you asked for \/_ping/s)
+  let received = ''
+  for await (const chunk of socket) received += String(chunk)
+  assert.match(received, /^HTTP\/1.1 200 .*you asked for \/_ping/s)
 })

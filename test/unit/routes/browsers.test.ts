@@ -10,7 +10,7 @@ import { testApp } from './fake-backend.js'
 const rules: BrowserRules = {
   hosts: ['laptop', 'engine.example.org'],
   isCertified: (name) => name === 'certified.example.org',
-  takesPrivateNames: false,
+  acceptsPrivateNames: false,
   origins: ['https://portainer.example.org'],
 }
 const loopback = '127.0.0.1:2375'
@@ -59,7 +59,7 @@ describe('the Host header', () => {
   })
 
   test('may be a private network name if a listener is not on loopback', async () => {
-    const outcome = outcomeOf({ takesPrivateNames: true })
+    const outcome = outcomeOf({ acceptsPrivateNames: true })
     for (const host of ['dind:2375', 'dind.ci.svc.cluster.local', 'host.docker.internal'])
       assert.equal(await outcome('GET', '/info', { host }), 'served', host)
     assert.notEqual(await outcome('GET', '/info', { host: 'evil.example' }), 'served')

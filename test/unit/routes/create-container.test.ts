@@ -8,7 +8,7 @@ test('a container gets all its networks and its MAC address even on an older eng
   const { app, engine } = testApp()
   t.after(() => app.close())
   let connected = 200
-  engine.answer = ({ method, path }) => {
+  engine.respond = ({ method, path }) => {
     if (path.endsWith('/connect')) return { status: connected, json: { message: 'no' } }
     if (method === 'DELETE') return { status: 204 }
     return path.startsWith('/containers/create')

@@ -31,13 +31,13 @@ async function readDocument(): Promise<Document> {
 }
 
 /** Returns the fields that a schema declares inline, with their paths. It does not follow references. */
-function membersOf(schema: Schema, path: string): readonly (readonly [path: string, member: Schema])[] {
+function fieldsOf(schema: Schema, path: string): readonly (readonly [path: string, field: Schema])[] {
   const { properties = {}, items, additionalProperties } = schema
-  const members = Object.entries(properties).map(([name, member]) => [`${path}.${name}`, member] as const)
+  const fields = Object.entries(properties).map(([name, field]) => [`${path}.${name}`, field] as const)
   const elements = [items, additionalProperties].filter((element) => typeof element === 'object')
   return [
-    ...members.flatMap(([below, member]) => [[below, member] as const, ...membersOf(member, below)]),
-    ...elements.flatMap((element) => membersOf(element, `${path}[]`)),
+    ...fields.flatMap(([below, field]) => [[below, field] as const, ...fieldsOf(field, below)]),
+    ...elements.flatMap((element) => fieldsOf(element, `${path}[]`)),
   ]
 }
 
@@ -48,10 +48,10 @@ describe('the OpenAPI document', async () => {
   const { paths, components } = await readDocument()
   const operations = Object.values(paths).flatMap((methods) => Object.values(methods))
   const schemas = Object.entries(components.schemas)
-  const members = schemas.flatMap(([name, schema]) => membersOf(schema, name))
+  const fields = schemas.flatMap(([name, schema]) => fieldsOf(schema, name))
 
   test('describes every schema and its fields', () => {
-    const undescribed = [...schemas, ...members].filter(
+    const undescribed = [...schemas, ...fields].filter(
       ([, schema]) => !schema.description && !isReference(schema),
     )
     assert.deepEqual(
@@ -72,7 +72,7 @@ describe('the OpenAPI document', async () => {
   })
 
   test('has no keywords next to a reference, because generators ignore them', () => {
-    const withMore = members.filter(([, schema]) => '$ref' in schema && Object.keys(schema).length > 1)
+    const withMore = fields.filter(([, schema]) => '$ref' in schema && Object.keys(schema).length > 1)
     assert.deepEqual(withMore, [])
   })
 

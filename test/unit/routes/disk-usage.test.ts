@@ -18,7 +18,7 @@ test('docker system df includes totals even on an older engine', async (t) => {
     Volumes: [{ UsageData: { Size: 7, RefCount: 0 } }, { UsageData: { Size: -1, RefCount: 1 } }],
     BuildCache: null,
   }
-  engine.answer = () => ({ status: 200, json: usage })
+  engine.respond = () => ({ status: 200, json: usage })
   const sum = (ActiveCount: number, TotalCount: number, Reclaimable: number, TotalSize: number) => ({
     ActiveCount,
     TotalCount,

@@ -28,10 +28,10 @@ async function examineAll(t: TestContext, body: string, status = 200, role: Role
     node.emit('connection', far)
     return Promise.resolve(near)
   }
-  const answer = await app.inject('/skep/v1/doctor?all=true')
-  assert.equal(answer.statusCode, 200, answer.body)
+  const reply = await app.inject('/skep/v1/doctor?all=true')
+  assert.equal(reply.statusCode, 200, reply.body)
   assert.deepEqual(asked, ['other', 'GET /skep/v1/doctor'])
-  const [own, other] = answer.json<Examination>().nodes
+  const [own, other] = reply.json<Examination>().nodes
   assert.deepEqual(own?.findings, [finding])
   return other?.findings
 }

@@ -10,28 +10,31 @@ const secret = {
   Spec: { Name: 'app-key', Labels: {} },
 }
 
-function answer(body: unknown, status = 200, type = 'application/json') {
+function responseWith(body: unknown, status = 200, type = 'application/json') {
   return { status, headers: { 'content-type': type }, text: JSON.stringify(body) }
 }
 
 test('the response checker accepts a response that matches the document', () => {
-  const given = answer([secret])
+  const given = responseWith([secret])
   assert.equal(documented('GET', '/v1.41/secrets?filters=%7B%7D', given), given)
-  documented('GET', '/secrets/app-key', answer(secret))
-  documented('GET', '/secrets/app-key', answer({ message: 'secret app-key not found' }, 404))
+  documented('GET', '/secrets/app-key', responseWith(secret))
+  documented('GET', '/secrets/app-key', responseWith({ message: 'secret app-key not found' }, 404))
 })
 
-const faults: Readonly<Record<string, readonly [RegExp, ReturnType<typeof answer>]>> = {
-  'an unknown member': [/\/Colour is not documented: "red"/, answer({ ...secret, Colour: 'red' })],
-  'an unknown member further down': [
+const faults: Readonly<Record<string, readonly [RegExp, ReturnType<typeof responseWith>]>> = {
+  'an unknown field': [/\/Colour is not documented: "red"/, responseWith({ ...secret, Colour: 'red' })],
+  'an unknown field further down': [
     /\/Version\/Term is not documented: 3/,
-    answer({ ...secret, Version: { Index: 11, Term: 3 } }),
+    responseWith({ ...secret, Version: { Index: 11, Term: 3 } }),
   ],
-  'a missing member': [/required properties.*CreatedAt/, answer({ ...secret, CreatedAt: undefined })],
-  'a member of another type': [/\/ID must be string/, answer({ ...secret, ID: 7 })],
-  'a time in another form': [/\/CreatedAt must match format/, answer({ ...secret, CreatedAt: 'yesterday' })],
-  'another status': [/SecretInspect 201: the status is not documented/, answer(secret, 201)],
-  'another media type': [/the type is text\/plain/, answer(secret, 200, 'text/plain')],
+  'a missing field': [/required properties.*CreatedAt/, responseWith({ ...secret, CreatedAt: undefined })],
+  'a field of another type': [/\/ID must be string/, responseWith({ ...secret, ID: 7 })],
+  'a time in another form': [
+    /\/CreatedAt must match format/,
+    responseWith({ ...secret, CreatedAt: 'yesterday' }),
+  ],
+  'another status': [/SecretInspect 201: the status is not documented/, responseWith(secret, 201)],
+  'another media type': [/the type is text\/plain/, responseWith(secret, 200, 'text/plain')],
 }
 
 for (const [name, [message, given]] of Object.entries(faults)) {
@@ -41,7 +44,10 @@ for (const [name, [message, given]] of Object.entries(faults)) {
 }
 
 test('the response checker rejects a body if none is documented', () => {
-  assert.throws(() => documented('DELETE', '/secrets/app-key', answer({}, 204)), /a body is not documented/)
+  assert.throws(
+    () => documented('DELETE', '/secrets/app-key', responseWith({}, 204)),
+    /a body is not documented/,
+  )
 })
 
 test('the response checker validates every event of a stream', () => {
@@ -53,7 +59,7 @@ test('the response checker validates every event of a stream', () => {
     timeNano: 1,
   }
   const stream = (...events: readonly object[]) => ({
-    ...answer('', 200, 'application/jsonl'),
+    ...responseWith('', 200, 'application/jsonl'),
     text: events.map((each) => `${JSON.stringify(each)}\n`).join(''),
   })
   documented('GET', '/events', stream(event, event))

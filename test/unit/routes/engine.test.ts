@@ -42,7 +42,7 @@ describe("the engine's response", () => {
   test("is merged with Skep's own data in /version and /info", async (t) => {
     const { app, engine } = testApp()
     t.after(() => app.close())
-    engine.answer = ({ path }) =>
+    engine.respond = ({ path }) =>
       path === '/version'
         ? {
             status: 200,
@@ -120,7 +120,7 @@ async function served(t: TestContext, bodyLimitBytes?: number): Promise<Served> 
       let received = ''
       const timer = setTimeout(() => {
         socket.destroy()
-        reject(new Error(`no end of the answer: ${received}`))
+        reject(new Error(`the response did not end: ${received}`))
       }, 5000)
       const done = () => {
         clearTimeout(timer)

@@ -41,9 +41,11 @@ function soloStore(env: Env): Store {
   return store
 }
 
-export type Answer = (request: EngineRequest) => { status: number; json?: unknown; text?: string } | undefined
+export type Responder = (
+  request: EngineRequest,
+) => { status: number; json?: unknown; text?: string } | undefined
 
-const silence: Answer = () => undefined
+const silence: Responder = () => undefined
 
 /** A fake engine that sends the responses a test sets, and records the requests. */
 export class FakeEngine implements HostEngine {
@@ -55,12 +57,12 @@ export class FakeEngine implements HostEngine {
   readonly calls: EngineRequest[] = []
   readonly passed: { method: string; path: string; apiVersion: string; body: string }[] = []
   readonly upgraded: { path: string; apiVersion: string }[] = []
-  answer: Answer = silence
+  respond: Responder = silence
   events: AsyncIterable<Buffer> = (async function* () {})()
 
   call(request: EngineRequest): Promise<EngineResponse> {
     this.calls.push(request)
-    const { status, json, text } = this.answer(request) ?? {
+    const { status, json, text } = this.respond(request) ?? {
       status: 404,
       json: { message: 'page not found' },
     }
@@ -271,7 +273,7 @@ export function testApp(
   })
   app.addHook('onSend', async ({ method, originalUrl }, reply, payload) => {
     // Skip the schema check if a test fakes the engine's responses, because those are incomplete.
-    if (engine.answer !== silence || !(payload === undefined || Buffer.isBuffer(payload))) return
+    if (engine.respond !== silence || !(payload === undefined || Buffer.isBuffer(payload))) return
     const headers = { 'content-type': reply.raw.getHeader('content-type')?.toString() }
     documented(method, originalUrl, { status: reply.statusCode, headers, text: payload?.toString() ?? '' })
   })

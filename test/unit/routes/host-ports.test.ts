@@ -15,7 +15,7 @@ test('containers show the ports that the data path publishes', async (t) => {
     Ports: [],
     NetworkSettings: { Networks: { bridge: { IPAddress: '172.17.0.2' } } },
   }
-  engine.answer = ({ path }) => {
+  engine.respond = ({ path }) => {
     if (path === '/containers/json?all=1')
       return {
         status: 200,

@@ -47,7 +47,7 @@ async function networkApp(t: TestContext): Promise<TestApp> {
     networks.map((object) => ({ table: 'networks', object })),
   )
   const locals = [bridge, mine, both]
-  tested.engine.answer = ({ method, path }) => {
+  tested.engine.respond = ({ method, path }) => {
     const [pathname = '', query = ''] = path.split('?')
     if (method === 'GET' && pathname === '/networks') {
       return { status: 200, json: query.includes('dangling') ? [mine] : locals }
@@ -191,7 +191,7 @@ describe('networks of the cluster and of the host', () => {
       legacy: 'cannot downgrade network scope for legacy networks',
       off: 'plugin off found but disabled',
     }
-    app.engine.answer = ({ method, path, body }) => {
+    app.engine.respond = ({ method, path, body }) => {
       if (path === '/networks') return { status: 200, json: [] }
       if (method === 'GET') return path.startsWith('/plugins/acme%2F') ? { status: 200, json: {} } : undefined
       const { Driver, Scope } = body as { Driver: string; Scope?: string }
@@ -228,7 +228,7 @@ describe('networks of the cluster and of the host', () => {
     const carrier = local(localId('7'), 'web.net1', {
       Labels: { 'skep.network.id': 'net1', 'skep.network.name': 'web' },
     })
-    app.engine.answer = () => ({ status: 200, json: [bridge, carrier] })
+    app.engine.respond = () => ({ status: 200, json: [bridge, carrier] })
     app.swarm.refusal = new SwarmError('Unavailable', 'This node is not a swarm manager.')
     assert.equal(await create({ Name: 'web' }), '409 network with name web already exists')
   })
@@ -301,7 +301,7 @@ describe('networks of the cluster and of the host', () => {
       })
     const web = carrier('7', 'net1', 'web')
     const networks = [bridge, web, carrier('8', 'gone', 'former')]
-    app.engine.answer = ({ path }) => {
+    app.engine.respond = ({ path }) => {
       if (path === '/networks') return { status: 200, json: networks }
       return path === `/networks/${web.Id}` ? { status: 200, json: web } : undefined
     }
@@ -365,7 +365,7 @@ describe('networks of the cluster and of the host', () => {
     const id = 'q3n8v0s5k7m2x9c4b6z1a8d5f'
     const Labels = { 'skep.network.id': id, 'skep.network.name': 'web' }
     const carrier = local(localId('7'), 'web.7', { Labels })
-    app.engine.answer = ({ method }) => ({
+    app.engine.respond = ({ method }) => ({
       status: 200,
       json: method === 'GET' ? [bridge, carrier] : undefined,
     })
@@ -488,7 +488,7 @@ describe('networks of the cluster and of the host', () => {
       const configs = [{ subnet: '10.0.1.0/29', gateway: '10.0.1.1' }]
       tx.update('networks', 'net1', { ipam: { driver: 'default', configs } })
     })
-    app.engine.answer = () => ({ status: 200, json: {} })
+    app.engine.respond = () => ({ status: 200, json: {} })
     const warnings = async () =>
       (await app.app.inject('/info')).json<{ Warnings: string[] | null }>().Warnings ?? []
     for (const id of ['2', '3', '4', '5']) await join(id)

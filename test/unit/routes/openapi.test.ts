@@ -209,13 +209,13 @@ describe('the OpenAPI document', async () => {
     const ofOperations = operations.flatMap(({ operation: { operationId = '' } }) =>
       ['Response', 'Params', 'JSONBody', 'JSONRequestBody'].map((end) => operationId + end),
     )
-    const ofMembers = Object.entries(schemas).flatMap(([name, { properties = {} }]) =>
+    const ofFields = Object.entries(schemas).flatMap(([name, { properties = {} }]) =>
       Object.entries(properties)
-        .filter(([, member]) => needsName(member))
-        .map(([member]) => name + member),
+        .filter(([, field]) => needsName(field))
+        .map(([field]) => name + field),
     )
-    assert.ok(ofMembers.includes('IPAMOptions'))
-    const taken = new Set([...ofOperations, ...ofMembers].map((name) => name.toLowerCase()))
+    assert.ok(ofFields.includes('IPAMOptions'))
+    const taken = new Set([...ofOperations, ...ofFields].map((name) => name.toLowerCase()))
     assert.deepEqual(
       Object.keys(schemas).filter((name) => taken.has(name.toLowerCase())),
       [],
@@ -243,8 +243,8 @@ describe('the OpenAPI document', async () => {
           Object.keys(additionalProperties ?? {}).length === 0
     const free = Object.entries(document.components.schemas).flatMap(([name, { properties = {} }]) =>
       Object.entries(properties)
-        .filter(([, member]) => isFree(member))
-        .map(([member]) => `${name}.${member}`),
+        .filter(([, field]) => isFree(field))
+        .map(([field]) => `${name}.${field}`),
     )
     assert.deepEqual(free, [
       'ChangedObject.object',

@@ -27,7 +27,7 @@ test('a prune on an older engine keeps named volumes, unless it is for all volum
     volume('nfs', { Options: { type: 'nfs' } }),
     volume('other', { Driver: 'plugin' }),
   ]
-  engine.answer = ({ method, path }) => {
+  engine.respond = ({ method, path }) => {
     if (method === 'DELETE') return { status: path.endsWith('/data') ? 409 : 204 }
     const sized = volumes.map((one) => ({ ...one, UsageData: { Size: 5 } }))
     return { status: 200, json: { Volumes: path === '/system/df' ? sized : volumes } }

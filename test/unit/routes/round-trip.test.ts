@@ -48,11 +48,11 @@ function fullSpec(schema: Schema, given: Given, path = ''): unknown {
   if (Object.hasOwn(given, path)) return given[path]
   const { type, format, examples = [], properties, items } = schema
   if (properties !== undefined) {
-    const members = Object.entries(properties).map(([name, member]) => [
+    const fields = Object.entries(properties).map(([name, field]) => [
       name,
-      fullSpec(member, given, path === '' ? name : `${path}.${name}`),
+      fullSpec(field, given, path === '' ? name : `${path}.${name}`),
     ])
-    return Object.fromEntries(members.filter(([, value]) => value !== undefined)) as object
+    return Object.fromEntries(fields.filter(([, value]) => value !== undefined)) as object
   }
   if (type === 'array') return items && [fullSpec(items, given, `${path}[]`)]
   if (type === 'object') return { key: 'value' }
@@ -63,24 +63,24 @@ function fullSpec(schema: Schema, given: Given, path = ''): unknown {
 }
 
 function allPaths(schema: Schema, path = ''): readonly string[] {
-  const members = Object.entries(schema.properties ?? {})
-  if (members.length > 0)
-    return members.flatMap(([name, member]) => allPaths(member, path === '' ? name : `${path}.${name}`))
+  const fields = Object.entries(schema.properties ?? {})
+  if (fields.length > 0)
+    return fields.flatMap(([name, field]) => allPaths(field, path === '' ? name : `${path}.${name}`))
   return schema.items === undefined ? [path] : allPaths(schema.items, `${path}[]`)
 }
 
 /** Maps each schema path that `sent` sets to whether `shown` has the same value there. */
 function compare(schema: Schema, sent: unknown, shown: unknown, path = ''): Map<string, boolean> {
-  const members = Object.entries(schema.properties ?? {})
+  const fields = Object.entries(schema.properties ?? {})
   const results = new Map<string, boolean>()
   const add = (more: ReadonlyMap<string, boolean>) => {
     for (const [name, isSame] of more) results.set(name, isSame && (results.get(name) ?? true))
   }
-  if (members.length > 0) {
+  if (fields.length > 0) {
     const [from, to] = [sent, shown ?? {}] as Readonly<Record<string, unknown>>[]
-    for (const [name, member] of members)
+    for (const [name, field] of fields)
       if (from?.[name] !== undefined)
-        add(compare(member, from[name], to?.[name], path === '' ? name : `${path}.${name}`))
+        add(compare(field, from[name], to?.[name], path === '' ? name : `${path}.${name}`))
     return results
   }
   if (schema.items !== undefined) {

@@ -334,7 +334,7 @@ describe('events', () => {
     const { headers, body } = await response
     assert.equal(headers['content-type'], 'application/json')
     assert.deepEqual([...summary(body)].sort(), ['container start x', 'secret create now'])
-    assert.ok(body.includes(`${local}\n`), 'nanoseconds and members of old are as they were')
+    assert.ok(body.includes(`${local}\n`), 'nanoseconds and legacy fields are unchanged')
   })
 
   test('include those of the simulated engine', async (t) => {

@@ -18,7 +18,10 @@ const carrier = {
 function setUp(t: TestContext) {
   const { app, engine, ...rest } = testApp()
   t.after(() => app.close())
-  engine.answer = ({ path }) => ({ status: 200, json: path.startsWith('/networks') ? [carrier] : containers })
+  engine.respond = ({ path }) => ({
+    status: 200,
+    json: path.startsWith('/networks') ? [carrier] : containers,
+  })
   const query = (filters: object, more = '') =>
     `?filters=${encodeURIComponent(JSON.stringify(filters))}${more}`
   /** Parses the query of a request that the engine received. */
@@ -74,7 +77,7 @@ test('a network of the swarm is not dangling if containers of this node use it',
   const { id } = await control.createNetwork({ spec: { Name: 'used', Driver: 'overlay' } })
   assert.equal(store.view.networks.size, 2)
   const used = { ...carrier, Labels: { 'skep.network.id': id, 'skep.network.name': 'used' } }
-  engine.answer = () => ({ status: 200, json: [used] })
+  engine.respond = () => ({ status: 200, json: [used] })
   const response = await app.inject(`/networks${query({ dangling: ['false'] })}`)
   assert.deepEqual(
     response.json<{ Name: string }[]>().map(({ Name }) => Name),

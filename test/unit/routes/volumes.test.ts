@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { inactive, testApp, type Answer } from './fake-backend.js'
+import { inactive, testApp, type Responder } from './fake-backend.js'
 
 const local = { Name: 'local', Driver: 'local', Scope: 'local' }
 const spec = { AccessMode: { MountVolume: {} } }
 
 /** Responds like an engine that has one volume. */
-const engineResponse: Answer = ({ method, path }) => {
+const engineResponse: Responder = ({ method, path }) => {
   if (path.startsWith('/volumes?') || path === '/volumes')
     return { status: 200, json: { Volumes: [local], Warnings: null } }
   if (path === '/volumes/create') return { status: 201, json: local }
@@ -19,7 +19,7 @@ function setUp(t: TestContext) {
   const tested = testApp()
   const { app, engine } = tested
   t.after(() => app.close())
-  engine.answer = engineResponse
+  engine.respond = engineResponse
   const call = async (method: 'GET' | 'POST' | 'PUT' | 'DELETE', url: string, body?: object) => {
     const payload = body === undefined ? {} : { payload: JSON.stringify(body) }
     const headers = { 'content-type': 'application/json' }

@@ -1,13 +1,13 @@
 import { Type } from 'typebox'
 import { int, int64, list, struct, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional } from '../response.js'
+import { responseStruct, nullable, optional } from '../response.js'
 import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ContainerCreateOptionsSchema } from './container-config.js'
 import { ContainerInspectSchema, ContainerSummarySchema } from './container.js'
 import { ContainerRestartPolicySchema, resources } from './host-config.js'
 import { containerParams as params, type EngineOperations } from './operation.js'
 
-const ContainerCreateResultSchema = answer(
+const ContainerCreateResultSchema = responseStruct(
   'ContainerCreateResult',
   {
     Id: text('ID of the new container.'),
@@ -22,19 +22,19 @@ const ContainerUpdateOptionsSchema = struct(
   { description: 'New limits and restart policy. Absent members stay as they are.' },
 )
 
-const ContainerUpdateResultSchema = answer(
+const ContainerUpdateResultSchema = responseStruct(
   'ContainerUpdateResult',
   { Warnings: nullable(texts('Settings that the engine ignored or changed.')) },
   'The changed container.',
 )
 
-const ContainerWaitErrorSchema = answer(
+const ContainerWaitErrorSchema = responseStruct(
   'ContainerWaitError',
   { Message: optional(text('What went wrong, for people.')) },
   'The reason why the engine could not wait.',
 )
 
-const ContainerWaitResultSchema = answer(
+const ContainerWaitResultSchema = responseStruct(
   'ContainerWaitResult',
   {
     StatusCode: int64('Exit code of the container.'),
@@ -43,7 +43,7 @@ const ContainerWaitResultSchema = answer(
   'The exit of a container.',
 )
 
-const ContainerPruneResultSchema = answer(
+const ContainerPruneResultSchema = responseStruct(
   'ContainerPruneResult',
   {
     ContainersDeleted: nullable(texts('IDs of the deleted containers.')),

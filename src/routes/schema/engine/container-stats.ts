@@ -1,11 +1,11 @@
 import { list, text, uint32, uint64 } from '../../../model/spec/schema.js'
-import { answer, mapOf, nullable, optional, time } from '../response.js'
+import { responseStruct, mapOf, nullable, optional, time } from '../response.js'
 
 /** Schemas of a container's resource usage. The available counters depend on the engine, kernel and cgroup version. */
 
 const counter = (description: string) => optional(nullable(uint64(description)))
 
-const CpuUsageSchema = answer(
+const CpuUsageSchema = responseStruct(
   'CpuUsage',
   {
     total_usage: uint64('CPU time of all processes, in nanoseconds.'),
@@ -15,7 +15,7 @@ const CpuUsageSchema = answer(
   'CPU time since the container started.',
 )
 
-const ThrottlingDataSchema = answer(
+const ThrottlingDataSchema = responseStruct(
   'ThrottlingData',
   {
     periods: uint64('Number of scheduler periods.'),
@@ -25,7 +25,7 @@ const ThrottlingDataSchema = answer(
   'The effect of the CPU limit.',
 )
 
-const CpuStatsSchema = answer(
+const CpuStatsSchema = responseStruct(
   'CpuStats',
   {
     cpu_usage: CpuUsageSchema,
@@ -36,7 +36,7 @@ const CpuStatsSchema = answer(
   'Use of the CPU. To get the load, compare two samples.',
 )
 
-const BlkioStatEntrySchema = answer(
+const BlkioStatEntrySchema = responseStruct(
   'BlkioStatEntry',
   {
     major: uint64('Major number of the device.'),
@@ -47,7 +47,7 @@ const BlkioStatEntrySchema = answer(
   'Bytes by device and operation.',
 )
 
-const BlkioStatsSchema = answer(
+const BlkioStatsSchema = responseStruct(
   'BlkioStats',
   {
     io_service_bytes_recursive: optional(nullable(list(BlkioStatEntrySchema, 'Bytes read and written.'))),
@@ -55,7 +55,7 @@ const BlkioStatsSchema = answer(
   'Use of block devices.',
 )
 
-const MemoryStatsSchema = answer(
+const MemoryStatsSchema = responseStruct(
   'MemoryStats',
   {
     usage: counter('Memory in use, in bytes. Includes the page cache.'),
@@ -65,7 +65,7 @@ const MemoryStatsSchema = answer(
   'Use of memory. All members are absent if the container is not running.',
 )
 
-const NetworkStatsSchema = answer(
+const NetworkStatsSchema = responseStruct(
   'NetworkStats',
   {
     rx_bytes: uint64('Bytes received.'),
@@ -80,7 +80,7 @@ const NetworkStatsSchema = answer(
   'Traffic of one network interface.',
 )
 
-const PidsStatsSchema = answer(
+const PidsStatsSchema = responseStruct(
   'PidsStats',
   {
     current: counter('Number of processes and threads.'),
@@ -89,7 +89,7 @@ const PidsStatsSchema = answer(
   'Processes of the container.',
 )
 
-export const ContainerStatsSchema = answer(
+export const ContainerStatsSchema = responseStruct(
   'ContainerUsage',
   {
     id: optional(nullable(text('ID of the container.'))),

@@ -1,5 +1,5 @@
 import { list, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../response.js'
+import { responseStruct, nullable } from '../response.js'
 import { flagArgument, operation } from '../operation.js'
 import { ContainerStatsSchema } from './container-stats.js'
 import {
@@ -10,7 +10,7 @@ import {
   type EngineOperations,
 } from './operation.js'
 
-const ContainerProcessesSchema = answer(
+const ContainerProcessesSchema = responseStruct(
   'ContainerProcesses',
   {
     Titles: nullable(texts('Titles of the columns, such as `PID`.')),

@@ -1,12 +1,12 @@
 import { flag, int, int64, list, stringMap, text, texts } from '../../../model/spec/schema.js'
-import { answer, mapOf, nullable, optional, time } from '../response.js'
+import { responseStruct, mapOf, nullable, optional, time } from '../response.js'
 import { ContainerConfigSchema } from './container-config.js'
 import { EndpointSettingsSchema, portMap } from './endpoint.js'
 import { HostConfigSchema } from './host-config.js'
 
 /** Schemas of the engine's container responses. A field is required only if every supported engine sends it. */
 
-const MountPointSchema = answer(
+const MountPointSchema = responseStruct(
   'MountPoint',
   {
     Type: text('Kind of mount: `bind`, `volume`, `tmpfs`, `image` or `cluster`.'),
@@ -21,7 +21,7 @@ const MountPointSchema = answer(
   'A mount as it is in the container.',
 )
 
-const HealthcheckResultSchema = answer(
+const HealthcheckResultSchema = responseStruct(
   'HealthcheckResult',
   {
     Start: time('Time when the check started.'),
@@ -32,7 +32,7 @@ const HealthcheckResultSchema = answer(
   'Result of one health check.',
 )
 
-const HealthSchema = answer(
+const HealthSchema = responseStruct(
   'Health',
   {
     Status: text('`none`, `starting`, `healthy` or `unhealthy`.'),
@@ -42,7 +42,7 @@ const HealthSchema = answer(
   'Results of the container’s health checks.',
 )
 
-const ContainerStateSchema = answer(
+const ContainerStateSchema = responseStruct(
   'ContainerState',
   {
     Status: text('`created`, `running`, `paused`, `restarting`, `removing`, `exited` or `dead`.'),
@@ -61,7 +61,7 @@ const ContainerStateSchema = answer(
   'What the container is doing.',
 )
 
-const NetworkSettingsSchema = answer(
+const NetworkSettingsSchema = responseStruct(
   'NetworkSettings',
   {
     SandboxID: text('ID of the network sandbox.'),
@@ -77,7 +77,7 @@ const sizes = {
   SizeRootFs: optional(nullable(int64('Size of the whole root file system, in bytes.'))),
 }
 
-export const ContainerInspectSchema = answer(
+export const ContainerInspectSchema = responseStruct(
   'ContainerInspect',
   {
     Id: text('ID of the container: 64 hexadecimal digits.'),
@@ -107,7 +107,7 @@ export const ContainerInspectSchema = answer(
   'Details of a container.',
 )
 
-const PortSummarySchema = answer(
+const PortSummarySchema = responseStruct(
   'PortSummary',
   {
     IP: optional(text('Address on the host where the port is published.')),
@@ -118,7 +118,7 @@ const PortSummarySchema = answer(
   'A port of a container.',
 )
 
-const HostConfigSummarySchema = answer(
+const HostConfigSummarySchema = responseStruct(
   'HostConfigSummary',
   {
     NetworkMode: optional(text('Network mode of the container.')),
@@ -127,13 +127,13 @@ const HostConfigSummarySchema = answer(
   'A few settings of the container’s host configuration.',
 )
 
-const NetworkSettingsSummarySchema = answer(
+const NetworkSettingsSummarySchema = responseStruct(
   'NetworkSettingsSummary',
   { Networks: nullable(mapOf(EndpointSettingsSchema, 'Connections by the name of the network.')) },
   'The container’s networks.',
 )
 
-const HealthSummarySchema = answer(
+const HealthSummarySchema = responseStruct(
   'HealthSummary',
   {
     Status: optional(text('`none`, `starting`, `healthy` or `unhealthy`.')),
@@ -142,7 +142,7 @@ const HealthSummarySchema = answer(
   'Health of the container. Since API 1.52.',
 )
 
-export const ContainerSummarySchema = answer(
+export const ContainerSummarySchema = responseStruct(
   'ContainerSummary',
   {
     Id: text('ID of the container: 64 hexadecimal digits.'),

@@ -1,12 +1,12 @@
 import { Type } from 'typebox'
 import { int64, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional } from '../response.js'
+import { responseStruct, nullable, optional } from '../response.js'
 import { filtersArgument, operation } from '../operation.js'
 import type { EngineOperations } from './operation.js'
 
 const usageOf = (kind: string, title: string) =>
   optional(
-    answer(
+    responseStruct(
       title,
       {
         ActiveCount: int64(`Number of ${kind} in use.`),
@@ -18,7 +18,7 @@ const usageOf = (kind: string, title: string) =>
     ),
   )
 
-const DiskUsageSchema = answer(
+const DiskUsageSchema = responseStruct(
   'DiskUsage',
   {
     ImageUsage: usageOf('images', 'ImageDiskUsage'),
@@ -29,7 +29,7 @@ const DiskUsageSchema = answer(
   'Disk usage of the engine, by kind. Contains only the kinds that the request names.',
 )
 
-const VolumePruneResultSchema = answer(
+const VolumePruneResultSchema = responseStruct(
   'VolumePruneResult',
   {
     VolumesDeleted: nullable(texts('Names of the deleted volumes.')),

@@ -1,6 +1,6 @@
 import { Type } from 'typebox'
 import { flag, int, struct, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../response.js'
+import { responseStruct, nullable } from '../response.js'
 import { operation } from '../operation.js'
 import { containerParams, outputResponse, type EngineOperations } from './operation.js'
 
@@ -29,13 +29,13 @@ const ExecStartOptionsSchema = struct(
   { description: 'How to start the command.' },
 )
 
-const ExecCreateResultSchema = answer(
+const ExecCreateResultSchema = responseStruct(
   'ExecCreateResult',
   { Id: text('ID of the command, for `ExecStart`.') },
   'The new command.',
 )
 
-const ExecInspectSchema = answer(
+const ExecInspectSchema = responseStruct(
   'ExecInspect',
   {
     ID: text('ID of the command.'),

@@ -1,12 +1,12 @@
 import { Type } from 'typebox'
 import { int, int64, list, text } from '../../../model/spec/schema.js'
-import { answer, nullable } from '../response.js'
+import { responseStruct, nullable } from '../response.js'
 import { filtersArgument, flagArgument, operation } from '../operation.js'
 import { ImageDeleteItemSchema, ImageInspectSchema, ImageSummarySchema } from './image.js'
 import { progressResponse, tarResponse, tarBody, type EngineOperations } from './operation.js'
 import { registryAuth } from './registry.js'
 
-const ImagePruneResultSchema = answer(
+const ImagePruneResultSchema = responseStruct(
   'ImagePruneResult',
   {
     ImagesDeleted: nullable(list(ImageDeleteItemSchema, 'Removed references and deleted images.')),

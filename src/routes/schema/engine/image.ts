@@ -1,5 +1,5 @@
 import { int, int64, stringMap, text, texts } from '../../../model/spec/schema.js'
-import { answer, nullable, optional, time } from '../response.js'
+import { responseStruct, nullable, optional, time } from '../response.js'
 import { ImageConfigSchema } from './container-config.js'
 
 /** Schemas of the engine's image responses. A field is required only if every supported engine sends it. */
@@ -9,7 +9,7 @@ const names = {
   RepoDigests: nullable(texts('References by digest. Only for images that were pulled or pushed.')),
 }
 
-export const ImageSummarySchema = answer(
+export const ImageSummarySchema = responseStruct(
   'ImageSummary',
   {
     Id: text('ID of the image: the digest of its configuration or manifest.'),
@@ -24,7 +24,7 @@ export const ImageSummarySchema = answer(
   'An image in a list.',
 )
 
-const RootFsSchema = answer(
+const RootFsSchema = responseStruct(
   'RootFs',
   {
     Type: text('Always `layers`.'),
@@ -33,7 +33,7 @@ const RootFsSchema = answer(
   'The layers of an image.',
 )
 
-export const ImageInspectSchema = answer(
+export const ImageInspectSchema = responseStruct(
   'ImageInspect',
   {
     Id: text('ID of the image: the digest of its configuration or manifest.'),
@@ -51,7 +51,7 @@ export const ImageInspectSchema = answer(
   'Details of an image.',
 )
 
-export const ImageDeleteItemSchema = answer(
+export const ImageDeleteItemSchema = responseStruct(
   'ImageDeleteItem',
   {
     Untagged: optional(text('Reference that was removed.')),

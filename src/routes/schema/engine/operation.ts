@@ -1,6 +1,6 @@
 import type { FastifySchema } from 'fastify'
 import { Type, type TSchema } from 'typebox'
-import type { Answer } from '../operation.js'
+import type { ResponseSpec } from '../operation.js'
 
 /** Operations keyed by method and path, such as `GET /containers/{id}/json`. */
 export type EngineOperations = Readonly<Record<string, FastifySchema>>
@@ -11,14 +11,14 @@ const bytes = Type.String({ format: 'binary' })
 /** A request body that is a tar archive. */
 export const tarBody: TSchema = Type.Unsafe<unknown>({ content: { [tarType]: { schema: bytes } } })
 
-export const tarResponse = (description: string): Answer => ({
+export const tarResponse = (description: string): ResponseSpec => ({
   description,
   schema: bytes,
   mediaTypes: [tarType],
 })
 
 /** A response with process output: framed to separate stdout from stderr, or raw if the process has a terminal. */
-export const outputResponse = (description: string): Answer => ({
+export const outputResponse = (description: string): ResponseSpec => ({
   description,
   schema: bytes,
   mediaTypes: ['application/vnd.docker.multiplexed-stream', 'application/vnd.docker.raw-stream'],
@@ -28,7 +28,7 @@ export const outputResponse = (description: string): Answer => ({
  * A progress stream with one JSON object per line. Engines label it `application/json`, but the document does not,
  * because generated clients would then try to parse the whole response as one object.
  */
-export const progressResponse = (description: string): Answer => ({
+export const progressResponse = (description: string): ResponseSpec => ({
   description: `${description} One JSON object per line, with members such as \`status\`, \`id\`, \`progressDetail\` and \`stream\`. The status is 200 even if the engine fails later: the last line then has \`error\`.`,
   schema: bytes,
   mediaTypes: ['application/x-ndjson'],

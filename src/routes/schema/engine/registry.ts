@@ -1,5 +1,5 @@
 import { struct, text } from '../../../model/spec/schema.js'
-import { answer, optional } from '../response.js'
+import { responseStruct, optional } from '../response.js'
 import { operation } from '../operation.js'
 import type { EngineOperations } from './operation.js'
 
@@ -14,7 +14,7 @@ const AuthConfigSchema = struct(
   { description: 'Credentials for a registry.' },
 )
 
-const AuthResultSchema = answer(
+const AuthResultSchema = responseStruct(
   'AuthResult',
   {
     Status: text('`Login Succeeded`.'),

@@ -79,13 +79,13 @@ export const containerExamples: Examples = {
   ContainerCreate: {
     query: { name: 'toolbox' },
     body: { ...config, HostConfig: hostConfig },
-    answer: { Id: id, Warnings: [] },
+    response: { Id: id, Warnings: [] },
   },
   ContainerStart: { id: 'toolbox' },
-  ContainerList: { query: { all: true, filters: '{"name":["toolbox"]}' }, answer: [summary] },
+  ContainerList: { query: { all: true, filters: '{"name":["toolbox"]}' }, response: [summary] },
   ContainerInspect: {
     id: 'toolbox',
-    answer: {
+    response: {
       Id: id,
       Created: at('09:30:00.015'),
       Path: 'sh',
@@ -130,19 +130,19 @@ export const containerExamples: Examples = {
   ContainerUpdate: {
     id: 'toolbox',
     body: { Memory: 134_217_728, MemorySwap: 268_435_456 },
-    answer: { Warnings: null },
+    response: { Warnings: null },
   },
   ContainerPause: { id: 'toolbox' },
   ContainerUnpause: { id: 'toolbox' },
   ContainerRestart: { id: 'toolbox', query: { t: 1 } },
   ContainerStop: { id: 'toolbox', query: { t: 1 } },
   ContainerKill: { id: 'toolbox', query: { signal: 'SIGKILL' } },
-  ContainerWait: { id: 'toolbox', answer: { StatusCode: 137 } },
+  ContainerWait: { id: 'toolbox', response: { StatusCode: 137 } },
   ContainerRename: { id: 'toolbox', query: { name: 'old-toolbox' } },
   ContainerDelete: { id: 'old-toolbox', query: { force: true, v: true } },
   ContainerPrune: {
     query: { filters: '{"until":["24h"]}' },
-    answer: { ContainersDeleted: [id], SpaceReclaimed: 4096 },
+    response: { ContainersDeleted: [id], SpaceReclaimed: 4096 },
   },
 }
 
@@ -155,7 +155,7 @@ export const containerStreamExamples: Examples = {
   },
   ContainerTop: {
     id: 'toolbox',
-    answer: {
+    response: {
       Titles: ['UID', 'PID', 'PPID', 'C', 'STIME', 'TTY', 'TIME', 'CMD'],
       Processes: [['root', '233', '208', '0', '09:30', '?', '00:00:00', 'sleep 1000']],
     },
@@ -163,7 +163,7 @@ export const containerStreamExamples: Examples = {
   ContainerStats: {
     id: 'toolbox',
     query: { stream: false },
-    answer: {
+    response: {
       read: at('09:30:04.321'),
       preread: at('09:30:03.274'),
       cpu_stats: cpu(100_619_263, 498_130_000_000),
@@ -202,7 +202,7 @@ export const execExamples: Examples = {
   ContainerExec: {
     id: 'toolbox',
     body: { Cmd: ['date'], AttachStdout: true, AttachStderr: true },
-    answer: { Id: execId },
+    response: { Id: execId },
   },
   ExecStart: {
     id: execId,
@@ -213,7 +213,7 @@ export const execExamples: Examples = {
   ExecInspect: {
     id: execId,
     reads: { id: newExec({ Cmd: ['date'], AttachStdout: true }) },
-    answer: {
+    response: {
       ID: execId,
       Running: false,
       ExitCode: null,

@@ -31,7 +31,7 @@ export function describeSamples<T extends { readonly paths?: object }>(document:
   })
 }
 
-function withExample(operation: Operation, { id, query, headers, body, answer }: Example): Operation {
+function withExample(operation: Operation, { id, query, headers, body, response }: Example): Operation {
   const { parameters, requestBody, responses } = operation
   const values: Readonly<Record<string, unknown>> = { ...query, ...headers, id }
   return {
@@ -39,8 +39,8 @@ function withExample(operation: Operation, { id, query, headers, body, answer }:
     ...(parameters && { parameters: parameters.map((one) => withValue(one, values[one.name])) }),
     ...(requestBody && { requestBody: withContent(requestBody, body) }),
     ...(responses && {
-      responses: mapValues(responses, (response, status) =>
-        status.startsWith('2') ? withContent(response, answer) : response,
+      responses: mapValues(responses, (documented, status) =>
+        status.startsWith('2') ? withContent(documented, response) : documented,
       ),
     }),
   }

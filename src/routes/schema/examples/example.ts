@@ -11,7 +11,7 @@ export interface Example {
   /** The request body, sent as JSON. */
   readonly body?: object
   /** The body of the successful response, if it is JSON. */
-  readonly answer?: unknown
+  readonly response?: unknown
   /**
    * Maps a parameter name to a shell command that prints its value, for values not known in advance (such as an
    * object's `version`). The curl sample runs these first. The document shows the fixed value from `id` or `query`.

@@ -22,16 +22,16 @@ const image = {
 export const registryExamples: Examples = {
   SystemAuth: {
     body: { ...credentials, serveraddress: 'registry.example.com' },
-    answer: { Status: 'Login Succeeded', IdentityToken: '' },
+    response: { Status: 'Login Succeeded', IdentityToken: '' },
   },
 }
 
 export const imageExamples: Examples = {
   ImageCreate: { query: { fromImage: 'busybox', tag: 'latest' } },
-  ImageList: { query: { filters: '{"reference":["busybox"]}' }, answer: [image] },
+  ImageList: { query: { filters: '{"reference":["busybox"]}' }, response: [image] },
   ImageInspect: {
     id: 'busybox:latest',
-    answer: {
+    response: {
       Id: imageId,
       RepoTags: ['busybox:latest'],
       RepoDigests: [],
@@ -48,10 +48,10 @@ export const imageExamples: Examples = {
   },
   ImageTag: { id: 'busybox:latest', query: { repo: 'registry.example.com/busybox', tag: '1' } },
   ImagePush: { id: 'registry.example.com/busybox', query: { tag: '1' }, headers: login },
-  ImageDelete: { id: copy, answer: [{ Untagged: copy }] },
+  ImageDelete: { id: copy, response: [{ Untagged: copy }] },
   ImagePrune: {
     query: { filters: '{"dangling":["true"]}' },
-    answer: { ImagesDeleted: [{ Deleted: imageId }], SpaceReclaimed: 1_984_172 },
+    response: { ImagesDeleted: [{ Deleted: imageId }], SpaceReclaimed: 1_984_172 },
   },
   ImageGet: { id: 'busybox:latest', output: 'busybox.tar' },
   ImageLoad: { upload: 'busybox.tar' },
@@ -64,7 +64,7 @@ export const imageExamples: Examples = {
 
 export const diskUsageExamples: Examples = {
   SystemDataUsage: {
-    answer: {
+    response: {
       ImageUsage: { ActiveCount: 1, TotalCount: 4, Reclaimable: 51_204_310, TotalSize: 53_188_482 },
       ContainerUsage: { ActiveCount: 1, TotalCount: 1, Reclaimable: 0, TotalSize: 4096 },
       VolumeUsage: { ActiveCount: 1, TotalCount: 2, Reclaimable: 8192, TotalSize: 12_288 },
@@ -73,6 +73,6 @@ export const diskUsageExamples: Examples = {
   },
   VolumePrune: {
     query: { filters: '{"label":["tier=tools"]}' },
-    answer: { VolumesDeleted: ['old-data'], SpaceReclaimed: 4096 },
+    response: { VolumesDeleted: ['old-data'], SpaceReclaimed: 4096 },
   },
 }

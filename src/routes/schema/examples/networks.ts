@@ -30,12 +30,12 @@ export const networkExamples: Examples = {
       IPAM: { Config: ipam },
       Labels: { tier: 'back' },
     },
-    answer: { Id: ids.network, Warning: '' },
+    response: { Id: ids.network, Warning: '' },
   },
-  NetworkList: { query: { filters: '{"name":["backend"]}' }, answer: [network] },
+  NetworkList: { query: { filters: '{"name":["backend"]}' }, response: [network] },
   NetworkInspect: {
     id: 'backend',
-    answer: {
+    response: {
       ...network,
       Containers: null,
       Status: { IPAM: { Subnets: { '10.30.0.0/24': { IPsInUse: 3, DynamicIPsAvailable: 253 } } } },
@@ -47,5 +47,5 @@ export const networkExamples: Examples = {
   },
   NetworkDisconnect: { id: 'backend', body: { Container: 'toolbox', Force: false } },
   NetworkDelete: { id: 'backend' },
-  NetworkPrune: { query: { filters: '{"until":["24h"]}' }, answer: { NetworksDeleted: ['old-backend'] } },
+  NetworkPrune: { query: { filters: '{"until":["24h"]}' }, response: { NetworksDeleted: ['old-backend'] } },
 }

@@ -26,8 +26,8 @@ const node = {
 const reads = { id: idOf('/nodes') }
 
 export const nodeExamples: Examples = {
-  NodeList: { query: { filters: '{"role":["manager"]}' }, answer: [node] },
-  NodeInspect: { id: ids.node, reads, answer: node },
+  NodeList: { query: { filters: '{"role":["manager"]}' }, response: [node] },
+  NodeInspect: { id: ids.node, reads, response: node },
   NodeUpdate: {
     id: ids.node,
     query: { version: 6 },

@@ -5,9 +5,9 @@ const secretSpec = { Name: 'db-password', Labels: { tier: 'db' } }
 const secret = { ...head(ids.secret, 9, '09:30:03.652'), Spec: secretSpec }
 
 export const secretExamples: Examples = {
-  SecretCreate: { body: { ...secretSpec, Data: 'aHVudGVyMg==' }, answer: { ID: ids.secret } },
-  SecretList: { query: { filters: '{"name":["db-password"]}' }, answer: [secret] },
-  SecretInspect: { id: 'db-password', answer: secret },
+  SecretCreate: { body: { ...secretSpec, Data: 'aHVudGVyMg==' }, response: { ID: ids.secret } },
+  SecretList: { query: { filters: '{"name":["db-password"]}' }, response: [secret] },
+  SecretInspect: { id: 'db-password', response: secret },
   SecretUpdate: {
     id: 'db-password',
     query: { version: 9 },
@@ -26,9 +26,9 @@ const configSpec = {
 const config = { ...head(ids.config, 11, '09:30:04.088'), Spec: configSpec }
 
 export const configExamples: Examples = {
-  ConfigCreate: { body: configSpec, answer: { ID: ids.config } },
-  ConfigList: { query: { filters: '{"name":["web-config"]}' }, answer: [config] },
-  ConfigInspect: { id: 'web-config', answer: config },
+  ConfigCreate: { body: configSpec, response: { ID: ids.config } },
+  ConfigList: { query: { filters: '{"name":["web-config"]}' }, response: [config] },
+  ConfigInspect: { id: 'web-config', response: config },
   ConfigUpdate: {
     id: 'web-config',
     query: { version: 11 },

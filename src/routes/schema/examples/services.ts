@@ -65,18 +65,18 @@ const service = {
 const secretId = { SecretID: idOf('/secrets/db-password') }
 
 export const serviceExamples: Examples = {
-  ServiceCreate: { reads: secretId, body: specOf(2), answer: { ID: ids.service, Warnings: null } },
+  ServiceCreate: { reads: secretId, body: specOf(2), response: { ID: ids.service, Warnings: null } },
   ServiceList: {
     query: { filters: '{"name":["web"]}', status: true },
-    answer: [{ ...service, ServiceStatus: { RunningTasks: 3, DesiredTasks: 3, CompletedTasks: 0 } }],
+    response: [{ ...service, ServiceStatus: { RunningTasks: 3, DesiredTasks: 3, CompletedTasks: 0 } }],
   },
-  ServiceInspect: { id: 'web', answer: service },
+  ServiceInspect: { id: 'web', response: service },
   ServiceUpdate: {
     id: 'web',
     query: { version: 17 },
     reads: { ...secretId, version: versionOf('/services/web') },
     body: specOf(3),
-    answer: { Warnings: null },
+    response: { Warnings: null },
   },
   ServiceLogs: { id: 'web', query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
   ServiceDelete: { id: 'web' },
@@ -128,7 +128,7 @@ const runningTasks = '{"service":["web"],"desired-state":["running"]}'
 export const aTask = { id: ids.task, reads: { id: idOf('/tasks', runningTasks) } }
 
 export const taskExamples: Examples = {
-  TaskList: { query: { filters: runningTasks }, answer: [task] },
-  TaskInspect: { ...aTask, answer: task },
+  TaskList: { query: { filters: runningTasks }, response: [task] },
+  TaskInspect: { ...aTask, response: task },
   TaskLogs: { ...aTask, query: { stdout: true, stderr: true, tail: '20' }, output: '-' },
 }

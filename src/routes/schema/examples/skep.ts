@@ -41,7 +41,7 @@ export const skepExamples: Examples = {
   StackPlan: {
     id: 'shop',
     body: shop,
-    answer: {
+    response: {
       basis: '2b0f4a1f7d0c4f0e8d9a6a3c5e7b1d2f4a6c8e0b2d4f6a8c0e2b4d6f8a0c2e4b',
       changes: shopChanges,
       volumeNotes: [],
@@ -53,11 +53,11 @@ export const skepExamples: Examples = {
     id: 'shop',
     query: { author: 'alice@laptop' },
     body: shop,
-    answer: { changes: shopChanges },
+    response: { changes: shopChanges },
   },
   StackHistory: {
     id: 'shop',
-    answer: {
+    response: {
       stackName: 'shop',
       deployments: [
         {
@@ -73,7 +73,7 @@ export const skepExamples: Examples = {
   },
   SwarmStatus: {
     query: { name: 'web' },
-    answer: {
+    response: {
       converged: true,
       summary: '1 of 1 services converged · managers 1 of 1, can lose none',
       versions: {
@@ -100,14 +100,14 @@ export const skepExamples: Examples = {
   },
   SwarmWatch: {
     query: { timeout: 1 },
-    answer: { version: 214, listAgain: true, changes: [] },
+    response: { version: 214, listAgain: true, changes: [] },
   },
   PathCompare: {
     query: { path: '/srv/shop/data', identity: '5f0c3f4e-8a52-4f0b-9d57-0c1d2b7a6e41:2049:131075' },
-    answer: { nodeId: ids.node, hostname: 'node-1', same: false },
+    response: { nodeId: ids.node, hostname: 'node-1', same: false },
   },
   Doctor: {
-    answer: {
+    response: {
       nodes: [
         {
           nodeId: ids.node,
@@ -132,7 +132,7 @@ export const skepExamples: Examples = {
   },
   ServiceHistory: {
     id: 'web',
-    answer: {
+    response: {
       ...ofService,
       revisions: [
         {
@@ -154,10 +154,10 @@ export const skepExamples: Examples = {
       ],
     },
   },
-  ServiceRollback: { id: 'web', query: { revision: 1 }, answer: { serviceId: ids.service, revision: 1 } },
+  ServiceRollback: { id: 'web', query: { revision: 1 }, response: { serviceId: ids.service, revision: 1 } },
   TaskExplain: {
     ...aTask,
-    answer: {
+    response: {
       taskId: ids.task,
       taskName: `web.1.${ids.task}`,
       serviceId: ids.service,
@@ -186,7 +186,7 @@ export const skepExamples: Examples = {
     },
   },
   NodeVolumeList: {
-    answer: {
+    response: {
       volumes: [
         {
           name: 'db_data',
@@ -203,16 +203,16 @@ export const skepExamples: Examples = {
       warnings: [],
     },
   },
-  NodeVolumeForget: { query: { name: 'db_data' }, answer: { forgotten: [node1] } },
+  NodeVolumeForget: { query: { name: 'db_data' }, response: { forgotten: [node1] } },
   VolumeMoveCreate: {
     query: { name: 'db_data', to: 'node-2' },
-    answer: { ...aMove, state: 'checking', totalBytes: 0, copiedBytes: 0, waiting: [] },
+    response: { ...aMove, state: 'checking', totalBytes: 0, copiedBytes: 0, waiting: [] },
   },
-  VolumeMoveInspect: { id: 'db_data', answer: aMove },
-  VolumeMoveCancel: { id: 'db_data', answer: { ...aMove, state: 'cancelled' } },
+  VolumeMoveInspect: { id: 'db_data', response: aMove },
+  VolumeMoveCancel: { id: 'db_data', response: { ...aMove, state: 'cancelled' } },
   Rebalance: {
     query: { dryRun: true },
-    answer: {
+    response: {
       dryRun: true,
       moves: [
         {
@@ -231,7 +231,7 @@ export const skepExamples: Examples = {
   },
   NetworkDiff: {
     query: { network: 'backend' },
-    answer: {
+    response: {
       problem: '',
       warnings: [],
       repaired: 0,
@@ -245,7 +245,7 @@ export const skepExamples: Examples = {
   },
   SwarmRestore: {
     upload: 'backup.tar',
-    answer: {
+    response: {
       format: 'skep-backup',
       version: 1,
       createdAt: at('09:30:12.56'),
@@ -257,7 +257,7 @@ export const skepExamples: Examples = {
   },
   SwarmRecover: {
     body: { force: true },
-    answer: {
+    response: {
       nodeId: ids.node,
       advertiseAddr: '192.0.2.10:2377',
       formerManagers: [{ nodeId: 'jmzaq0rlammunq7tovamb8lt4', hostname: 'node-2' }],

@@ -48,10 +48,10 @@ export const swarmOfInfo = {
 export const swarmExamples: Examples = {
   SwarmInit: {
     body: { ListenAddr: '0.0.0.0:2377', DefaultAddrPool: ['10.20.0.0/16'], SubnetSize: 24 },
-    answer: ids.node,
+    response: ids.node,
   },
   SwarmInspect: {
-    answer: {
+    response: {
       ...swarm,
       JoinTokens: {
         Worker: joinToken,
@@ -64,7 +64,7 @@ export const swarmExamples: Examples = {
     reads: { version: versionOf('/swarm') },
     body: spec,
   },
-  SwarmUnlockkey: { answer: { UnlockKey: unlockKey } },
+  SwarmUnlockkey: { response: { UnlockKey: unlockKey } },
   SwarmUnlock: { reads: { UnlockKey: 'cat backup.key' }, body: { UnlockKey: unlockKey } },
   SwarmJoin: {
     body: { ListenAddr: '0.0.0.0:2377', RemoteAddrs: ['192.0.2.10:2377'], JoinToken: joinToken },

@@ -6,10 +6,10 @@ const platform = { Os: 'linux', Arch: 'amd64' }
 const versions = { ApiVersion: '1.56', MinAPIVersion: '1.24' }
 
 export const systemExamples: Examples = {
-  SystemPing: { answer: 'OK' },
+  SystemPing: { response: 'OK' },
   SystemPingHead: {},
   SystemVersion: {
-    answer: {
+    response: {
       Platform: { Name: 'Skep 0.1.0' },
       Components: [
         { Name: 'Engine', Version: '29.1.3', Details: { ...versions, ...platform } },
@@ -25,7 +25,7 @@ export const systemExamples: Examples = {
     },
   },
   SystemInfo: {
-    answer: {
+    response: {
       ID: '9b6f4a7e-7c1d-4c0c-8d0a-2f5b3c1e6a90',
       Containers: 3,
       ContainersRunning: 2,
@@ -66,7 +66,7 @@ export const systemExamples: Examples = {
   SystemEvents: {
     query: { since: '0', until: '1768469420', filters: '{"type":["service"]}' },
     reads: { until: 'date +%s' },
-    answer: {
+    response: {
       Type: 'service',
       Action: 'create',
       Actor: { ID: ids.service, Attributes: { name: 'web' } },

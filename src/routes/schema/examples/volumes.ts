@@ -12,12 +12,12 @@ const volume = {
 }
 
 export const volumeExamples: Examples = {
-  VolumeCreate: { body: { Name: 'data', Driver: 'local', Labels: { tier: 'db' } }, answer: volume },
+  VolumeCreate: { body: { Name: 'data', Driver: 'local', Labels: { tier: 'db' } }, response: volume },
   VolumeList: {
     query: { filters: '{"name":["data"]}' },
-    answer: { Volumes: [volume], Warnings: null },
+    response: { Volumes: [volume], Warnings: null },
   },
-  VolumeInspect: { id: 'data', answer: volume },
+  VolumeInspect: { id: 'data', response: volume },
   // `shared` is a cluster volume that a CSI plugin has created.
   VolumeUpdate: {
     id: 'shared',

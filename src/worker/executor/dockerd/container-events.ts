@@ -82,7 +82,7 @@ export class ContainerEvents {
         // The stream is now open. Catch up on the changes that happened while it was not.
         this.#notifyAll()
         for (const { State, Labels } of await this.#api.listContainers(taskIdLabel))
-          if (State === 'running') this.#tellOfRunning(Labels)
+          if (State === 'running') this.#notifyRunning(Labels)
         for await (const line of events) this.#onEvent(line.toString('utf8'))
       } catch (error) {
         if (signal.aborted) throw error
@@ -100,12 +100,12 @@ export class ContainerEvents {
     // Ignore exec events: each health check causes three, and none changes the container's state.
     if (this.#api.engine.kind === 'docker' && Action?.startsWith('exec_') === true) return
     const exitCode = Number(Actor?.Attributes?.['exitCode'])
-    if (Action === 'start') this.#tellOfRunning(Actor?.Attributes)
+    if (Action === 'start') this.#notifyRunning(Actor?.Attributes)
     const diedWith = Action === 'die' && Number.isInteger(exitCode) ? exitCode : undefined
     for (const listener of this.#listeners.get(Actor?.ID ?? id ?? '') ?? []) listener(diedWith)
   }
 
-  #tellOfRunning(labels: Readonly<Record<string, string>> | null | undefined): void {
+  #notifyRunning(labels: Readonly<Record<string, string>> | null | undefined): void {
     const taskId = labels?.[taskIdLabel]
     if (taskId !== undefined) for (const listener of this.#onRunning) listener(taskId)
   }

@@ -10,9 +10,9 @@ import { isDestroyed, isUnavailable } from './engine-errors.js'
 import type { HealthRunner } from './health-runner.js'
 
 /** How often to inspect the container without an event, in case an event was lost. */
-const lookAgainMs = 60_000
+const pollIntervalMs = 60_000
 /** Skip up to this many periodic inspections while dockerd is quiet, because it drops events only in bursts. */
-const maxSkippedLooks = 9
+const maxSkippedPolls = 9
 const engineRetryMs = 500
 const inBetweenMs = 1000
 
@@ -28,7 +28,7 @@ export class ContainerWatch {
   readonly #host: WatchHost
   readonly #inspect: (signal: AbortSignal) => Promise<ContainerInspect>
   /** True if the container had not exited at the last inspection, and the engine has been reachable since. */
-  #isInSight = false
+  #isTracked = false
 
   /** @param inspect returns the container's current state, and throws a `TaskError` if the container is gone. */
   constructor(host: WatchHost, inspect: (signal: AbortSignal) => Promise<ContainerInspect>) {
@@ -38,12 +38,12 @@ export class ContainerWatch {
 
   /** True if the container exited while the engine or this daemon was down. */
   get hasMissedEnd(): boolean {
-    return !this.#isInSight
+    return !this.#isTracked
   }
 
   /** Call this after starting the container, because it may exit before the first inspection. */
   noteStart(): void {
-    this.#isInSight = true
+    this.#isTracked = true
   }
 
   /**
@@ -70,11 +70,11 @@ export class ContainerWatch {
       for (;;) {
         signal.throwIfAborted()
         changed = false
-        let waitMs = lookAgainMs
+        let waitMs = pollIntervalMs
         const { received } = this.#host.events
         try {
           const container = await this.#inspect(signal)
-          if (!hasEnded(container)) this.#isInSight = true
+          if (!hasEnded(container)) this.#isTracked = true
           if (isInBetween(container.State.Status)) waitMs = inBetweenMs
           if (done(container)) return container
           if (off === undefined) {
@@ -86,12 +86,12 @@ export class ContainerWatch {
           if (isDestroyed(error) && diedWith !== undefined) throw exitError(diedWith) ?? error
           if (signal.aborted || error instanceof TaskError) throw error
           if (!isUnavailable(error)) throw new TaskError(errorText(error), { cause: error })
-          this.#isInSight = false
+          this.#isTracked = false
           waitMs = engineRetryMs
         }
         if (changed && waitMs !== engineRetryMs) continue
-        const maySkip = waitMs === lookAgainMs && this.#host.api.engine.kind === 'docker'
-        for (let skipped = 0; skipped <= (maySkip ? maxSkippedLooks : 0); skipped++) {
+        const maySkip = waitMs === pollIntervalMs && this.#host.api.engine.kind === 'docker'
+        for (let skipped = 0; skipped <= (maySkip ? maxSkippedPolls : 0); skipped++) {
           await this.#pause(waitMs, signal, (resolve) => {
             wake = resolve
           })

@@ -138,7 +138,7 @@ export class DockerController implements Controller {
   async #afterCreateFailed(error: unknown, image: string, signal: AbortSignal): Promise<void> {
     if (!(error instanceof SwarmError)) throw error
     const isConflict = error.code === 'AlreadyExists' || /name .* is already in use/.test(error.message)
-    if (isConflict && (await this.#isMade(signal))) return
+    if (isConflict && (await this.#wasCreated(signal))) return
     if (error.code === 'NotFound' && /no such image/i.test(error.message)) {
       throw noSuchImage(image, undefined, error)
     }
@@ -149,7 +149,7 @@ export class DockerController implements Controller {
    * After a name conflict, checks whether an earlier, interrupted call created the container. It polls, because the
    * engine reserves the name before the container becomes visible.
    */
-  async #isMade(signal: AbortSignal): Promise<boolean> {
+  async #wasCreated(signal: AbortSignal): Promise<boolean> {
     for (let attempt = 0; attempt < conflictAttempts; attempt++) {
       if ((await this.#inspectNamed(signal)) !== undefined) return true
       await sleep(this.#host.env, conflictRetryMs, signal)

@@ -91,7 +91,7 @@ export class DockerExecutor implements Executor {
       this.#swept = true
       await this.#host.files.keepOnly(new Set(tasks.map(({ taskId }) => taskId)))
       await this.#host.networks.tidy()
-      this.#tellOfOthers(new Set(tasks.map((task) => task.nodeId).filter((id) => id !== nodeId)))
+      this.#warnAboutOtherNodes(new Set(tasks.map((task) => task.nodeId).filter((id) => id !== nodeId)))
     }
     return tasks
       .filter((task) => task.nodeId === nodeId)
@@ -99,7 +99,7 @@ export class DockerExecutor implements Executor {
   }
 
   /** Warns about containers of other node IDs. Only an operator knows if they are leftovers or another daemon's. */
-  #tellOfOthers(nodeIds: ReadonlySet<string>): void {
+  #warnAboutOtherNodes(nodeIds: ReadonlySet<string>): void {
     for (const id of nodeIds) {
       this.#host.env.log.warn(
         { remove: `docker rm -f $(docker ps -aqf label=${nodeIdLabel}=${id})` },

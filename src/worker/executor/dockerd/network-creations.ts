@@ -21,7 +21,7 @@ export class NetworkCreations {
    * If a creation in progress conflicts with these networks by name or subnet, returns a promise that resolves when it
    * ends.
    */
-  rivalOf(networks: readonly Network[]): Promise<unknown> | undefined {
+  conflictWith(networks: readonly Network[]): Promise<unknown> | undefined {
     for (const [ended, others] of this.#running)
       if (others.some((other) => networks.some((network) => collide(network, other)))) return ended
     return undefined

@@ -40,7 +40,7 @@ interface Carrier {
 }
 
 /** The engine networks that implement all swarm networks of one task. */
-interface Carriage {
+interface TaskCarriers {
   /** One engine network for each of the task's networks, in the same order. */
   readonly carriers: readonly Carrier[]
   readonly driver: OverlayDriver
@@ -205,17 +205,17 @@ export class EngineNetworks implements Attacher {
       const endpoints = gatewayNetwork === undefined ? [] : [[gatewayNetwork, driver.endpoint(task)] as const]
       return { endpoints, earlier }
     }
-    const endpoints = networks.flatMap((place, index) => {
+    const endpoints = networks.flatMap((attachment, index) => {
       const carrier = carriers[index]
       return carrier === undefined
         ? []
-        : [[carrier.name, endpointSettings(task, place, carrier.driver)] as const]
+        : [[carrier.name, endpointSettings(task, attachment, carrier.driver)] as const]
     })
     return { endpoints, earlier }
   }
 
   /** Creates any missing networks. A task whose networks exist does not wait while other networks are created. */
-  async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<Carriage> {
+  async #ensure(networks: readonly AssignedNetwork[], signal: AbortSignal): Promise<TaskCarriers> {
     // Wait for a removal that began before this task was planned. Later removals skip the task's networks.
     await this.#removal
     const known = this.#areOccupied(networks) ? this.#find(networks, this.#lastListed) : undefined
@@ -230,10 +230,10 @@ export class EngineNetworks implements Attacher {
   }
 
   /** Finds the engine networks for `networks` in `all`. Returns undefined if any is missing. */
-  #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): Carriage | undefined {
+  #find(networks: readonly AssignedNetwork[], all: readonly NetworkSummary[]): TaskCarriers | undefined {
     if (this.#dataPath !== undefined && !this.#gateway.isAmong(all)) return undefined
     const driver = this.#dataPath === undefined ? bridgeDriver : dataPathDriver
-    const found = networks.map((place) => carrierOf(place, driver, all))
+    const found = networks.map((attachment) => carrierOf(attachment, driver, all))
     const carriers = found.flatMap(({ current }) => current ?? [])
     if (carriers.length < networks.length) return undefined
     return { carriers, driver, earlier: found.flatMap(({ earlier }) => earlier) }
@@ -243,13 +243,13 @@ export class EngineNetworks implements Attacher {
   async #beginCreation(
     networks: readonly AssignedNetwork[],
     signal: AbortSignal,
-  ): Promise<{ readonly outcome: Promise<Carriage> }> {
+  ): Promise<{ readonly outcome: Promise<TaskCarriers> }> {
     signal.throwIfAborted()
-    const rival = this.#creations.rivalOf(networks.map(({ network }) => network))
-    if (rival !== undefined) return { outcome: rival.then(() => this.#ensure(networks, signal)) }
+    const conflict = this.#creations.conflictWith(networks.map(({ network }) => network))
+    if (conflict !== undefined) return { outcome: conflict.then(() => this.#ensure(networks, signal)) }
     const all = await this.#listing.run(signal)
     const driver = await this.#chooseDriver(all)
-    const missing = networks.filter((place) => carrierOf(place, driver, all).current === undefined)
+    const missing = networks.filter((attachment) => carrierOf(attachment, driver, all).current === undefined)
     const outcome = this.#create(networks, driver, all, signal)
     this.#creations.add(
       missing.map(({ network }) => network),
@@ -263,15 +263,17 @@ export class EngineNetworks implements Attacher {
     driver: OverlayDriver,
     all: readonly NetworkSummary[],
     signal: AbortSignal,
-  ): Promise<Carriage> {
+  ): Promise<TaskCarriers> {
     const carriers: Carrier[] = []
     const earlier: string[] = []
-    for (const place of networks) {
-      const { current, earlier: names } = carrierOf(place, driver, all)
-      const next = names.length > 0 ? successorDriver : isNodeLocal(place) ? bridgeDriver : driver
+    for (const attachment of networks) {
+      const { current, earlier: names } = carrierOf(attachment, driver, all)
+      const next = names.length > 0 ? successorDriver : isNodeLocal(attachment) ? bridgeDriver : driver
       this.#hasStrays ||= names.length > 0
       earlier.push(...names)
-      carriers.push(current ?? { name: await this.#make(place, next, all, signal), driver: next })
+      carriers.push(
+        current ?? { name: await this.#createCarrier(attachment, next, all, signal), driver: next },
+      )
     }
     return { carriers, driver, earlier }
   }
@@ -290,13 +292,13 @@ export class EngineNetworks implements Attacher {
   }
 
   /** Creates the engine network for a swarm network. @returns its name on the engine. */
-  async #make(
-    place: AssignedNetwork,
+  async #createCarrier(
+    attachment: AssignedNetwork,
     driver: OverlayDriver,
     all: readonly NetworkSummary[],
     signal: AbortSignal,
   ): Promise<string> {
-    const { network } = place
+    const { network } = attachment
     const name = network.spec.Name ?? ''
     const namesake = all.find(({ Name }) => Name === name)
     const carried = namesake?.Labels?.[swarmNetworkIdLabel]
@@ -305,7 +307,7 @@ export class EngineNetworks implements Attacher {
     }
     this.#checkSubnets(network, driver, all)
     const ownName = namesake === undefined ? name : `${name}.${network.id}`
-    const body = isNodeLocal(place)
+    const body = isNodeLocal(attachment)
       ? nodeLocalNetwork(network, configurationOf(network, all), ownName)
       : engineNetwork(network, driver, ownName)
     try {
@@ -397,13 +399,13 @@ export class EngineNetworks implements Attacher {
  * @param driver the driver that this node uses for overlay networks.
  */
 function carrierOf(
-  place: AssignedNetwork,
+  attachment: AssignedNetwork,
   driver: OverlayDriver,
   all: readonly NetworkSummary[],
 ): { readonly current: Carrier | undefined; readonly earlier: readonly string[] } {
-  const made = all.filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === place.network.id)
+  const made = all.filter(({ Labels }) => Labels?.[swarmNetworkIdLabel] === attachment.network.id)
   const isCurrent = ({ Driver }: NetworkSummary) =>
-    isNodeLocal(place) || driver === bridgeDriver || Driver === driver.name
+    isNodeLocal(attachment) || driver === bridgeDriver || Driver === driver.name
   const current = made.find(isCurrent)
   return {
     current: current && { name: current.Name, driver: driverOf(current) },

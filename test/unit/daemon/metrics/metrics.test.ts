@@ -74,7 +74,7 @@ async function page(change: (tested: ReturnType<typeof testApp>) => void = () =>
     { table: 'networks', object: aNetwork({ id: 'n', ipam }) },
   ])
   const info = { ServerVersion: '28.5.2', NCPU: 2, ContainersRunning: 3 }
-  engine.answer = () => ({ status: 200, json: info })
+  engine.respond = () => ({ status: 200, json: info })
   change(tested)
   const metrics = new Metrics()
   metrics.measure('scheduling', 700)

@@ -15,14 +15,14 @@ for (const { name, container, template, config, hostConfig } of newerCases) {
     const serviceAnnotations = { name: 'web', labels: { path: '/of/label' } }
     const made = task(container ?? {}, { serviceAnnotations }, template)
     const { HostConfig, ...rest } = containerConfig(made, dependencies)
-    assertMembers(rest, config)
-    assertMembers(HostConfig ?? {}, hostConfig)
+    assertFields(rest, config)
+    assertFields(HostConfig ?? {}, hostConfig)
   })
 }
 
-function assertMembers(actual: object, expected: object = {}): void {
-  const members = Object.entries(actual).filter(([key]) => key in expected)
-  assert.deepEqual(Object.fromEntries(members), expected)
+function assertFields(actual: object, expected: object = {}): void {
+  const fields = Object.entries(actual).filter(([key]) => key in expected)
+  assert.deepEqual(Object.fromEntries(fields), expected)
 }
 
 interface Row {
@@ -53,10 +53,10 @@ interface SchemaNode {
 
 function leavesOf({ properties, items }: SchemaNode, path = ''): readonly string[] {
   if (items !== undefined) return leavesOf(items, path)
-  const members = Object.entries(properties ?? {})
-  if (members.length === 0) return [path]
-  return members.flatMap(([name, member]) =>
-    leavesOf(member, path === '' || path === 'ContainerSpec' ? name : `${path}.${name}`),
+  const fields = Object.entries(properties ?? {})
+  if (fields.length === 0) return [path]
+  return fields.flatMap(([name, field]) =>
+    leavesOf(field, path === '' || path === 'ContainerSpec' ? name : `${path}.${name}`),
   )
 }
 
@@ -70,10 +70,10 @@ function rowOf(leaf: string): Row | undefined {
 function fieldsIn(value: unknown, path = ''): readonly string[] {
   if (Array.isArray(value)) return value.flatMap((item) => fieldsIn(item, path))
   if (typeof value !== 'object' || value === null) return value === undefined ? [] : [path]
-  const members = Object.entries(value).flatMap(([name, member]) =>
-    fieldsIn(member, path === '' ? name : `${path}.${name}`),
+  const fields = Object.entries(value).flatMap(([name, field]) =>
+    fieldsIn(field, path === '' ? name : `${path}.${name}`),
   )
-  return [path, ...members]
+  return [path, ...fields]
 }
 
 const taskSpec: TSchema = TaskSpecSchema

@@ -16,10 +16,10 @@ class FakeApi {
   readonly logins: (string | undefined)[] = []
   local = false
   /** Returns the error message for a pull with these credentials, or undefined if the pull succeeds. */
-  readonly answer: (login: string | undefined) => string | undefined
+  readonly pullError: (login: string | undefined) => string | undefined
 
-  constructor(response: FakeApi['answer']) {
-    this.answer = response
+  constructor(pullError: FakeApi['pullError']) {
+    this.pullError = pullError
   }
 
   hasImage(): Promise<boolean> {
@@ -28,7 +28,7 @@ class FakeApi {
 
   pullImage(_image: string, login: string | undefined): Promise<void> {
     this.logins.push(login)
-    const error = this.answer(login)
+    const error = this.pullError(login)
     return error === undefined ? Promise.resolve() : Promise.reject(new Error(error))
   }
 }

@@ -7,11 +7,11 @@ import { SimulatedEnv } from '../../../lib/simulated-env.js'
 const never = new AbortController().signal
 
 function setup() {
-  const calls: { readonly signal: AbortSignal; readonly answer: (text: string) => void }[] = []
+  const calls: { readonly signal: AbortSignal; readonly resolve: (text: string) => void }[] = []
   const env = new SimulatedEnv()
   const shared = new SharedCall(
     env,
-    (signal) => new Promise<string>((answer) => calls.push({ signal, answer })),
+    (signal) => new Promise<string>((resolve) => calls.push({ signal, resolve })),
   )
   return { env, calls, shared }
 }
@@ -22,9 +22,9 @@ describe('a shared call', () => {
     const early = shared.run(never)
     await setImmediate()
     const late = [shared.run(never), shared.run(never)]
-    calls[0]?.answer('old')
+    calls[0]?.resolve('old')
     await setImmediate()
-    calls[1]?.answer('new')
+    calls[1]?.resolve('new')
     assert.equal(calls.length, 2)
     assert.deepEqual(await Promise.all([early, ...late]), ['old', 'new', 'new'])
     assert.equal(shared.hasCallers, false)
@@ -37,7 +37,7 @@ describe('a shared call', () => {
     const late = [shared.run(never), shared.run(never)]
     await env.advanceAsync(10_000)
     assert.equal(calls.length, 2)
-    calls[1]?.answer('new')
+    calls[1]?.resolve('new')
     assert.deepEqual(await Promise.all(late), ['new', 'new'])
     void shared.run(never)
     await setImmediate()
@@ -57,7 +57,7 @@ describe('a shared call', () => {
     assert.equal(calls[0]?.signal.aborted, true)
     const next = shared.run(never)
     await setImmediate()
-    calls[1]?.answer('next')
+    calls[1]?.resolve('next')
     assert.equal(await next, 'next')
   })
 
@@ -70,9 +70,9 @@ describe('a shared call', () => {
     impatient.abort(new Error('given up'))
     await assert.rejects(given, /given up/)
     const last = shared.run(never)
-    calls[0]?.answer('first')
+    calls[0]?.resolve('first')
     await setImmediate()
-    calls[1]?.answer('last')
+    calls[1]?.resolve('last')
     assert.deepEqual(await Promise.all([first, last]), ['first', 'last'])
   })
 })
