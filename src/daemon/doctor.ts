@@ -32,6 +32,7 @@ export interface DoctorTarget {
   readonly node: Node
 }
 
+/** Creates the `skep doctor` checks for this daemon's engine, network and node. */
 export function createDoctor(env: Env, { config, engine, network, node }: DoctorTarget): Doctor {
   const programs = new HostPrograms()
   const url = engine instanceof DockerEngine ? `unix://${engine.known.socketPath}` : ''

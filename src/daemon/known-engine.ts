@@ -40,6 +40,7 @@ export async function readEngineOfTasks(env: Env, dataRoot: string): Promise<Eng
   return undefined
 }
 
+/** Records in the data root which engine runs this node's tasks. */
 export function writeEngineOfTasks(dataRoot: string, engine: HostEngine): Promise<void> {
   const known = engine instanceof DockerEngine ? engine.known : simulated
   return replaceFile(systemFiles, pathIn(dataRoot), JSON.stringify(known, undefined, 2), 0o600)
