@@ -15,9 +15,7 @@ const program = programOf(process.argv[1])
 /** The path of the real dockerd. The search skips links named `dockerd` that point to this file. */
 const dockerd = findDockerd(process.env['PATH'], [process.argv[1] ?? '', fileURLToPath(import.meta.url)])
 
-/**
- * Returns the `--version` output. When run as dockerd, it is the engine's own version line followed by Skep's version.
- */
+/** Returns the `--version` output. When run as dockerd, it starts with the engine's own version. */
 function versionLine(): string {
   if (program === 'skepd') return `skepd version ${packageVersion()}`
   const line = dockerd === undefined ? '' : spawnSync(dockerd, ['--version'], { encoding: 'utf8' }).stdout

@@ -66,10 +66,7 @@ const usualFiles = { tlscacert: 'ca.pem', tlscert: 'cert.pem', tlskey: 'key.pem'
 const defaultTlsPort = 2376
 const defaultPort = 2375
 
-/**
- * Builds the daemon's settings from the flags and the configuration file.
- * @throws {OptionError} with a one-line message for the user.
- */
+/** Builds the settings from the flags and the configuration file. @throws {OptionError} if they are invalid. */
 export function loadConfig(flags: RawOptions, machine: Machine): DaemonConfig {
   const defaults = defaultsOf(machine)
   const options = withFile(flags, defaults.configFile)

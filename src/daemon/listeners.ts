@@ -15,9 +15,7 @@ const handshakeTimeoutMs = 20_000
 /** Behaviour: Go net/http, as dockerd serves it. */
 const plainHttpResponse = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 
-/**
- * Listens on all API addresses. Each address has a socket server that passes its connections to one shared HTTP server.
- */
+/** Listens on all API addresses, and passes their connections to one shared HTTP server. */
 export class Listeners {
   readonly #http: HttpServer
   readonly #guard: BrowserGuard
@@ -37,10 +35,7 @@ export class Listeners {
     http.emit('listening')
   }
 
-  /**
-   * @returns the bound address, with the actual port.
-   * @throws {OptionError} if the address is in use or cannot be bound.
-   */
+  /** @returns the bound address, with the actual port. @throws {OptionError} if it cannot be bound. */
   async listen(address: ListenAddress): Promise<ListenAddress> {
     let isUnix = false
     const serve = (socket: Socket) => {

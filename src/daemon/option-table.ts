@@ -1,7 +1,4 @@
-/**
- * A setting of `skepd`: a command-line flag, and the matching key in the configuration file. Settings that dockerd also
- * has use dockerd's names.
- */
+/** A setting of `skepd`: its flag and its key in the configuration file. The names follow dockerd's. */
 export interface OptionSpec {
   readonly flag: string
   readonly short?: string

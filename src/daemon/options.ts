@@ -52,10 +52,7 @@ const knownFlags: readonly KnownFlag[] = [
   })),
 ]
 
-/**
- * Parses flags as dockerd does.
- * @throws {OptionError} for an unknown flag, a missing value or an invalid number.
- */
+/** Parses flags as dockerd does. @throws {OptionError} for an unknown flag or a missing or invalid value. */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   let given: ReturnType<typeof parseFlags<KnownFlag>>
   try {
@@ -88,10 +85,7 @@ function optionsOf(flags: readonly GivenFlag<KnownFlag>[]): RawOptions {
   return engine.length === 0 ? options : { ...options, engineFlags: engine }
 }
 
-/**
- * Parses the text of a configuration file.
- * @throws {OptionError} if it is not a JSON object, or has unknown fields or fields of the wrong type.
- */
+/** Parses a configuration file. @throws {OptionError} for invalid JSON, unknown fields or wrong types. */
 export function parseConfigFile(path: string, text: string): RawOptions {
   const fail = (why: string) => new OptionError(`cannot use the configuration file ${path}: ${why}`)
   let json: unknown

@@ -6,10 +6,7 @@ import type { EventSource, SwarmBackend } from './backend.js'
 /** How often to check whether this node has become a manager, while there are listeners. */
 const attachPeriodMs = 500
 
-/**
- * Delivers cluster events to listeners. It follows the local manager, which starts and stops as the node's role
- * changes.
- */
+/** Delivers cluster events to listeners, even as this node's manager starts and stops with role changes. */
 export class EventHub {
   readonly #env: Env
   readonly #swarm: SwarmBackend

@@ -27,10 +27,7 @@ export async function localNetworks(
   }
 }
 
-/**
- * Inspects one network on the engine. Returns undefined if the engine does not respond.
- * @throws {EngineError} if the engine responds with an error.
- */
+/** Inspects an engine network, or returns undefined if the engine is down. @throws {EngineError} */
 export async function localNetwork(
   engine: HostEngine,
   id: string,

@@ -194,9 +194,7 @@ async function findUnplaced(env: Env, view: View, changes: readonly StackChange[
   return unplaced
 }
 
-/**
- * Builds a hypothetical task with the new spec. It replaces a running task, so that task's reservations count as free.
- */
+/** Builds a hypothetical task with the new spec. It replaces a running task, whose reservations count as free. */
 function nextTask(
   view: View,
   name: string,

@@ -32,10 +32,7 @@ export class WebSockets {
     this.#guard = guard
   }
 
-  /**
-   * @param path the request path without the version prefix.
-   * @returns false if the request is not for one of these WebSocket routes.
-   */
+  /** Serves the request if it is for a WebSocket route, or returns false. `path` has no version prefix. */
   accept(request: IncomingMessage, socket: Duplex, head: Buffer, path: string): boolean {
     if (request.headers.upgrade?.toLowerCase() !== 'websocket') return false
     const [pathname = '', search = ''] = path.split('?')

@@ -28,10 +28,7 @@ export class Metrics {
     this.#collects = collectors.map((collector) => collector(newGauge))
   }
 
-  /**
-   * Returns all metrics in the Prometheus text format.
-   * @param enginePage fetches the engine's own metrics, if it has any.
-   */
+  /** Returns all metrics in the Prometheus text format, merged with the engine's own (`enginePage`). */
   text(env: Env, backend: Backend, enginePage?: () => Promise<string | undefined>): Promise<string> {
     return this.#scrapes.run(async () => {
       for (const collect of this.#collects) await collect(env, backend)

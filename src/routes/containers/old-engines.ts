@@ -13,10 +13,7 @@ function endpointsOf({ NetworkingConfig: networking }: Partial<ContainerCreateBo
   return Object.entries(networking?.EndpointsConfig ?? {}).map(([name, settings]) => [name, settings ?? {}])
 }
 
-/**
- * True if the engine is too old for this request: it would reject several networks, or ignore an endpoint's MAC
- * address. Podman handles both.
- */
+/** True if the Docker engine is too old to create a container with several networks or a per-network MAC. */
 export function needsEmulation(engine: HostEngine, body: Partial<ContainerCreateBody>): boolean {
   if (engine.kind === 'podman' || compareVersions(engine.apiVersion, severalEndpointsSince) >= 0) return false
   const endpoints = endpointsOf(body)

@@ -47,10 +47,7 @@ const ui = SwaggerUIBundle({
 })
 `
 
-/**
- * The page loads nothing from other origins, and other sites cannot frame it (clickjacking). Swagger UI needs inline
- * styles and `data:` images.
- */
+/** Forbids other origins and framing (clickjacking). Swagger UI needs inline styles and `data:` images. */
 export const contentPolicy =
   "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'"
 

@@ -19,10 +19,7 @@ interface CacheEntry {
 export class WholeLists {
   readonly #kept = new WeakMap<readonly object[], CacheEntry>()
 
-  /**
-   * @param sources all store lists that the response depends on.
-   * @param select returns the objects to send.
-   */
+  /** Sends the objects from `select`. The response stays cached until one of the `sources` lists changes. */
   async send<T>(
     reply: FastifyReply,
     sources: Sources,

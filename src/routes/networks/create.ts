@@ -18,9 +18,7 @@ import { reachWarning } from './reach.js'
 
 const notManagerText = 'This node is not a swarm manager.'
 
-/**
- * Handles `docker network create`. The driver and scope decide whether the network belongs to the cluster or this host.
- */
+/** Handles `docker network create`. The driver and scope decide between a cluster and a local network. */
 export function createRoute(app: FastifyInstance, { env, backend: { engine, swarm } }: RouteContext): void {
   const creations = new SerialQueue()
 

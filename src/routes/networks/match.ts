@@ -71,9 +71,7 @@ function pattern(source: string): (text: string) => boolean {
   return (text) => matchesWithin(source, text)
 }
 
-/**
- * Matches a client's pattern with a timeout. Unlike Go's, JavaScript's regular expressions can take exponential time.
- */
+/** Matches a client's pattern with a timeout, because a JavaScript regex can take exponential time. */
 function matchesWithin(source: string, text: string): boolean {
   try {
     return (

@@ -47,10 +47,7 @@ export class RemoteContainers {
     this.#swarm = swarm
   }
 
-  /**
-   * @param path the request path without the version prefix.
-   * @returns the remote call, or undefined if the local engine should handle the request.
-   */
+  /** Returns the remote call for a request, or undefined if it is local. `path` has no version prefix. */
   find(method: string, path: string): RemoteCall | undefined {
     const exec = execPath.exec(path)
     if (exec !== null) {

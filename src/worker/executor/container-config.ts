@@ -136,9 +136,7 @@ export function engineImageOf(task: AssignedTask): string {
   return digest === undefined ? familiarImage(containerSpecOf(task).Image ?? '') : localImageTag(digest)
 }
 
-/**
- * Formats an image name like Docker's CLI: without `docker.io/library/`, and with `:latest` if it has no tag or digest.
- */
+/** Formats an image name like Docker's CLI: without `docker.io/library/`, and with `:latest` by default. */
 export function familiarImage(image: string): string {
   const reference = parseImageReference(image)
   if (reference === undefined) return image

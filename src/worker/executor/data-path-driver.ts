@@ -11,9 +11,7 @@ import { dataPathNetwork } from '../../model/data-path-network.js'
 import type { AssignedTask } from './interface.js'
 import { isPublished, overlayNetworks, type OverlayDriver } from './task-networks.js'
 
-/**
- * Docker automatically attaches a container to the network with this name if none of its other networks has a gateway.
- */
+/** Docker attaches a container to the network with this name if none of its other networks has a gateway. */
 export const gatewayNetworkName = 'docker_gwbridge'
 
 /**

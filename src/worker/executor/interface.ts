@@ -7,9 +7,7 @@ import type { ContainerCreateBody, HostConfig } from '../engine/types.js'
 /** A container that does not listen within this time gets connections anyway. */
 export const listenTimeoutMs = 10_000
 
-/**
- * The container engine, as the agent uses it. Two implementations, `dockerd/` and `sim/`, pass the same contract suite.
- */
+/** The container engine, as the agent uses it. `dockerd/` and `sim/` both pass the same contract tests. */
 export interface Executor {
   /** The node's platform, resources, engine version and plugins. The agent adds `TLSInfo`. */
   describe(): Promise<NodeDescription>
@@ -96,10 +94,7 @@ export interface Controller {
    * Without this method, containers are never isolated.
    */
   isIsolated?(): boolean
-  /**
-   * Resolves when the container exits with 0. Otherwise rejects with a fatal `TaskError`, such as `task: non-zero exit
-   * (1)`.
-   */
+  /** Resolves when the container exits with 0. Rejects with a fatal `TaskError` if it fails. */
   wait(signal: AbortSignal): Promise<void>
   /** Stops the container with its stop signal and grace period. Resolves when it has stopped. */
   shutdown(signal: AbortSignal): Promise<void>

@@ -50,10 +50,7 @@ export function overlayNetworks(task: Pick<AssignedTask, 'networks'>): readonly 
   )
 }
 
-/**
- * True for a swarm network that each node creates on its own with an engine driver, such as macvlan. False for
- * predefined networks such as `host`.
- */
+/** True for a swarm network that each node creates with an engine driver, such as macvlan (but not `host`). */
 export function isNodeLocal({ network: { spec, driverState } }: AssignedNetwork): boolean {
   const driver = driverState?.name ?? spec.Driver ?? 'overlay'
   return driver !== 'overlay' && spec.Labels?.[predefinedNetworkLabel] !== 'true'

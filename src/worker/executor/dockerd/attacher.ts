@@ -4,15 +4,9 @@ import type { AssignedTask, NetworkPlan } from '../interface.js'
 
 /** Connects task containers to their networks. Every method is idempotent. */
 export interface Attacher {
-  /**
-   * Creates what the task's networks need on this node, and returns the network settings for its container.
-   * @throws {TaskError}
-   */
+  /** Prepares the task's networks on this node, and returns its container's settings. @throws {TaskError} */
   plan(task: AssignedTask, signal: AbortSignal): Promise<NetworkPlan>
-  /**
-   * Connects a created container to its networks just before it starts, recreating anything that has disappeared.
-   * @throws {TaskError}
-   */
+  /** Connects a container to its networks before it starts, recreating missing ones. @throws {TaskError} */
   join(task: AssignedTask, container: ContainerInspect, signal: AbortSignal): Promise<void>
   /** Releases the task's network resources after its container has stopped for the last time. */
   release(task: AssignedTask, signal: AbortSignal): Promise<void>

@@ -159,10 +159,7 @@ export class DockerExecutor implements Executor {
   }
 }
 
-/**
- * Chooses how to attach containers. Podman has no network plugins, so its containers start in namespaces that we
- * create.
- */
+/** Chooses how to attach containers. Podman has no network plugins, so it gets prepared namespaces. */
 function openAttacher(env: Env, api: EngineApi, dataPath: DataPath | undefined): Attacher {
   if (dataPath === undefined || dataPath.description.problem !== undefined)
     return new EngineNetworks(env, api)

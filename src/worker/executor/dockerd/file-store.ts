@@ -94,9 +94,7 @@ export class FileStore {
     return new Set([await this.#open(), ...(existsSync(this.#diskRoot) ? [this.#diskRoot] : [])])
   }
 
-  /**
-   * Returns a directory that allows executables. Hardened hosts mount tmpfs with `noexec`, and bind mounts inherit it.
-   */
+  /** Returns a directory that allows executables. Hardened hosts mount their tmpfs with `noexec`. */
   async #openForPrograms(): Promise<string> {
     const root = await this.#open()
     if (await allowsPrograms(root)) return root

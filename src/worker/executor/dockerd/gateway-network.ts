@@ -16,9 +16,7 @@ export class GatewayNetwork {
   readonly #env: Env
   readonly #api: EngineApi
   readonly #isLocal: () => Promise<boolean>
-  /**
-   * True once this process has created the network. An older one may have other options, or be unknown to the driver.
-   */
+  /** True once this process has created the network. An older one may be outdated or unknown to the driver. */
   #isOurs = false
   #refusal: { readonly problem: string; readonly untilMs: number } | undefined
 

@@ -59,9 +59,7 @@ async function* framedMessages(
   }
 }
 
-/**
- * Engines split long log lines into parts of `partBytes`. Each part starts with a timestamp and a space (`timeBytes`).
- */
+/** Engines split long log lines into parts of `partBytes`, each with a timestamp prefix of `timeBytes`. */
 const longLines = {
   docker: { partBytes: 16 * 1024, timeBytes: '2006-01-02T15:04:05.000000000Z '.length },
   podman: { partBytes: 4095, timeBytes: '2006-01-02T15:04:05Z '.length },

@@ -17,10 +17,7 @@ export class NetworkCreations {
     this.#running.set(ended, networks)
   }
 
-  /**
-   * If a creation in progress conflicts with these networks by name or subnet, returns a promise that resolves when it
-   * ends.
-   */
+  /** Returns a promise for the end of a running creation with the same name or subnet, if there is one. */
   conflictWith(networks: readonly Network[]): Promise<unknown> | undefined {
     for (const [ended, others] of this.#running)
       if (others.some((other) => networks.some((network) => collide(network, other)))) return ended

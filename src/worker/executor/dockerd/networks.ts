@@ -278,9 +278,7 @@ export class EngineNetworks implements Attacher {
     return { carriers, driver, earlier }
   }
 
-  /**
-   * Chooses the driver for overlay networks. Also recreates the gateway network, which `docker network prune` removes.
-   */
+  /** Chooses the driver for overlay networks. Also recreates the gateway network if a prune removed it. */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#dataPath === undefined) return bridgeDriver
     const problem = await this.#gateway.ensure(all)

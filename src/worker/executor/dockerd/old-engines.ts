@@ -31,10 +31,7 @@ export function checkMountOptions(mounts: readonly Mount[], apiVersion: string):
   }
 }
 
-/**
- * Turns mounts with `CreateMountpoint` into `Binds` for engines before API 1.42, which create missing sources only
- * there.
- */
+/** Turns mounts with `CreateMountpoint` into `Binds`, because engines before API 1.42 ignore that option. */
 export function withCreatedSources(body: ContainerCreateBody, apiVersion: string): ContainerCreateBody {
   const mounts = body.HostConfig?.Mounts ?? []
   const created = mounts.filter(({ BindOptions }) => BindOptions?.CreateMountpoint === true)

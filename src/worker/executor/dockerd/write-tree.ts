@@ -3,10 +3,7 @@ import { join } from 'node:path'
 import type { HostIds } from '../../engine/docker/facts.js'
 import type { ShippedEntry } from '../../../model/shipped-files.js'
 
-/**
- * Creates a file or a directory tree at a new path.
- * @param root the host user and group that the container's root maps to.
- */
+/** Creates a file or a directory tree. @param root the host user and group of the container's root user. */
 export async function writeTree(
   target: string,
   entries: readonly ShippedEntry[],
