@@ -1,7 +1,6 @@
 import { SwarmError } from '../model/errors.js'
 import { isSignedBy, type Certificate } from './certificate.js'
 
-/** Purpose of a leaf certificate. */
 export type CertificatePurpose = 'client' | 'server'
 
 /** Why a certificate was rejected. `expired` also covers "not yet valid". */

@@ -7,7 +7,6 @@ const digestLength = 50
 const secretBytes = 16
 const secretLength = 25
 
-/** The parts of a join token. */
 export interface JoinToken {
   /** The expected SHA-256 of the root's PEM bundle, in hex. */
   readonly rootDigestHex: string
@@ -24,10 +23,7 @@ export function createJoinToken(env: Env, rootPem: string): string {
   return `SWMTKN-1-${digest}-${toBase36(env.randomBytes(secretBytes), secretLength)}`
 }
 
-/**
- * @throws {SwarmError} Unknown if the token is malformed, or belongs to a cluster that requires FIPS. dockerd responds
- * to both with 500.
- */
+/** @throws {SwarmError} Unknown (HTTP 500, as in dockerd) if the token is malformed or requires FIPS. */
 export function parseJoinToken(token: string): JoinToken {
   const [prefix, version, ...parts] = token.split('-')
   if (prefix === 'SWMTKN' && version === '2' && parts.length === 3 && parts[0] === '1') {

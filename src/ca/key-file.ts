@@ -62,10 +62,7 @@ export function formatKeyFile(file: KeyFile, unlockKey: Buffer | undefined): str
   return formatPem(lockedLabel, der, headers)
 }
 
-/**
- * Parses the output of `formatKeyFile`. Ignores `unlockKey` if the file is not locked.
- * @throws {Error} if the file is corrupt.
- */
+/** Parses a key file. Ignores `unlockKey` if it is not locked. @throws {Error} if the file is corrupt. */
 export function parseKeyFile(text: string, unlockKey: Buffer | undefined): KeyFile | Locked {
   const block = parsePem(text).find(({ label }) => label === clearLabel || label === lockedLabel)
   if (block === undefined) throw new Error('no private key in the file')

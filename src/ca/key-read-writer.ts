@@ -70,10 +70,7 @@ export class KeyReadWriter {
     this.#rootPem = rootPem
   }
 
-  /**
-   * Reads the key files in `folder`.
-   * @throws {Error} if they are corrupt, or the certificate does not match the key.
-   */
+  /** Reads the key files in `folder`. @throws {Error} if they are corrupt, or do not match each other. */
   static async load(files: Files, folder: string, unlockKey?: Buffer): Promise<LoadOutcome> {
     const { key, certificate, root, pendingCertificate } = paths(folder)
     const [keyText, certificatePem, rootPem, pendingPem] = [key, certificate, root, pendingCertificate].map(
@@ -232,10 +229,7 @@ export class KeyReadWriter {
     })
   }
 
-  /**
-   * Completes a rotation. Call it once nothing on disk is encrypted with the old key.
-   * @returns whether another rotation is needed.
-   */
+  /** Completes a rotation once no data uses the old key. Returns whether another rotation is needed. */
   promoteDataKey(): Promise<boolean> {
     return this.#writes.run(async () => {
       const { pendingDataKey, ...rest } = this.#file

@@ -1,4 +1,3 @@
-/** One block of a PEM file. */
 export interface PemBlock {
   /** The word after BEGIN, such as `CERTIFICATE`. */
   readonly label: string

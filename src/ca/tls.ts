@@ -37,10 +37,7 @@ export function serverTlsOptions(credentials: NodeCredentials, roots?: readonly 
   }
 }
 
-/**
- * TLS options for calls to a manager. The server must prove that it is a manager of this cluster. Its address is not
- * checked.
- */
+/** TLS options for calls to a manager. They verify the server's role and cluster, but not its address. */
 export function clientTlsOptions(credentials: NodeCredentials, roots?: readonly string[]): ConnectionOptions {
   return { ...common(credentials, roots), servername: managerOu, rejectUnauthorized: true }
 }
@@ -54,10 +51,7 @@ export function nodeTlsOptions(
   return { ...clientTlsOptions(credentials, roots), servername: nodeId }
 }
 
-/**
- * Turns off verification in the handshake, for calls that must work with expired certificates. The caller must verify
- * the peer with `peerIdentity`.
- */
+/** Lets the handshake accept expired certificates. The caller must verify the peer with `peerIdentity`. */
 export function lenientTlsOptions(options: ConnectionOptions): ConnectionOptions {
   return { ...options, rejectUnauthorized: false }
 }

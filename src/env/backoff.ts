@@ -4,10 +4,7 @@ export interface Backoff {
   readonly maxMs: number
 }
 
-/**
- * Returns the delay before a retry. It doubles with each failure.
- * @param failures the number of failures so far, starting at 1.
- */
+/** Returns the delay before a retry. It doubles with each failure. @param failures the count so far, from 1. */
 export function backoffMs({ firstMs, maxMs }: Backoff, failures: number): number {
   return Math.min(firstMs * 2 ** (failures - 1), maxMs)
 }

@@ -51,10 +51,7 @@ export function ownScope(
   return ['systemd-run', '--scope', '--quiet', '--collect', ...unit]
 }
 
-/**
- * Returns a short path to a file in an open folder. A socket address is limited to 107 bytes, which a path in the data
- * root may exceed.
- */
+/** Returns a short path to a file in an open folder, because a socket address is limited to 107 bytes. */
 export const pathThrough = (folderFd: number, name: string): string => `/proc/self/fd/${folderFd}/${name}`
 
 /** Whether a program listens on the socket at `path`, even if it is busy or suspended. */

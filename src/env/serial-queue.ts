@@ -3,7 +3,6 @@ export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve()
   #length = 0
 
-  /** Whether no task runs or waits. */
   get isEmpty(): boolean {
     return this.#length === 0
   }

@@ -25,10 +25,7 @@ export function ownTurn({ defer }: Turns): Promise<void> {
 /** How long one slice of work may block the event loop. */
 const sliceMs = 4
 
-/**
- * Calls `fn` for each item, and yields to the event loop every few milliseconds. Stops early, without an error, when
- * `signal` aborts.
- */
+/** Calls `fn` for each item, yielding to the event loop every few ms. Stops silently when `signal` aborts. */
 export async function inSlices<T>(
   env: Env,
   items: Iterable<T>,

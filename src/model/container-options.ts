@@ -74,10 +74,7 @@ const readersByLabel = Object.entries(readers)
 /** The service labels that correspond to flags of `docker run`. */
 export const containerOptionLabels: readonly string[] = Object.keys(readers).sort()
 
-/**
- * Parses the container options in a service's labels, and ignores other labels.
- * @throws {SwarmError} InvalidArgument for an invalid value.
- */
+/** Parses the container options in a service's labels. @throws {SwarmError} InvalidArgument for a bad value. */
 export function parseContainerOptions(labels: Labels): ContainerOptions {
   const all: ContainerOptions[] = []
   for (const [name, { expected, read }] of readersByLabel) {

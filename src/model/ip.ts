@@ -1,9 +1,6 @@
 import { isIP } from 'node:net'
 
-/**
- * Arithmetic on addresses and subnets of both IP families. A value is the address as an integer of 32 or 128
- * bits.
- */
+/** Arithmetic on IPv4 and IPv6 addresses and subnets. An address's `value` is a 32-bit or 128-bit integer. */
 export type IpFamily = 4 | 6
 
 export interface IpAddress {

@@ -76,10 +76,7 @@ const defaults: NetworkLabels = {
   drainDelayMs: 0,
 }
 
-/**
- * Parses the network settings in a service's labels, and ignores other labels.
- * @throws {SwarmError} InvalidArgument for an invalid value.
- */
+/** Parses the network settings in a service's labels. @throws {SwarmError} InvalidArgument for a bad value. */
 export function parseNetworkLabels(labels: Labels): NetworkLabels {
   let options = defaults
   for (const [name, { expected, read }] of Object.entries(readers)) {

@@ -112,9 +112,7 @@ export interface Task extends Meta {
   readonly jobIteration?: number
   /** Set if the task replaces one that ended. Not in the API. */
   readonly restart?: TaskRestart
-  /**
-   * Set if the task replaces one with `status.portless`. An update then does not wait for it to listen. Not in the API.
-   */
+  /** Set if the task replaces a `portless` one, so an update does not wait for it to listen. Not in the API. */
   readonly replacesPortless?: true
   /** The creation time in cluster time (see `ClusterClock`). Absent for standalone containers. Not in the API. */
   readonly madeAtMs?: number
@@ -159,13 +157,9 @@ export interface TaskStatus {
   readonly serving?: false
   /** Set if the container has not listened on any port, and its node has stopped waiting for that. Not in the API. */
   readonly portless?: true
-  /**
-   * The indexes in `Mounts` of the mounts that keep data on the node's own disks. Set from STARTING on. Not in the API.
-   */
+  /** The indexes of the `Mounts` that keep data on the node's disks. Set from STARTING on. Not in the API. */
   readonly localMounts?: readonly number[]
-  /**
-   * Set if the container cannot reach other nodes, because it started before its node had a data path. Not in the API.
-   */
+  /** Set if the container started before its node had a data path, so it reaches no other node. Not in the API. */
   readonly isolated?: true
   /** When (in cluster time) and by which manager this status was recorded. */
   readonly appliedAtMs?: number

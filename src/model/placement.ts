@@ -74,10 +74,7 @@ export const swarmLabelNames: readonly string[] = ['skep.placement.strategy', 's
 
 const nothing: PlacementLabels = { affinity: [], antiAffinity: [] }
 
-/**
- * Parses the placement labels of a service or the swarm, and ignores other labels.
- * @throws {SwarmError} InvalidArgument for an invalid value.
- */
+/** Parses the placement labels of a service or the swarm. @throws {SwarmError} InvalidArgument for a bad value. */
 export function parsePlacementLabels(labels: Labels): PlacementLabels {
   let placement = nothing
   for (const [name, reader] of Object.entries(readers)) {

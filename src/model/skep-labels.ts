@@ -9,9 +9,7 @@ import { checkRemoteAccessLabel, remoteAccessLabel } from './remote-access.js'
 import { shippedFilesLabel, shippedTargets } from './shipped-files.js'
 import { parseSimLabels, simLabelNames } from './sim-labels.js'
 
-/**
- * `skep.*` labels set options that Swarm's spec lacks. We reject unknown ones, so that a typo is not silently ignored.
- */
+/** `skep.*` labels set options that Swarm's spec lacks. We reject unknown ones, so that typos are noticed. */
 const prefix = 'skep.'
 const simPrefix = 'skep.sim.'
 
@@ -54,10 +52,7 @@ export const swarmSettingLabels: readonly string[] = [
   ...swarmLabelNames,
 ]
 
-/**
- * Validates the labels of the swarm's spec.
- * @throws {SwarmError} InvalidArgument for an unknown or malformed `skep.*` label.
- */
+/** Validates the swarm's `skep.*` labels. @throws {SwarmError} InvalidArgument if one is unknown or malformed. */
 export function checkSwarmLabels(labels: Readonly<Record<string, string>>): void {
   for (const name of ownNames(labels)) {
     if (swarmSettingLabels.includes(name)) continue

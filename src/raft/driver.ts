@@ -65,10 +65,7 @@ export class RaftDriver {
   #isResting = false
   #stopped = false
 
-  /**
-   * Loads the log and starts the member.
-   * @throws if the log cannot be read, or is inconsistent with the state machine.
-   */
+  /** Loads the log and starts the member. @throws if the log is unreadable or contradicts the state machine. */
   static async start(env: Env, options: RaftDriverOptions): Promise<RaftDriver> {
     const { storage, stateMachine, id, bootstrap } = options
     const state = await openLog(storage, stateMachine.appliedIndex, id, bootstrap)

@@ -141,9 +141,7 @@ export function isUniquelyNamed(table: TableName): table is UniquelyNamed {
   )
 }
 
-/**
- * Key of a replica: service and slot, or service and node for global services. Undefined for tasks without a service.
- */
+/** Identifies a replica by service and slot, or by service and node if global. Undefined without a service. */
 export function slotKey(
   task: Pick<Task, 'serviceId' | 'slot' | 'nodeId' | 'jobIteration'>,
 ): string | undefined {

@@ -48,7 +48,6 @@ export interface SegmentState {
 const emptyState: SegmentState = { appliedIndex: 0, base: 0, flush: 0, entries: 0, digest: '' }
 const manifestName = 'object tables'
 
-/** Changes of one table. */
 export interface ChangedObjects {
   readonly table: TableName
   readonly objects: Iterable<Meta>

@@ -130,10 +130,7 @@ class IndexBucket<T> {
     return this.#many?.size ?? this.#few.length
   }
 
-  /**
-   * Returns the same array while its objects are unchanged, so callers can cache by identity. A list of one is always
-   * new.
-   */
+  /** Returns the same array until an object changes, so callers can cache by identity. Not so for a single object. */
   list(): readonly T[] {
     const rows = this.#many?.list() ?? this.#few
     if (rows.length < 2) return rows.map(({ object }) => object)

@@ -1,6 +1,5 @@
 import { Type, type Static } from 'typebox'
 
-/** The leader's response to a request for a certificate. */
 export const IssuedCertificateSchema = Type.Object({
   nodeId: Type.String(),
   certificatePem: Type.String(),

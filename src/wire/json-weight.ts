@@ -1,8 +1,6 @@
 import { SwarmError } from '../model/errors.js'
 
-/**
- * Estimates the cost ("weight") of parsing JSON without parsing it. The cost depends more on structure than on length.
- */
+/** Estimates the cost ("weight") of parsing a JSON text, which depends more on its structure than on its length. */
 
 /** Valid messages from nodes are nested fewer than ten levels deep. */
 const maxDepth = 32

@@ -28,7 +28,6 @@ const PositionSchema = Type.Object({
   skip: Type.Integer({ minimum: 0 }),
 })
 
-/** `LogStarts` as JSON. */
 export const LogStartsSchema = Type.Array(
   Type.Union([PositionSchema, Type.Object({ taskId: Type.String(), tail: Type.Integer({ minimum: 0 }) })]),
 )

@@ -117,9 +117,7 @@ const SessionSchema = Type.Object({
   node: typed<SessionNode>(Type.Object({ id: Type.String(), spec: opaque(), role: Type.String() })),
   /** The managers' addresses. */
   managers: Type.Array(Type.Object({ nodeId: Type.String(), addr: Type.String(), weight: Type.Number() })),
-  /**
-   * Nodes that lose their manager reconnect at a random time within this period, so that they do not all come at once.
-   */
+  /** Nodes that lose their manager reconnect at a random time within this period, to spread the load. */
   reconnectSpreadMs: Type.Optional(Type.Number({ minimum: 0, maximum: 10_000 })),
   /** The cluster's root certificates in PEM. */
   rootCaPem: Type.String(),

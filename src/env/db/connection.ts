@@ -162,10 +162,7 @@ export class DatabaseConnection {
   }
 }
 
-/**
- * Copies a consistent snapshot of the database to a new file, while other connections continue to write.
- * @throws if `into` exists.
- */
+/** Copies a consistent snapshot of the database without blocking writers. @throws if `into` exists. */
 export function copyDatabaseFile(path: string, into: string): void {
   createPrivate(into)
   const db = new Database(path, { readonly: true, timeout: busyTimeoutMs })

@@ -31,10 +31,7 @@ export function putManifest(sealer: Sealer, { name, summary }: Manifest): SqlOp 
   return { sql: 'INSERT OR REPLACE INTO manifests (name, data) VALUES (?, ?)', params: [name, data] }
 }
 
-/**
- * @returns the summary, or undefined if none was written.
- * @throws {SealError} if it is damaged.
- */
+/** Returns the stored summary, or undefined if there is none. @throws {SealError} if it is corrupt. */
 export async function readManifest(
   db: Pick<Database, 'read'>,
   sealer: Sealer,

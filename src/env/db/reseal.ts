@@ -5,7 +5,6 @@ import { blobColumn, type SqlOp, type SqlRow, type SqlValue, type Database } fro
 export interface SealedColumn {
   readonly table: string
   readonly column: string
-  /** The table's primary key. */
   readonly key: readonly string[]
   /** Returns the context that the row's payload was encrypted with (see `Sealer.seal`). */
   readonly context: (row: SqlRow) => string

@@ -34,7 +34,6 @@ export class Sealer {
     this.#currentKeyId = currentKeyId
   }
 
-  /** A sealer with a single key. */
   static of(key: Uint8Array, keyId = 1): Sealer {
     return new Sealer(new Map([[keyId, key]]), keyId)
   }

@@ -113,10 +113,7 @@ function main(): void {
   let pages = 0
   let pagesSinceReset = 0
 
-  /**
-   * Estimates how much a commit adds to the write-ahead log (a page per operation, plus blobs), and starts a checkpoint
-   * if one is due.
-   */
+  /** Estimates the write-ahead log's growth (a page per operation, plus blobs), and checkpoints when due. */
   const afterCommit = (opCount: number, blobBytes: number) => {
     const added = opCount + Math.ceil(blobBytes / pageBytes)
     pages += added

@@ -8,7 +8,6 @@ export interface TemplateByte {
   readonly value: bigint
 }
 
-/** A `map[string]string`. */
 export interface TemplateMap {
   readonly kind: 'map'
   readonly entries: Readonly<Record<string, string>>

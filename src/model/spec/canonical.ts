@@ -32,9 +32,7 @@ const writerOf = cached((schema: Node): Writer => {
   return (value) => value ?? zero
 })
 
-/**
- * Sorts a map by key. Returns it unchanged if it is already sorted, as stored maps are, because large copies are slow.
- */
+/** Sorts a map by key. Returns an already sorted map (such as a stored one) as is, because copying is slow. */
 function sorted(map: Readonly<Record<string, unknown>>): object {
   const names = Object.keys(map)
   if (names.every((name, at) => at === 0 || (names[at - 1] ?? '') < name)) return map

@@ -70,9 +70,7 @@ export class Progress {
     return this.#maxSentIndex
   }
 
-  /**
-   * Whether the leader must hold back appends: a probe or a snapshot is outstanding, or the in-flight window is full.
-   */
+  /** Whether appends must wait, because a probe or snapshot is outstanding, or the in-flight window is full. */
   get paused(): boolean {
     switch (this.#state) {
       case 'probe':
@@ -198,9 +196,7 @@ export class Progress {
     this.#paused = true
   }
 
-  /**
-   * Handles a heartbeat reply. Allows one more append even if paused, so that a lost append cannot stall the follower.
-   */
+  /** Allows one more append even if paused, so that a lost append cannot stall the follower. */
   onHeartbeatReply(lastIndex: number): void {
     this.#paused = false
     if (this.#state === 'replicate' && this.paused) {

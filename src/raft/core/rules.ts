@@ -20,9 +20,7 @@ export interface Rules {
    * if a majority has it, so it is committed together with a later entry.
    */
   mayCommit(entryTerm: number, leaderTerm: number): boolean
-  /**
-   * Sends entries to the witness last. This is for liveness: a witness that is ahead of the survivor blocks elections.
-   */
+  /** Sends entries to the witness last, because a witness that is ahead of the surviving server blocks elections. */
   readonly witnessWaits: boolean
 }
 

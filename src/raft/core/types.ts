@@ -54,9 +54,7 @@ export type MessageBody =
       readonly entries: readonly Entry[]
       readonly commit: number
     }
-  /**
-   * On success, `index` is the last entry that matches the leader's log. On rejection, it is the append's `prevIndex`.
-   */
+  /** `index` is the last entry that matches the leader's log, or on rejection the append's `prevIndex`. */
   | { readonly type: 'appendReply'; readonly refused: false; readonly index: number }
   | {
       readonly type: 'appendReply'

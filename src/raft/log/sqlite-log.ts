@@ -60,9 +60,7 @@ export class SqliteLog implements LogStorage {
   #snapshotIndex = 0
   #stagedIndex = 0
   #hardState = emptyLogState.hardState
-  /**
-   * The index and kind of each non-data entry. The manifest records them, because an entry's kind is not authenticated.
-   */
+  /** The index and kind of each non-data entry, for the manifest: an entry's own tag does not cover its kind. */
   #otherKinds: readonly IndexedKind[] = []
 
   constructor(db: Database, sealer: Sealer) {

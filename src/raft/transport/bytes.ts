@@ -1,4 +1,3 @@
-/** A malformed message from another member. */
 export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
@@ -35,7 +34,6 @@ export class ByteWriter {
     this.#at += data.byteLength
   }
 
-  /** The bytes written so far. */
   done(): Buffer {
     return this.#bytes.subarray(0, this.#at)
   }

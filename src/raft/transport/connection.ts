@@ -1,9 +1,6 @@
 /** One end of a binary connection to another manager. It preserves message boundaries and order. */
 export interface PeerConnection {
-  /**
-   * Queues a message, and calls `onSent` when it has been written to the network or dropped. A closed connection drops
-   * all messages.
-   */
+  /** Queues a message. Calls `onSent` once it is written to the network, or dropped by a closed connection. */
   send(data: Uint8Array, onSent: () => void): void
   /** Sends the queued messages, and then closes the connection with `code` and `reason`. */
   close(code: number, reason: string): void

@@ -86,11 +86,7 @@ function jsonFrame(kind: number, value: Hello | SnapshotResult): Uint8Array {
   return Buffer.concat([Uint8Array.of(kind), Buffer.from(JSON.stringify(value))])
 }
 
-/**
- * Decodes a frame.
- * @param ends the sender and receiver of the connection, which are copied into each message.
- * @throws {MalformedError}
- */
+/** Decodes a frame. @param ends the connection's sender and receiver. @throws {MalformedError} */
 export function readFrame(data: Uint8Array, ends: { from: MemberId; to: MemberId }): Frame {
   const reader = new ByteReader(data)
   const kind = reader.byte()

@@ -7,9 +7,7 @@ import { PeerClose, type PeerConnection } from './connection.js'
 import { connectTo, type Dial } from './dialing.js'
 import { helloFrame, messagesFrame, pingFrame, readFrame, transportVersion } from './frames.js'
 
-/**
- * The limit for bytes buffered in the connection. Further appends wait in our queue, so heartbeats can overtake them.
- */
+/** Limits the bytes buffered in the connection. Further appends wait in our queue, where heartbeats overtake them. */
 const windowBytes = 512 * 1024
 /** A longer queue means that the peer is slow. We then drop the queued appends, and Raft probes the peer again. */
 const maxQueuedBytes = 4 * 1024 * 1024

@@ -56,7 +56,6 @@ class Sending {
   readonly #connection: PeerConnection
   #sentBytes = 0
   #consumedBytes = 0
-  /** Why the sender stopped. */
   #over: Error | undefined
   #onProgress: () => void = () => undefined
   #cancelTimer: () => void = () => undefined

@@ -96,7 +96,6 @@ export async function serveCall(handler: Handler, framed: Duplex): Promise<void>
 
 // ---- The manager's side
 
-/** A node that a manager calls. */
 export interface Callee {
   /** The node's name, which starts each error message. */
   readonly name: string
@@ -109,10 +108,7 @@ export interface NodeCall<Args extends TSchema, Result extends TSchema> {
   readonly args: Static<Args>
 }
 
-/**
- * Calls a node, without streams.
- * @throws {SwarmError} Unavailable if a retry may help; FailedPrecondition if the node refuses.
- */
+/** Calls a node. @throws {SwarmError} Unavailable if a retry may help; FailedPrecondition if the node refuses. */
 export function invoke<Args extends TSchema, Result extends TSchema>(
   invocation: NodeCall<Args, Result>,
   signal: AbortSignal,
