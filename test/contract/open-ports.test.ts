@@ -42,36 +42,61 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
     await Promise.all(servers.map((server) => server.exit()))
   })
 
-  test('need not all be open near the timeout, but one must', async () => {
-    let nowMs = 0
-    const env = { ...systemEnv(silentLog), monotonicMs: () => nowMs }
-    const pauses: number[] = []
+  /** Waits for published TCP ports with a clock that skips each pause. */
+  const waitFast = (...ports: number[]) => {
+    const clock = { nowMs: 0, checksAtMs: [0] }
+    const env = systemEnv(silentLog)
     const after = (ms: number, then: () => void) => {
-      pauses.push(ms)
-      nowMs += ms
+      clock.checksAtMs.push((clock.nowMs += ms))
       return env.after(0, then)
     }
-    const wait = (signal: AbortSignal, ...ports: number[]) =>
-      untilListening(
-        { ...env, after },
-        `/proc/${machine.initPid}/ns/net`,
-        ports.map((TargetPort) => ({ TargetPort })),
-        signal,
-      )
-
     const abort = new AbortController()
-    const portless = wait(abort.signal, 8080)
-    await eventually('an hour to pass', () => nowMs > 3600_000)
-    abort.abort(new Error('stopped'))
-    await assert.rejects(portless, /stopped/)
-    assert.ok(pauses.filter((ms) => ms < 3600_000).length < 50, 'it checks rarely after the timeout')
+    const listening = untilListening(
+      { ...env, after, monotonicMs: () => clock.nowMs },
+      `/proc/${machine.initPid}/ns/net`,
+      ports.map((TargetPort) => ({ TargetPort })),
+      abort.signal,
+    )
+    const outcome = Promise.race([
+      listening.then(() => 'listening'),
+      eventually('an hour to pass', () => abort.signal.aborted || clock.nowMs > 3600_000).then(
+        () => 'portless',
+      ),
+    ])
+    return outcome.then((result) => ({ result, ...clock })).finally(() => abort.abort(new Error('stopped')))
+  }
 
+  test('need not all be open near the timeout, but one must', async () => {
+    assert.equal((await waitFast(8080)).result, 'portless')
     const server = await machine.serve(8080)
-    nowMs = 0
-    await wait(new AbortController().signal, 8080, 8443)
-    assert.ok(nowMs >= 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
+    const { nowMs } = await waitFast(8080, 8443)
     server.signal('SIGKILL')
     await server.exit()
+    assert.ok(nowMs >= 9000 && nowMs < 10_000, `it waited for ${nowMs} ms`)
+  })
+
+  test('are checked rarely after the timeout, but soon enough for a slow server', async () => {
+    const { checksAtMs } = await waitFast()
+    assert.ok(checksAtMs.filter((ms) => ms > 10_000 && ms < 3600_000).length < 30)
+    assert.ok(
+      checksAtMs.some((ms) => ms > 12_000 && ms < 15_000),
+      checksAtMs.join(),
+    )
+  })
+
+  test('include the UDP port of a server that publishes none, but not that of a client', async () => {
+    for (const [port, expected] of [
+      [0, 'portless'],
+      [8125, 'listening'],
+    ] as const) {
+      const script = `require('dgram').createSocket('udp4').bind(${port}, () => console.log('ready'))`
+      const bound = machine.spawn('socket', process.execPath, ['-e', script])
+      await eventually('the socket', () => bound.log().includes('ready'))
+      const { result, nowMs } = await waitFast()
+      bound.signal('SIGKILL')
+      await bound.exit()
+      assert.deepEqual([result, nowMs < 10_000], [expected, expected === 'listening'])
+    }
   })
 
   test('are those of both families, without the ones on the loopback device', async () => {

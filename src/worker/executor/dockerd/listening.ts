@@ -10,16 +10,20 @@ import { listenTimeoutMs } from '../interface.js'
 /** Until the timeout, the pause between two checks grows with the container's age, within these limits. */
 const minPauseMs = 20
 const maxPauseMs = 500
-/** After the timeout, each pause is as long as the container's age, up to this limit. */
+/** After the timeout, each pause is a quarter of the container's age, up to this limit. */
 const maxLatePauseMs = 3600_000
+/** By default, Linux gives clients the ports from here on. A client's UDP socket can look like a server's. */
+const firstEphemeralPort = 32_768
 
 const programs = new HostPrograms()
 
+const isTcp = (port: string) => port.startsWith('tcp/')
+const isEphemeral = (port: string) => Number(port.split('/')[1]) >= firstEphemeralPort
+
 /**
- * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. Shortly before
- * `listenTimeoutMs`, any TCP port or any published port becomes enough. Also resolves if sockets cannot be listed.
- * @param sandbox path of the container's network namespace. A PID would not work if the engine has its own PID
- * namespace.
+ * Resolves when a container listens on all its published ports or, if it has none, on any TCP port. From just before
+ * `listenTimeoutMs` on, any port of a server is enough, also a UDP port. Resolves also if the sockets cannot be listed.
+ * @param sandbox path of the container's network namespace. The engine's PIDs may be others than ours.
  */
 export async function untilListening(
   env: Env,
@@ -30,20 +34,20 @@ export async function untilListening(
   const desired = ports.flatMap(({ Protocol = 'tcp', TargetPort = 0 }) =>
     Protocol === 'sctp' ? [] : `${Protocol === 'udp' ? 'udp' : 'tcp'}/${TargetPort}`,
   )
-  const isReady = (open: readonly string[], ageMs: number) =>
-    desired.length > 0 && ageMs < listenTimeoutMs - 2 * maxPauseMs
-      ? desired.every((port) => open.includes(port))
-      : open.some((port) => port.startsWith('tcp/') || desired.includes(port))
-  const withUdp = desired.some((port) => port.startsWith('udp/'))
-  // If koffi cannot load, fall back to `ss` to list the sockets.
+  const isReady = (open: readonly string[], isLate: boolean) => {
+    if (isLate) return open.some((port) => isTcp(port) || !isEphemeral(port) || desired.includes(port))
+    return desired.length > 0 ? desired.every((port) => open.includes(port)) : open.some(isTcp)
+  }
+  // Without koffi, `ss` lists the sockets.
   const libc = await loadLibc().catch(() => undefined)
   const startMs = env.monotonicMs()
   try {
     while (existsSync(sandbox)) {
-      const sockets = await listeningSockets(libc, programs, sandbox, withUdp)
-      const open = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
       const ageMs = env.monotonicMs() - startMs
-      if (isReady(open, ageMs)) return
+      const isLate = ageMs >= listenTimeoutMs - 2 * maxPauseMs
+      const sockets = await listeningSockets(libc, programs, sandbox, isLate || !desired.every(isTcp))
+      const open = sockets.filter((socket) => !isOnLoopback(socket)).map(({ port }) => port)
+      if (isReady(open, isLate)) return
       await sleep(env, pauseMs(ageMs), signal)
     }
   } catch (error) {
@@ -55,5 +59,5 @@ export async function untilListening(
 function pauseMs(ageMs: number): number {
   return ageMs < listenTimeoutMs
     ? Math.min(minPauseMs + ageMs / 3, maxPauseMs)
-    : Math.min(ageMs, maxLatePauseMs)
+    : Math.min(ageMs / 4, maxLatePauseMs)
 }
