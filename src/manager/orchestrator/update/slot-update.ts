@@ -131,7 +131,9 @@ export function planSlotUpdate(
     const others = order === 'stop-first' || isRunning(updated) ? live.filter((task) => task !== updated) : []
     return { place, shutdownTaskIds: others.map(({ id }) => id) }
   }
-  const isPortless = live.length > 0 && live.every(({ status }) => status.portless === true)
+  // A service that publishes ports is a server. Its node may only be late to notice that a slow task listens.
+  const isServer = (service.spec.EndpointSpec?.Ports ?? []).length > 0
+  const isPortless = !isServer && live.length > 0 && live.every(({ status }) => status.portless === true)
   const past: Omit<NewTaskOptions, 'desiredState'> = {
     ...(isPortless && { replacesPortless: true }),
     ...(moved !== undefined && movedRestart(service, moved)),

@@ -164,21 +164,35 @@ test('an update counts a new task as ready only once it accepts connections', as
   }
 })
 
+async function reportPortless(h: Harness, id: string): Promise<void> {
+  const reported = h.store.update((tx) => {
+    for (const task of h.running(id))
+      tx.update('tasks', task.id, { status: { ...task.status, portless: true } })
+  })
+  await h.run(1000)
+  await reported
+}
+
 test('an update does not wait for a task to listen if its predecessor never did', async () => {
   for (const Order of ['start-first', 'stop-first'] as const) {
     const { h, id, runs } = await deployed({ Order }, 3)
-    const reported = h.store.update((tx) => {
-      for (const task of h.running(id))
-        tx.update('tasks', task.id, { status: { ...task.status, portless: true } })
-    })
-    await h.run(1000)
-    await reported
+    await reportPortless(h, id)
     h.behaviours.set('app:2', { listenMs: 10_000 })
     await h.updateService(id, withImage('app:2'))
     await h.run(5000)
     assert.deepEqual([runs('app:1'), runs('app:2')], [0, 3], Order)
     await h.stop()
   }
+})
+
+test('an update of a service with published ports waits, even if no old task has listened yet', async () => {
+  const { h, id, runs } = await deployed({}, 3, { EndpointSpec: { Ports: [{ TargetPort: 80 }] } })
+  await reportPortless(h, id)
+  h.behaviours.set('app:2', { listenMs: 10_000 })
+  await h.updateService(id, withImage('app:2'))
+  await h.run(5000)
+  assert.deepEqual([runs('app:1'), runs('app:2')], [2, 1])
+  await h.stop()
 })
 
 test('6.12 start-first: the old task stays if the new one fails, and there is never a third', async () => {
