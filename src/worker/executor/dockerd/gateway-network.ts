@@ -3,7 +3,7 @@ import { gatewayAddress, gatewayAddress6, gatewaySubnet, gatewaySubnet6 } from '
 import { driverName, driverOptions, hostHasIpv6 } from '../../dataplane/attach/index.js'
 import type { NetworkSummary } from '../../engine/responses.js'
 import type { Env } from '../../../env/env.js'
-import { errorText } from '../../../model/errors.js'
+import { errorText, hasCode } from '../../../model/errors.js'
 import { gatewayNetworkName } from '../data-path-driver.js'
 import type { EngineApi } from './api.js'
 import { isUnavailable } from './engine-errors.js'
@@ -36,11 +36,12 @@ export class GatewayNetwork {
   }
 
   /**
-   * Creates the gateway network if it is missing.
-   * @returns the reason why the engine's containers cannot use the data path, or undefined if they can.
-   * @throws {SwarmError} Unavailable if the engine is down.
+   * Makes the network where it is missing.
+   * @param isKnown whether the driver knows the network of an earlier process.
+   * @returns why the engine's containers cannot be on the data path, if they cannot.
+   * @throws {SwarmError} Unavailable when the engine is away.
    */
-  async ensure(networks: readonly NetworkSummary[]): Promise<string | undefined> {
+  async ensure(networks: readonly NetworkSummary[], isKnown: boolean): Promise<string | undefined> {
     if (this.isAmong(networks)) return undefined
     const made = networks.find(({ Name }) => Name === gatewayNetworkName)
     if (this.#refusal !== undefined && this.#env.monotonicMs() < this.#refusal.untilMs) {
@@ -54,7 +55,11 @@ export class GatewayNetwork {
         await this.#api.removeNetwork(made.Id)
       } catch (error) {
         if (isUnavailable(error)) throw error
-        if (made.Driver === driverName) return undefined
+        if (made.Driver === driverName) {
+          // If a container started during a later replacement, the engine would create a bridge with this name.
+          this.#isOurs = isKnown
+          return undefined
+        }
         return `containers still use ${gatewayNetworkName} of Docker's swarm mode (${errorText(error)}): remove them, and skepd replaces the network`
       }
     }
@@ -66,6 +71,8 @@ export class GatewayNetwork {
     } catch (error) {
       if (isUnavailable(error)) throw error
       const problem = `the container engine cannot use skepd's network driver: ${errorText(error)}`
+      // The engine has just created its own bridge, which the next call replaces if it is unused.
+      if (hasCode(error, 'AlreadyExists')) return problem
       this.#refusal = { problem, untilMs: this.#env.monotonicMs() + refusalMs }
       return problem
     }

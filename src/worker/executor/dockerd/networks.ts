@@ -64,6 +64,8 @@ export class EngineNetworks implements Attacher {
   readonly #api: EngineApi
   readonly #dataPath: DataPath | undefined
   readonly #gateway: GatewayNetwork
+  /** The data path has kept its files, and with them the gateway network of an earlier process. */
+  readonly #hadEndpoints: boolean
   readonly #hostSubnets: () => readonly SubnetHolder[]
   #problem: string | undefined
   /** The IDs of the swarm networks that each task has requested. */
@@ -88,6 +90,7 @@ export class EngineNetworks implements Attacher {
     this.#listing = new SharedCall(env, async () => (this.#lastListed = await api.listNetworks()))
     this.#dataPath = options.dataPath
     this.#gateway = options.gateway ?? new GatewayNetwork(env, api)
+    this.#hadEndpoints = (options.dataPath?.endpoints().length ?? 0) > 0
     this.#hostSubnets = options.hostSubnets ?? subnetsOfHost
   }
 
@@ -281,7 +284,7 @@ export class EngineNetworks implements Attacher {
   /** Chooses the driver for overlay networks. Also recreates the gateway network if a prune removed it. */
   async #chooseDriver(all: readonly NetworkSummary[]): Promise<OverlayDriver> {
     if (this.#dataPath === undefined) return bridgeDriver
-    const problem = await this.#gateway.ensure(all)
+    const problem = await this.#gateway.ensure(all, this.#hadEndpoints)
     if (problem !== this.#problem && problem !== undefined) {
       this.#env.log.warn({ problem }, 'containers of this node cannot reach those of other nodes')
     }

@@ -6,6 +6,7 @@ import { DockerEngine, SimulatedEngine, SimWorld } from '../../../../src/worker/
 import type { NetworkCreateBody } from '../../../../src/worker/engine/types.js'
 import { silentLog } from '../../../../src/env/log.js'
 import { systemEnv } from '../../../../src/env/system.js'
+import { SwarmError } from '../../../../src/model/errors.js'
 import { taskIdLabel } from '../../../../src/worker/executor/container-config.js'
 import { EngineApi } from '../../../../src/worker/executor/dockerd/api.js'
 import { GatewayNetwork } from '../../../../src/worker/executor/dockerd/gateway-network.js'
@@ -166,6 +167,43 @@ describe('networks of the swarm on an engine', () => {
       await dataPath.attach({ id: networkId, networkId, sandbox: '', device: '', mac: '', addresses: [] })
     }
     assert.equal(await listsForTask(), 0)
+  })
+
+  it('keep a gateway network that was in use at a restart, unless the data path has lost its files', async (t) => {
+    for (const hasFiles of [true, false]) {
+      const withPlugin = new ApiWithPlugin(engine)
+      t.mock.method(withPlugin, 'listNetworks', () =>
+        Promise.resolve([{ Id: 'old', Name: 'docker_gwbridge', Driver: 'skep' }]),
+      )
+      const removals = t.mock.method(withPlugin, 'removeNetwork', () => Promise.resolve())
+      removals.mock.mockImplementationOnce(() => Promise.reject(new Error('it has active endpoints')))
+      const dataPath = new MemoryDataPath()
+      const endpoint = {
+        id: 'old',
+        networkId: gatewayNetworkId,
+        sandbox: '',
+        device: '',
+        mac: '',
+        addresses: [],
+      }
+      if (hasFiles) await dataPath.attach(endpoint)
+      const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+      const restarted = new EngineNetworks(env, withPlugin, { dataPath, gateway })
+      // The last container ends, and its successor is about to start.
+      await dataPath.detach(endpoint.id)
+      assert.equal(await restarted.problem(never), undefined)
+      assert.equal(await restarted.problem(never), undefined)
+      assert.equal(withPlugin.made.length, hasFiles ? 0 : 1)
+    }
+  })
+
+  it('get a gateway network at the next attempt if the engine has created its own meanwhile', async (t) => {
+    const withPlugin = new ApiWithPlugin(engine)
+    const conflict = new SwarmError('AlreadyExists', 'network with name docker_gwbridge already exists')
+    t.mock.method(withPlugin, 'createNetwork').mock.mockImplementationOnce(() => Promise.reject(conflict))
+    const gateway = new GatewayNetwork(env, withPlugin, () => Promise.resolve(true))
+    assert.match((await gateway.ensure([], false)) ?? '', /already exists/)
+    assert.equal(await gateway.ensure([], false), undefined)
   })
 
   it('get another name if the engine already has a network of that name', async () => {
