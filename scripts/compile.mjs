@@ -20,7 +20,7 @@ export async function bundleChanged(out) {
 /**
  * Compiles each changed file of `src`, `test` and `bench` into a module of its own, for tests.
  * @param {string} out
- * @returns {Promise<readonly string[]>} the compiled test files.
+ * @returns {Promise<readonly string[]>} the sources of the test files.
  */
 export async function compileChanged(out) {
   const sources = ['src', 'test', 'bench']
@@ -38,7 +38,7 @@ export async function compileChanged(out) {
     loader: { '.json': 'copy' },
     logLevel: 'warning',
   })
-  return sources.filter((path) => path.endsWith('.test.ts')).map(outputOf)
+  return sources.filter((path) => path.endsWith('.test.ts'))
 }
 
 /**

@@ -1,51 +1,64 @@
-// Runs the tests: `node scripts/test.mjs [--out DIR] [--soak] [PATH-PART...]`. Compiles first what has changed, without
-// checking types.
-// Without arguments all of them; a path part such as `unit/raft` picks files. `--soak` plays those that have more seeds
-// or a long form, in full length. The last line counts.
+// Runs the tests: `node scripts/test.mjs [--out DIR] [--system | --soak] [PATH-PART...]`. First compiles what has changed,
+// without checking types.
+// Without arguments, it runs the quick tier. A path part such as `unit/raft` picks files of any tier. `--soak` runs the
+// long form of the files that have one. The last line counts.
 import { readFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
+import { parseArgs } from 'node:util'
 import { bundleChanged, compileChanged } from './compile.mjs'
 
-const args = process.argv.slice(2)
-const outAt = args.indexOf('--out')
-const out = outAt === -1 ? 'dist' : args.splice(outAt, 2)[1]
-const soakAt = args.indexOf('--soak')
-if (soakAt !== -1) {
-  args.splice(soakAt, 1)
-  process.env.SKEP_SIM_FACTOR ??= '25'
-}
-const root = join(process.cwd(), out, 'test')
-// Long tests of what shorter ones show in part. They also run when they are asked for by name.
-const soakOnly = '.soak.test.js'
-const files = (await compileChanged(out))
-  .map((file) => join(process.cwd(), file))
-  .filter((file) => args.length === 0 || args.some((part) => relative(root, file).includes(part)))
-  .filter((file) =>
-    soakAt === -1
-      ? !file.endsWith(soakOnly) || args.length > 0
-      : file.endsWith(soakOnly) || /\/(seeds|docker-versions|fuzz)\.js/.test(readFileSync(file, 'utf8')),
-  )
-  .sort((a, b) => (a < b ? -1 : 1))
-if (files.length === 0) {
-  console.error(`no test matches: ${args.join(' ')}`)
-  process.exit(1)
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    out: { type: 'string', default: 'dist' },
+    system: { type: 'boolean' },
+    soak: { type: 'boolean' },
+  },
+})
+const { out } = values
+const root = resolve(out, 'test')
+const sources = await compileChanged(out)
+const { selectTests, tierOf } = await import(join(root, 'lib/tiers.js'))
+const { isApart, runApart, sandboxObstacle } = await import(join(root, 'lib/sandbox.js'))
+const { cacheFolder } = await import(join(root, 'lib/cache.js'))
+
+const tier = values.soak ? 'soak' : values.system ? 'system' : positionals.length === 0 ? 'quick' : undefined
+const all = sources.map((path) => ({ path: relative('test', path), text: readFileSync(path, 'utf8') }))
+// Failures name the compiled file, so accept that name too.
+const parts = positionals.map((part) => part.replace(/\.js$/, '.ts'))
+const selected = selectTests(all, tier, parts)
+if (selected.length === 0) fail(`no test matches: ${positionals.join(' ')}`)
+
+if (!isApart) {
+  const isQuick = selected.every((file) => tierOf(file) === 'quick')
+  const obstacle = sandboxObstacle()
+  // As root, a daemon outside the namespaces could change the machine's network.
+  if (obstacle !== undefined && !isQuick && (tier === 'system' || process.getuid?.() === 0))
+    fail(`system tests run as root in their own namespaces, but that is not possible here: ${obstacle}`)
+  await bundleChanged(out)
+  if (tier === 'soak') process.env.SKEP_SIM_FACTOR ??= '25'
+  if (!isQuick) process.env.SKEP_TEST_CACHE = cacheFolder()
+  const keep = [out, process.env.SKEP_TEST_CACHE, process.env.SKEP_HEAP_SNAPSHOTS].filter(Boolean)
+  process.exit(await runApart(process.argv.slice(1), { namespaces: obstacle === undefined, keep }))
 }
 
-await bundleChanged(out)
-const { withSourcePositions } = await import(join(process.cwd(), out, 'src/env/stack-trace.js'))
+const { withSourcePositions } = await import(resolve(out, 'src/env/stack-trace.js'))
+const files = selected.map(({ path }) => join(root, path.replace(/\.ts$/, '.js')))
 
 const counts = { passed: 0, failed: 0, skipped: 0 }
 // Most of what takes long waits for processes, not for the processor. The timeout is each file's, and ends a hang.
 const timeout = 600_000 * Number(process.env.SKEP_SIM_FACTOR ?? 1)
 const stream = run({ files, concurrency: 4, timeout })
 const secondsByFile = new Map()
+const skipsByReason = new Map()
 const count = (kind) => (event) => {
   if (event.nesting === 0 && event.file !== undefined) {
     const seconds = (secondsByFile.get(event.file) ?? 0) + event.details.duration_ms / 1000
     secondsByFile.set(event.file, seconds)
   }
+  if (event.skip !== undefined) skipsByReason.set(event.skip, (skipsByReason.get(event.skip) ?? 0) + 1)
   // Suites and files are counted by what they hold.
   if (event.details?.type === 'suite' || (event.nesting === 0 && files.includes(event.name))) {
     if (kind === 'failed' && event.details?.error?.failureType !== 'subtestsFailed') counts.failed++
@@ -68,5 +81,24 @@ process.exitCode = await new Promise((resolve) => {
 process.on('exit', () => {
   const slowest = [...secondsByFile].sort((a, b) => b[1] - a[1]).slice(0, 10)
   for (const [file, seconds] of slowest) console.log(`${seconds.toFixed(1)} s  ${relative(root, file)}`)
+  for (const [reason, number] of skipsByReason) console.log(`Not run: ${number} tests or suites (${reason})`)
+  if (positionals.length === 0 && tier !== 'soak') printOtherTiers()
   console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 })
+
+function printOtherTiers() {
+  const advice = {
+    quick: 'files of unit tests, simulations and daemons. Run `npm test`.',
+    system:
+      'files of system tests, with Docker, Podman and real networks. Run `npm run test:system` as root.',
+    soak: 'files of long tests. Run `npm run soak` as root.',
+  }
+  for (const [other, text] of Object.entries(advice)) {
+    if (other !== tier) console.log(`Not run: ${all.filter((file) => tierOf(file) === other).length} ${text}`)
+  }
+}
+
+function fail(message) {
+  console.error(message)
+  process.exit(1)
+}

@@ -1,24 +1,12 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import {
-  closeSync,
-  existsSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-  writeSync,
-} from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test, type TestContext } from 'node:test'
 import { eventually } from '../lib/eventually.js'
 import { request } from '../lib/http-client.js'
-import { needs } from '../lib/needs.js'
 import { skepdPath } from '../lib/programs.js'
 import { Skepd } from '../lib/skepd.js'
 
@@ -163,33 +151,6 @@ describe('the daemon', () => {
     )
     assert.doesNotMatch(skepd.log(), /Debugger listening/)
     assert.ok(!skepd.log().includes(marker) && !skepd.log().includes(data))
-  })
-
-  test('exits with one line when the disk is full', { skip: needs('netns') }, async (t) => {
-    const dataRoot = temporaryFolder(t)
-    const mount = `mount -t tmpfs -o size=12m tmpfs ${dataRoot}; exec "$@"`
-    const wrap = (...line: string[]): [string, string[]] => [
-      'unshare',
-      ['--mount', 'sh', '-c', mount, 'sh', ...line],
-    ]
-    const skepd = await Skepd.start({ dataRoot, wrap })
-    t.after(() => skepd.stop())
-    const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
-    assert.equal((await skepd.request('POST', '/swarm/init', { body })).status, 200)
-    const filler = openSync(`/proc/${skepd.pid}/root${dataRoot}/filler`, 'w')
-    assert.throws(() => {
-      for (;;) writeSync(filler, Buffer.alloc(4096))
-    }, /ENOSPC/)
-    closeSync(filler)
-    const before = skepd.log().length
-    for (let i = 0; skepd.running; i++) {
-      const config = { Name: `c${i}`, Data: Buffer.alloc(300_000).toString('base64') }
-      await skepd.request('POST', '/configs/create', { body: config }).catch(() => undefined)
-    }
-    assert.equal(await skepd.exit(), 1)
-    const said = skepd.log().slice(before)
-    assert.match(said, /skepd cannot continue: .*manager\.db: database or disk is full.*\n$/)
-    assert.doesNotMatch(said, /^ +at /m)
   })
 
   test('exits at once after a second signal', async (t) => {

@@ -8,6 +8,7 @@ import { importArchive, importBusybox } from '../lib/busybox.js'
 import { Debian } from '../lib/debian.js'
 import { eventually } from '../lib/eventually.js'
 import { needs } from '../lib/needs.js'
+import { online } from '../lib/sandbox.js'
 import { socketClient } from '../lib/socket-client.js'
 import { whoamiArchive } from '../lib/whoami.js'
 
@@ -35,7 +36,7 @@ suite('the Debian package', { skip: needs('debian', 'packages') }, () => {
 
   const build = (version: string) => {
     const args = ['packaging/build.mjs', '--out', folder, '--version', version, 'deb']
-    const path = execFileSync(process.execPath, args, { encoding: 'utf8' }).trim()
+    const path = execFileSync(...online(process.execPath, ...args), { encoding: 'utf8' }).trim()
     copyFileSync(path, debian.path('root/skep.deb'))
   }
   const install = () => debian.run('apt-get install --yes /root/skep.deb; rm /root/skep.deb')

@@ -11,7 +11,7 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { importArchive } from './busybox.js'
-import { cachedFile } from './cache.js'
+import { cachedFile, toolCaches } from './cache.js'
 import { ImageRoot } from './image.js'
 import { condaProgram, unpackDebs } from './packages.js'
 
@@ -91,7 +91,7 @@ const recipes = {
   resolvers: {
     instructions: ['CMD ["sh"]'],
     fill(root, scratch) {
-      const options = { cwd: scratch, env: { ...process.env, CGO_ENABLED: '0' } }
+      const options = { cwd: scratch, env: { ...process.env, ...toolCaches(), CGO_ENABLED: '0' } }
       execFileSync('gcc', ['-o', 'lookup-glibc', join(sources, 'lookup.c')], options)
       execFileSync('musl-gcc', ['-static', '-o', 'lookup-musl', join(sources, 'lookup.c')], options)
       execFileSync('go', ['build', '-o', 'lookup-go', join(sources, 'lookup.go')], options)

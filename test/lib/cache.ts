@@ -1,21 +1,33 @@
 import { createHash } from 'node:crypto'
 import { existsSync, lstatSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir, userInfo } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 
 /**
- * The folder in which this user's tests keep downloads and images.
+ * The folder in which this user's tests keep downloads and images: `SKEP_TEST_CACHE`, or `skep-cache-UID` in the
+ * temporary folder.
  * @throws if another user could have written to it, because tests run its programs as root.
  */
 export function cacheFolder(): string {
   const { uid } = userInfo()
-  const folder = join(tmpdir(), `skep-cache-${uid}`)
+  const folder = resolve(process.env['SKEP_TEST_CACHE'] ?? join(tmpdir(), `skep-cache-${uid}`))
   mkdirSync(folder, { recursive: true, mode: 0o700 })
   const stats = lstatSync(folder)
   if (!stats.isDirectory() || stats.uid !== uid || (stats.mode & 0o077) !== 0) {
     throw new Error(`${folder} is not a private folder of this user: remove it`)
   }
   return folder
+}
+
+/** Environment variables that make npm, pip and Go keep their downloads and builds in `cacheFolder`. */
+export function toolCaches(): NodeJS.ProcessEnv {
+  const folder = cacheFolder()
+  return {
+    npm_config_cache: join(folder, 'npm'),
+    PIP_CACHE_DIR: join(folder, 'pip'),
+    GOPATH: join(folder, 'go'),
+    GOCACHE: join(folder, 'go-build'),
+  }
 }
 
 /**

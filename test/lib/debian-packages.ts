@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { cacheFolder } from './cache.js'
+import { online } from './sandbox.js'
 
 /**
  * Unpacks the packages into $1, which appears only when it is complete. apt uses private folders, so it ignores the
@@ -52,7 +53,7 @@ export function unpackDebian(name: string, { suite, packages, alone = [] }: Debi
   const folder = join(cacheFolder(), `${name}-${suite}`)
   if (existsSync(folder)) return folder
   const args = [folder, suite, packages.join(' '), alone.join(' ')]
-  const done = spawnSync('flock', [`${folder}.lock`, 'sh', '-euc', script, 'sh', ...args], {
+  const done = spawnSync(...online('flock', `${folder}.lock`, 'sh', '-euc', script, 'sh', ...args), {
     encoding: 'utf8',
     env: { ...process.env, LC_ALL: 'C' },
   })

@@ -8,6 +8,7 @@ import { removeCgroups } from './cgroups.js'
 import { DaemonProcess } from './daemon-process.js'
 import { cgroupParent } from './dockerd.js'
 import { eventually } from './eventually.js'
+import { online } from './sandbox.js'
 
 const execute = promisify(execFile)
 
@@ -155,7 +156,7 @@ export class Debian {
 
 function install(): void {
   const part = mkdtempSync(`${installed()}-`)
-  const done = spawnSync('mmdebstrap', ['--variant=apt', `--include=${packages}`, suite, part], {
+  const done = spawnSync(...online('mmdebstrap', '--variant=apt', `--include=${packages}`, suite, part), {
     encoding: 'utf8',
   })
   if (done.status !== 0) throw new Error(`mmdebstrap: ${done.stderr}`)

@@ -10,6 +10,7 @@ import { DaemonProcess, checkedPid, childrenOf, endProcess, firstChildOf } from 
 import { eventually } from './eventually.js'
 import { request, type Reply, type RequestOptions } from './http-client.js'
 import { findProgram } from './needs.js'
+import { localNetwork } from './own-network.js'
 
 export interface DockerdOptions {
   readonly args?: readonly string[]
@@ -225,12 +226,7 @@ export function isolated(name: string, line: readonly string[]): DaemonProcess {
     'mkdir -p /run/docker /run/netns',
     'mount -t tmpfs tmpfs /run/docker',
     'mount -t tmpfs tmpfs /run/netns',
-    'ip link set lo up',
-    'ip link add eth0 type veth peer name eth0peer',
-    'ip addr add 10.200.0.2/24 dev eth0',
-    'ip link set eth0 up',
-    'ip link set eth0peer up',
-    'exec "$@"',
+    localNetwork,
   ].join('\n')
   const isolate = '--pdeathsig KILL unshare --net --mount --propagation slave --pid --fork --kill-child'
   return new DaemonProcess(name, 'setpriv', [

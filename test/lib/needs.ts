@@ -3,6 +3,7 @@ import { accessSync, constants, existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { currentDockerUsr } from './current-docker.js'
 import { networkTools } from './network-tools.js'
+import { online } from './sandbox.js'
 
 /**
  * A requirement of a test. `engine`: a private dockerd; `current-docker`: a newer one than the installed; `netns`: network namespaces; `nftables`: packet filters in them; `cli`: the
@@ -131,7 +132,7 @@ function lacking(need: Need): string | undefined {
       return missing ?? (existsSync('/dev/net/tun') ? undefined : '/dev/net/tun not found')
     }
     case 'packages': {
-      const tried = spawnSync('npm', ['view', 'openapi-fetch', 'version', '--fetch-retries=0'])
+      const tried = spawnSync(...online('npm', 'view', 'openapi-fetch', 'version', '--fetch-retries=0'))
       return tried.status === 0 ? undefined : 'npm registry not reachable'
     }
     case 'debian':

@@ -3,18 +3,22 @@ import { fileURLToPath } from 'node:url'
 
 const inside = 'SKEP_TEST_OWN_NETWORK'
 
+/** A shell script that gives a new network namespace `lo` and an `eth0` that leads nowhere, and then runs its arguments. */
+export const localNetwork = `
+ip link set lo up
+ip link add eth0 type veth peer name eth0peer
+ip addr add 10.200.0.2/24 dev eth0
+ip link set eth0 up
+ip link set eth0peer up
+exec "$@"
+`
+
 /** Mounts an empty `/run`, so that the names of network namespaces and plugins cannot collide. */
-const script = [
-  'set -e',
-  'mount -t proc proc /proc',
-  'mount -t tmpfs tmpfs /run',
-  'ip link set lo up',
-  'ip link add eth0 type veth peer name eth0peer',
-  'ip addr add 10.200.0.2/24 dev eth0',
-  'ip link set eth0 up',
-  'ip link set eth0peer up',
-  'exec "$@"',
-].join('\n')
+const script = `
+set -e
+mount -t proc proc /proc
+mount -t tmpfs tmpfs /run
+${localNetwork}`
 
 /**
  * Runs a test file in its own network, mount and PID namespaces, for code that changes the host's network. The first

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { cachedFile } from './cache.js'
+import { online } from './sandbox.js'
 
 /**
  * Unpacks packages of the machine's distribution, and the dependencies that the machine lacks. Needs `apt`.
@@ -13,7 +14,8 @@ export function unpackDebs(packages: readonly string[], scratch: string): string
   mkdirSync(join(archives, 'partial'), { recursive: true })
   const settings = [`Dir::Cache::archives=${archives}`, 'Debug::NoLocking=true', 'APT::Sandbox::User=root']
   const flags = ['-qq', '--download-only', '--reinstall', '--no-install-recommends']
-  execFileSync('apt-get', ['install', ...flags, ...settings.flatMap((one) => ['-o', one]), ...packages])
+  const options = settings.flatMap((one) => ['-o', one])
+  execFileSync(...online('apt-get', 'install', ...flags, ...options, ...packages))
   for (const file of readdirSync(archives).filter((name) => name.endsWith('.deb'))) {
     execFileSync('dpkg-deb', ['--extract', join(archives, file), root])
   }
@@ -28,15 +30,8 @@ export function condaProgram(name: string, version: string): string {
   return cachedFile(name, [version], (scratch) => {
     const prefix = join(scratch, 'prefix')
     const flags = ['--quiet', '--yes', '--no-deps', '--override-channels', '--channel', 'conda-forge']
-    execFileSync('micromamba', [
-      'create',
-      ...flags,
-      '--root-prefix',
-      scratch,
-      '--prefix',
-      prefix,
-      `${name}=${version}`,
-    ])
+    const folders = ['--root-prefix', scratch, '--prefix', prefix]
+    execFileSync(...online('micromamba', 'create', ...flags, ...folders, `${name}=${version}`))
     return join(prefix, 'bin', name)
   })
 }

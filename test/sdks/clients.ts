@@ -1,7 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { toolCaches } from '../lib/cache.js'
+import { withDownloadProxy } from '../lib/download-proxy.js'
 import type { Need } from '../lib/needs.js'
 import { Skepd } from '../lib/skepd.js'
 
@@ -62,18 +65,21 @@ export const clients: readonly Client[] = [
 
 /** Generates a client by following the documentation, then runs its session against a new daemon. */
 export async function tryClient({ name, guide, session }: Client): Promise<void> {
-  const folder = join('build/sdks', name)
-  mkdirSync(folder, { recursive: true })
-  for (const programs of [join('examples/sdk', name), join('test/sdks', name)]) {
-    if (existsSync(programs)) cpSync(programs, folder, { recursive: true })
+  const folder = mkdtempSync(join(tmpdir(), 'skep-sdk-'))
+  try {
+    for (const programs of [join('examples/sdk', name), join('test/sdks', name)]) {
+      if (existsSync(programs)) cpSync(programs, folder, { recursive: true })
+    }
+    await withSkepd(async (skepd, url) => {
+      // The examples expect an existing swarm, whereas the sessions create their own.
+      const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
+      await skepd.request('POST', '/swarm/init', { body })
+      await run(commandsIn(guide), folder, url)
+    })
+    await withSkepd((_skepd, url) => run(session, folder, url))
+  } finally {
+    rmSync(folder, { recursive: true })
   }
-  await withSkepd(async (skepd, url) => {
-    // The examples expect an existing swarm, whereas the sessions create their own.
-    const body = { ListenAddr: '127.0.0.1:0', AdvertiseAddr: '127.0.0.1' }
-    await skepd.request('POST', '/swarm/init', { body })
-    await run(commandsIn(guide), folder, url)
-  })
-  await withSkepd((_skepd, url) => run(session, folder, url))
 }
 
 /** The first block of commands below a heading. */
@@ -95,14 +101,17 @@ async function withSkepd(use: (skepd: Skepd, url: string) => Promise<void>): Pro
 }
 
 /** Runs shell commands. If they fail, the error includes all their output. */
-async function run(commands: string, folder: string, url: string): Promise<void> {
-  const shell = spawn('sh', ['-euxc', commands], {
-    cwd: folder,
-    env: { ...process.env, SKEP_URL: url },
-    stdio: ['ignore', 'pipe', 'pipe'],
+function run(commands: string, folder: string, url: string): Promise<void> {
+  return withDownloadProxy(async (proxy) => {
+    const shell = spawn('sh', ['-euxc', commands], {
+      cwd: folder,
+      env: { ...process.env, ...toolCaches(), ...proxy, SKEP_URL: url },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
+    const output: Buffer[] = []
+    for (const stream of [shell.stdout, shell.stderr])
+      stream.on('data', (chunk: Buffer) => output.push(chunk))
+    const [code] = (await once(shell, 'close')) as [number | null]
+    if (code !== 0) throw new Error(`exit code ${code}:\n${Buffer.concat(output).toString()}`)
   })
-  const output: Buffer[] = []
-  for (const stream of [shell.stdout, shell.stderr]) stream.on('data', (chunk: Buffer) => output.push(chunk))
-  const [code] = (await once(shell, 'close')) as [number | null]
-  if (code !== 0) throw new Error(`exit code ${code} in ${folder}:\n${Buffer.concat(output).toString()}`)
 }

@@ -1,0 +1,105 @@
+// Keeps a run of the tests apart from the machine.
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { homedir, tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { localNetwork } from './own-network.js'
+
+const marker = 'SKEP_TEST_SANDBOX'
+const machineNetwork = '/tmp/machine-network'
+const isolate = '--pdeathsig KILL unshare --mount --propagation private --ipc --uts --pid --fork --kill-child'
+
+/**
+ * Engines and package managers write to `/etc`, `/opt`, `/var` and the home folder, so these get an overlay in memory.
+ * `/tmp` is the folder $1, because engines need a disk. The lines of $3 name paths that stay the machine's own.
+ * The shell remains process 1 and reaps orphans.
+ */
+const script = `
+mount -t proc proc /proc
+mount -t tmpfs tmpfs /dev/shm
+mkdir /dev/shm/machine
+mount --rbind / /dev/shm/machine
+mount -t tmpfs -o mode=755 tmpfs /run
+mkdir /run/lock
+for folder in /etc /opt /var "$2"; do
+  [ -d "$folder" ] && [ "$folder" != / ] || continue
+  layer=$(mktemp -d /run/overlay-XXXXXX)
+  mkdir "$layer/upper" "$layer/work"
+  mount -t overlay -o "lowerdir=/dev/shm/machine$folder,upperdir=$layer/upper,workdir=$layer/work" overlay "$folder"
+done
+mount --bind "/dev/shm/machine$1" /tmp
+echo "$3" | while read -r path; do
+  if [ -d "/dev/shm/machine$path" ]; then mkdir -p "$path"; else mkdir -p "\${path%/*}" && touch "$path"; fi
+  mount --rbind "/dev/shm/machine$path" "$path"
+done
+umount --lazy /dev/shm/machine
+rmdir /dev/shm/machine
+touch ${machineNetwork}
+mount --bind /proc/self/ns/net ${machineNetwork}
+cd "$PWD"
+shift 3
+unshare --net sh -euc '${localNetwork}' sh "$@"
+exit
+`
+
+/** Whether `runApart` has started this process or one of its ancestors. */
+export const isApart = process.env[marker] !== undefined
+
+/** Whether this process is in the namespaces of `runApart`, where no route leads to other machines. */
+export const isSandboxed = process.env[marker] === 'namespaces'
+
+/** The reason why `runApart` cannot use namespaces on this machine, or undefined if it can. */
+export function sandboxObstacle(): string | undefined {
+  if (process.getuid?.() !== 0) return 'this user is not root'
+  const line = [...isolate.split(' '), '--net', 'sh', '-euc', localNetwork, 'sh', 'true']
+  const { status, stderr, error } = spawnSync('setpriv', line, { encoding: 'utf8' })
+  return status === 0 ? undefined : (error?.message ?? stderr.trim())
+}
+
+/**
+ * Runs Node.js with a temporary folder of its own, and then deletes that folder.
+ * @param options `namespaces`: it also gets its own network, mounts and processes. `keep`: folders that it shares with
+ *   the machine even then, besides the current one.
+ * @returns the exit code.
+ */
+export async function runApart(
+  args: readonly string[],
+  options: { readonly namespaces: boolean; readonly keep: readonly string[] },
+): Promise<number> {
+  const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'skep-')))
+  const child = options.namespaces
+    ? spawnInNamespaces(args, scratch, options.keep)
+    : spawn(process.execPath, args, {
+        stdio: 'inherit',
+        env: { ...process.env, TMPDIR: scratch, [marker]: 'folder' },
+      })
+  // `unshare` ignores other signals. Its death ends all processes in the namespaces.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+    process.on(signal, () => child.kill(options.namespaces ? 'SIGKILL' : signal))
+  try {
+    const [code] = (await once(child, 'exit')) as [number | null]
+    return code ?? 1
+  } finally {
+    rmSync(scratch, { recursive: true, force: true, maxRetries: 10 })
+  }
+}
+
+function spawnInNamespaces(args: readonly string[], scratch: string, keep: readonly string[]) {
+  chmodSync(scratch, 0o1777)
+  // Containers and systemd keep the files for name look-ups in mounts that the script covers.
+  const shared = ['/etc/hosts', '/etc/resolv.conf', dirname(dirname(process.execPath)), '.', ...keep]
+    .filter((path) => existsSync(path))
+    .map((path) => realpathSync(path))
+    .filter((path) => path !== '/')
+  const line = ['sh', '-euc', script, 'sh', scratch, realpathSync(homedir()), shared.join('\n')]
+  return spawn('setpriv', [...isolate.split(' '), ...line, process.execPath, ...args], {
+    stdio: 'inherit',
+    env: { ...process.env, TMPDIR: '/tmp', [marker]: 'namespaces' },
+  })
+}
+
+/** The command line that runs `command` in the machine's network. Use it only for downloads. */
+export function online(command: string, ...args: string[]): [command: string, args: string[]] {
+  return isSandboxed ? ['nsenter', [`--net=${machineNetwork}`, command, ...args]] : [command, args]
+}

@@ -1,0 +1,55 @@
+// Decides which command runs which test file.
+
+/** `quick` is `npm test`, `system` is `npm run test:system`, and `soak` is `npm run soak`. */
+export type Tier = 'quick' | 'system' | 'soak'
+
+export interface TestFile {
+  /** Relative to `test`: `unit/env/id.test.ts`. */
+  readonly path: string
+  /** The source code. */
+  readonly text: string
+}
+
+/** The folders and files of `npm test`. Together they must stay within three minutes on two cores. */
+export const quickPaths = [
+  'conformance/routes-captures.test.ts',
+  'contract/executor-sim.test.ts',
+  'contract/plugin-stop.test.ts',
+  'contract/raft-log.test.ts',
+  'e2e/bad-input.test.ts',
+  'e2e/daemon.test.ts',
+  'e2e/departures.test.ts',
+  'e2e/kill.test.ts',
+  'e2e/workers.test.ts',
+  'sim/',
+  'unit/',
+]
+
+/** These take minutes. They start first, so that the run does not end with one of them alone. */
+const slowPaths = ['sdks/', 'isolation/', 'sim/cluster/']
+
+const isAmong = (starts: readonly string[], path: string) => starts.some((start) => path.startsWith(start))
+
+/** A file that calls `needs` is a system test, wherever it is. */
+export function tierOf({ path, text }: TestFile): Tier {
+  if (path.endsWith('.soak.test.ts')) return 'soak'
+  return isAmong(quickPaths, path) && !/\bneeds\(/.test(text) ? 'quick' : 'system'
+}
+
+/**
+ * Returns the files that a command runs, in the order in which they start.
+ * @param tier `soak` includes the files of other tiers that have a long form. Undefined: files of all tiers.
+ * @param parts if there are any, the path must contain one of them.
+ */
+export function selectTests(
+  files: readonly TestFile[],
+  tier: Tier | undefined,
+  parts: readonly string[] = [],
+): readonly TestFile[] {
+  const hasLongForm = ({ text }: TestFile) => /\/(seeds|docker-versions|fuzz)\.js/.test(text)
+  const rank = ({ path }: TestFile) => `${isAmong(slowPaths, path) ? 0 : 1} ${path}`
+  return files
+    .filter((file) => tier === undefined || tierOf(file) === tier || (tier === 'soak' && hasLongForm(file)))
+    .filter(({ path }) => parts.length === 0 || parts.some((part) => path.includes(part)))
+    .sort((a, b) => (rank(a) < rank(b) ? -1 : 1))
+}

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { quickPaths, selectTests, tierOf, type Tier } from '../lib/tiers.js'
+
+const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
+  .filter((path) => path.endsWith('.test.ts'))
+  .map((path) => ({ path, text: readFileSync(join('test', path), 'utf8') }))
+
+const pathsOf = (tier: Tier) => selectTests(files, tier).map(({ path }) => path)
+
+test('every test file runs in exactly one tier', () => {
+  const soakOnly = pathsOf('soak').filter((path) => path.endsWith('.soak.test.ts'))
+  assert.ok(files.length > 400, 'the test files were found')
+  assert.deepEqual(
+    [...pathsOf('quick'), ...pathsOf('system'), ...soakOnly].sort(),
+    files.map(({ path }) => path).sort(),
+  )
+})
+
+test('every path that the quick tier names exists, and has a file that stays in that tier', () => {
+  const quick = pathsOf('quick')
+  assert.deepEqual(
+    quickPaths.filter((start) => !quick.some((path) => path.startsWith(start))),
+    [],
+  )
+})
+
+test('a unit test that asks for something of the machine is a system test', () => {
+  const path = 'unit/example.test.ts'
+  assert.equal(tierOf({ path, text: '' }), 'quick')
+  // In two pieces, or this file would be a system test itself.
+  assert.equal(tierOf({ path, text: ['needs', "('netns')"].join('') }), 'system')
+})
