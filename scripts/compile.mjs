@@ -1,6 +1,6 @@
 // Compiles what has changed. `node scripts/compile.mjs` builds the programs, and `--tests` also builds the modules that
 // tests run. It does not check types: `npm test` and `npm run lint` do.
-import { readdirSync, statSync } from 'node:fs'
+import { readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { argv } from 'node:process'
 import { fileURLToPath } from 'node:url'
@@ -23,7 +23,7 @@ export async function bundleChanged(out) {
  * @returns {Promise<readonly string[]>} the sources of the test files.
  */
 export async function compileChanged(out) {
-  const sources = ['src', 'test', 'bench']
+  const sources = ['src', 'test', 'bench', 'dashboard/src']
     .flatMap(withContents)
     .filter((path) => /\.(ts|json)$/.test(path) && !/\.d\.ts$|^test\/sdks\/typescript\//.test(path))
   const outputOf = (path) => join(out, path.replace(/\.ts$/, '.js'))
@@ -38,7 +38,27 @@ export async function compileChanged(out) {
     loader: { '.json': 'copy' },
     logLevel: 'warning',
   })
+  await bundleTypebox(join(out, 'node_modules/typebox'))
   return sources.filter((path) => path.endsWith('.test.ts'))
+}
+
+/**
+ * Writes a bundled copy of typebox, which the compiled modules find first. Loading its hundreds of files took most test
+ * processes longer than their tests.
+ */
+async function bundleTypebox(folder) {
+  const manifest = join(folder, 'package.json')
+  if (changedAtMs(manifest) > changedAtMs('package-lock.json')) return
+  const parts = ['compile', 'schema', 'value'].map((name) => [name, `typebox/${name}`])
+  await build({
+    entryPoints: { index: 'typebox', ...Object.fromEntries(parts) },
+    outdir: folder,
+    bundle: true,
+    splitting: true,
+    format: 'esm',
+    logLevel: 'warning',
+  })
+  writeFileSync(manifest, JSON.stringify({ type: 'module', exports: { '.': './index.js', './*': './*.js' } }))
 }
 
 /**
