@@ -80,12 +80,9 @@ function freeSlots(filled: readonly Slot[], count: number): readonly number[] {
 }
 
 /**
- * Sorts slots for scaling down; the last ones are removed. It removes, in this order, slots that:
- * 1. have several tasks, or no node;
- * 2. are in the spread branch, then on the node, with the most replicas (`binpack`: on the node with the fewest, after 4);
- * 3. do not run;
- * 4. are on a node that accepts no tasks;
- * 5. have the highest numbers.
+ * Sorts slots for scaling down, those to keep first. Slots with several tasks or no node are removed first, then those
+ * in the spread branch and on the node with the most replicas. Ties remove slots that do not run, then those on nodes
+ * that accept no tasks, then the highest numbers. With `binpack`, the node with the fewest replicas loses them instead.
  */
 function inOrderOfKeeping(
   slots: readonly Slot[],
