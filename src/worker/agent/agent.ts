@@ -30,19 +30,19 @@ export interface AgentOptions {
   readonly nodeId: string
   readonly hostname: string
   readonly executor: Executor
-  /** Opens the place where the agent remembers its tasks. */
+  /** Opens the storage in which the agent persists its tasks. */
   readonly openStorage: () => Promise<TaskStorage>
-  /** The data path of its containers. Absent if the node has none. */
+  /** Applies the network tables on this node. Absent if the node has no data path. */
   readonly network?: NetworkConsumer
-  /** A new connection to any manager, within so long. */
+  /** Opens a new connection to any manager within the timeout. */
   readonly dial: (timeoutMs: number) => Promise<Connection>
-  /** Completes what the executor says of this node: labels, generic resources, `TLSInfo`. */
+  /** Adds labels, generic resources and `TLSInfo` to the executor's description of this node. */
   readonly describe?: (description: NodeDescription) => NodeDescription
-  /** All that the managers say of this node, of themselves and of the root CA; again on each change. */
+  /** Called with the managers' view of this node, the managers and the root CA, and again on each change. */
   readonly onSession?: (session: SessionMessage) => void
-  /** Somebody wants to speak with this node's engine. */
+  /** Called when a manager requests a tunnel to this node's engine. */
   readonly onTunnel?: (message: TunnelMessage) => void
-  /** The managers removed this node from the swarm. */
+  /** Called when the managers have removed this node from the swarm. */
   readonly onRemoved?: (reason: string) => void
 }
 
@@ -53,27 +53,30 @@ interface Parts {
   readonly tables: NetworkTablesKeeper | undefined
 }
 
-/** How often the agent looks whether the node offers something else. Behaviour: moby/swarmkit agent/agent.go. */
+/**
+ * How often the agent checks whether the node's description has changed.
+ * Behaviour: moby/swarmkit agent/agent.go.
+ */
 const describeEveryMs = 20_000
 const applyRetryMs = 1000
-/** Limits how long a start, or a description of the node, waits for the engine. */
+/** Limits how long the agent waits for the engine when it starts or describes the node. */
 const engineTimeoutMs = 3000
 const untriedDriver = "the container engine has not tried skepd's network driver yet"
 /** Limits how long `stop` and `leave` wait for a start that is still running. */
 const startingMs = 6000
-/** How often an engine that was not there at the start is asked for. */
+/** Retry interval for an engine that was unavailable when the agent started. */
 const engineRetryMs = 1000
-/** How long an orderly end waits for the managers to take the last statuses. */
+/** How long a graceful stop waits for the managers to acknowledge the last statuses. */
 const lastReportMs = 1000
-/** How long a node that leaves looks for a manager to tell. */
+/** How long a leaving node tries to reach a manager to notify it. */
 const lastSessionMs = 3000
 /** How long tasks have to stop when the node leaves; then their containers are removed by force. */
 const leaveStopMs = 10_000
 const leaveRemoveMs = 5000
 
 /**
- * The worker half of a node: runs what the managers assign to it, and tells them what becomes of it.
- * Behaviour: moby/swarmkit agent/agent.go. See DESIGN.md for what differs.
+ * The worker role of a node: runs the tasks that the managers assign, and reports their statuses.
+ * Behaviour: moby/swarmkit agent/agent.go. DESIGN.md lists the differences.
  */
 export class Agent {
   readonly #env: Env
@@ -82,19 +85,19 @@ export class Agent {
   #parts: Parts | undefined
   #logs: LogPublisher | undefined
   #engineWatch: EngineWatch | undefined
-  /** Why this node can run nothing: its engine has been away for too long. */
+  /** The engine's error, once the engine has been down for too long. The node then cannot run tasks. */
   #engineGone: string | undefined
   #awaits = ''
   #cancelRetry: () => void = () => undefined
   #cancelDescribe: () => void = () => undefined
   #facts: NodeFacts = { description: {} }
-  /** As the data path described itself last. */
+  /** The data path's most recent description of itself. */
   #networkFacts: DataPathDescription | undefined
   /** The last result of `Executor.dataPathProblem`. */
   #driverProblem: string | undefined = untriedDriver
   readonly #descriptions = new SerialQueue()
   #starting: Promise<void> | undefined
-  /** The agent was stopped before the engine answered. */
+  /** True if the agent was stopped before the engine responded. */
   #isAbandoned = false
   #stopNotice: StopNotice | undefined
   #stopped: Promise<void> | undefined
@@ -106,9 +109,9 @@ export class Agent {
   }
 
   /**
-   * Takes up the tasks of the last run, then looks for a manager. Does not wait for one.
-   * @throws {DatabaseError} when the database cannot be opened; whatever `Executor.describe` throws. May be called
-   *   again then.
+   * Resumes the tasks of the last run, then connects to a manager in the background. May be called again after a
+   * failure.
+   * @throws {DatabaseError} when the database cannot be opened; also any error of `Executor.describe`.
    */
   start(): Promise<void> {
     this.#starting ??= this.#start().catch((error: unknown) => {
@@ -119,10 +122,10 @@ export class Agent {
   }
 
   /**
-   * Starts the agent, but does not wait for a slow engine: the start then continues in the background, and `awaits` gives
-   * the reason. The same goes for an engine that is away, unless it `mustBeThere`.
+   * Starts the agent. If the engine is slow, or is down and not required, the start continues in the background and
+   * `awaits` returns the reason.
    * @throws {DatabaseError} when the database cannot be opened.
-   * @throws {SwarmError} Unavailable when the engine must be there and is not.
+   * @throws {SwarmError} Unavailable when the engine is required but down.
    */
   async startInTime(mustBeThere: boolean): Promise<void> {
     try {
@@ -131,7 +134,7 @@ export class Agent {
       this.#awaits = 'the container engine is slow to answer'
     } catch (error) {
       if (!isTransient(error)) throw error
-      // An engine that is only slow is there: Podman needs seconds for its first `/info`.
+      // A slow engine counts as available: Podman needs seconds for its first `/info`.
       if (mustBeThere && error.code !== 'DeadlineExceeded')
         throw new SwarmError('Unavailable', error.message, { cause: error })
       this.#awaits = errorText(error)
@@ -141,12 +144,12 @@ export class Agent {
     this.#startLater()
   }
 
-  /** Whether this node can run tasks, or is about to: its engine is not known to be away. */
+  /** Whether this node can run tasks now or soon. False if its engine is known to be unavailable. */
   get isAtWork(): boolean {
     return this.#awaits === '' && this.#engineGone === undefined
   }
 
-  /** Why no task runs here yet; else empty. */
+  /** The reason why the agent cannot run tasks yet, or an empty string. */
   get awaits(): string {
     return this.#awaits
   }
@@ -168,8 +171,8 @@ export class Agent {
   }
 
   /**
-   * Ends the agent in order. Containers go on, and are taken up again by the next `start`.
-   * @param scope what the managers are told. Absent if the daemon itself keeps running.
+   * Stops the agent gracefully. Containers keep running, and the next `start` adopts them.
+   * @param scope tells the managers what is stopping. Omit it if the daemon keeps running.
    */
   stop(scope?: StopScope): Promise<void> {
     this.#stopped ??= this.#end(
@@ -183,14 +186,15 @@ export class Agent {
     return this.#stopped
   }
 
-  /** The node leaves the swarm: its tasks stop, which the managers are told, and their containers go. */
+  /** Leaves the swarm: notifies the managers, stops all tasks and removes their containers. */
   leave(): Promise<void> {
     this.#stopped ??= this.#end(
       async ({ worker, session }) => {
-        // A leader that leaves has just handed over, and looks for the next one.
+        // A leaving leader has just transferred leadership, so it must first connect to the new leader.
         await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
         session.send({ type: 'leave' })
-        // `leave` has no acknowledgement. If it got lost, the leader would wait for a restart.
+        // Sends a stop notice too: `leave` is not acknowledged, and if it were lost, the leader would wait for a
+        // restart.
         if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
         await Promise.all([
           this.#stopNotice?.deliver(this.#env),
@@ -200,7 +204,7 @@ export class Agent {
       async ({ worker }) => {
         await Promise.all([
           withDeadline(this.#env, leaveRemoveMs, (signal) => worker.removeAll(signal)),
-          // A description creates the gateway network, so it must end before the node removes its networks.
+          // Describing the node creates the gateway network, so it must finish before the node removes its networks.
           inTime(this.#env, leaveRemoveMs, this.#descriptions.idle()),
         ])
       },
@@ -237,7 +241,7 @@ export class Agent {
         storage: db,
         onApplied: (revision) => {
           session.send({ type: 'network-ack', revision })
-          // Programs of the host may hold ports that the tables publish: users should not wait to hear of it.
+          // Reports changes at once, for example that a program on the host is using a published port.
           if (!isDeepStrictEqual(network.description, this.#networkFacts)) this.redescribe()
         },
       })
@@ -273,7 +277,7 @@ export class Agent {
     this.#watchEngine(session)
   }
 
-  /** A node whose engine is gone is down: its tasks are to run elsewhere, and no new ones come. */
+  /** Reports the node as down while its engine is down, so that its tasks move elsewhere and it gets no new ones. */
   #watchEngine(session: SessionClient): void {
     const { executor } = this.#options
     const ping = executor.ping?.bind(executor)
@@ -293,7 +297,7 @@ export class Agent {
     this.#engineWatch.start()
   }
 
-  /** For the state dump. */
+  /** A summary of the agent for the daemon's state dump. */
   get diagnosis(): object {
     const { worker, session } = this.#parts ?? {}
     const states = [...(worker?.managers.values() ?? [])].map(({ status }) => taskStateName(status.state))
@@ -305,12 +309,12 @@ export class Agent {
     }
   }
 
-  /** How this node takes part in the data path, as the managers were told last. */
+  /** This node's data path description, as last reported to the managers. */
   get dataPath(): DataPathDescription | undefined {
     return this.#facts.dataPath
   }
 
-  /** The task of this node whose container has this ID. */
+  /** Returns the ID of the local task that owns the container, if any. */
   taskOfContainer(containerId: string): string | undefined {
     for (const { task, status } of this.#parts?.worker.managers.values() ?? []) {
       if (status.container?.containerId === containerId) return task.id
@@ -326,7 +330,7 @@ export class Agent {
 
   async #end(before: (parts: Parts) => Promise<void>, after: (parts: Parts) => Promise<void>): Promise<void> {
     this.#cancelRetry()
-    // The caller of `start` gets the reason.
+    // Ignores a failed start here, because the caller of `start` gets the error.
     const started = this.#starting?.catch(() => undefined).then(() => true)
     this.#isAbandoned = started !== undefined && (await inTime(this.#env, startingMs, started)) !== true
     if (this.#parts === undefined) return
@@ -371,7 +375,7 @@ export class Agent {
     }
   }
 
-  /** Requests the complete set after a failed write, because the chain of sets now has a gap. */
+  /** Applies assignments. If storing them fails, requests the complete set, because later increments depend on them. */
   #apply(worker: Worker, session: SessionClient, message: AssignmentsMessage): void {
     worker.apply(message).catch((error: unknown) => {
       this.#env.log.error({ err: errorText(error) }, 'could not store the assignments; asking for them again')
@@ -388,7 +392,7 @@ export class Agent {
       try {
         return await executor.dataPathProblem?.(signal)
       } catch (error) {
-        // A problem takes the node off the data path, so a slow engine must not cause one.
+        // Keeps the last result on a timeout, because reporting a problem takes the node off the data path.
         if (signal.aborted) return this.#driverProblem
         throw error
       }
@@ -407,7 +411,7 @@ export class Agent {
     })
   }
 
-  /** One after the other, so that the newest is the last. Never rejects. */
+  /** Sends the node's description if it has changed. Calls are serialized to keep their order. Never rejects. */
   #describeTo(session: SessionClient): Promise<void> {
     return this.#descriptions.run(async () => {
       try {

@@ -4,7 +4,7 @@ import type { FileAssignment } from '../../wire/index.js'
 type Kind = 'secret' | 'config'
 type File = NonNullable<ReturnType<Dependencies['secret']>>
 
-/** The secrets and configs of this node's tasks. In memory only. */
+/** Holds the secrets and configs of this node's tasks, in memory only. */
 export class DependencyStore {
   readonly #files = new Map<string, File>()
   readonly #node: Dependencies['node']
@@ -29,12 +29,12 @@ export class DependencyStore {
     this.#files.delete(`${kind}/${id}`)
   }
 
-  /** Whether everything that the task refers to is here. */
+  /** Whether the store has every secret and config that the task refers to. */
   has(task: AssignedTask): boolean {
     return [...references(task)].every((key) => this.#files.has(key))
   }
 
-  /** The secrets and configs that the task's own spec refers to, and no others. */
+  /** Returns a view with only the secrets and configs that the task's spec refers to. */
   of(task: AssignedTask): Dependencies {
     const allowed = references(task)
     const read = (key: string) => (allowed.has(key) ? this.#files.get(key) : undefined)

@@ -8,7 +8,7 @@ import { errorText } from '../../model/errors.js'
 import { serveCall, transferPrefix } from '../../wire/transfer/calls.js'
 import { NodeVolumes, type NodeImages } from '../transfer/index.js'
 
-/** Requests about containers that managers may send, and those that take over the connection. */
+/** The container requests that managers may send, including those that hijack the connection. */
 const containerCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['GET', /^(json|logs|top|stats|changes)$/],
   ['POST', /^(exec|attach|resize)$/],
@@ -21,19 +21,19 @@ const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
 interface Desired {
   readonly kind: 'containers' | 'exec'
   readonly id: string
-  /** Without version, with the query. */
+  /** The request path, including the query but without the API version. */
   readonly path: string
   readonly apiVersion: string
 }
 
-/** `skep doctor --all` asks this of every node. */
+/** `skep doctor --all` requests this path from every node. */
 export const doctorPath = '/skep/v1/doctor'
 
 /**
- * Serves this node's engine to managers, one request a stream: only what concerns a container of a task of this
- * node, and of that only what shows it, or talks to its processes. A manager that was taken over shall get no
- * further than with the tasks that it may assign anyway. Besides, it learns what the node's doctor found, and
- * can list and move volumes, and copy the images that have Skep's tag.
+ * Gives managers restricted access to this node's engine, one request per stream. Managers may only inspect the
+ * containers of this node's tasks and interact with their processes, so a compromised manager gains nothing beyond what
+ * assigning tasks already allows. They may also read the doctor's findings, list and move volumes, and copy images that
+ * have Skep's tag.
  */
 export class EngineProxy {
   readonly #env: Env
@@ -42,8 +42,8 @@ export class EngineProxy {
   readonly #server = createServer({ keepAlive: false })
 
   /**
-   * @param taskOf the task of this node whose container has this full ID.
-   * @param examine answers `GET /skep/v1/doctor`.
+   * @param taskOf returns the ID of the local task that owns the container with this full ID.
+   * @param examine handles `GET /skep/v1/doctor`.
    */
   constructor(
     env: Env,
@@ -81,13 +81,16 @@ export class EngineProxy {
     })
   }
 
-  /** Answers the one request that comes through `stream`. */
+  /** Handles the single HTTP request that arrives on `stream`. */
   serve(stream: Duplex): void {
     stream.on('error', (error) => this.#env.log.debug({ err: errorText(error) }, 'a tunnel was interrupted'))
     this.#server.emit('connection', stream)
   }
 
-  /** @throws {Error} saying why not. */
+  /**
+   * Parses and authorizes a request.
+   * @throws {Error} with the reason if the request is not allowed.
+   */
   async #admit(request: IncomingMessage): Promise<Desired> {
     const desired = parse(request)
     if (desired === undefined) {

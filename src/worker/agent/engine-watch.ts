@@ -3,25 +3,25 @@ import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 
 const lookEveryMs = 5000
-/** While something is wrong. */
+/** Ping interval while pings are failing. */
 const lookAgainMs = 1000
-/** An engine that says nothing for so long is as good as gone. Ones under load take seconds for a call. */
+/** Timeout of one ping. It is long because an engine under load needs seconds per call. */
 const responseTimeoutMs = 10_000
-/** Longest expected restart of the engine, or of its host's services. */
+/** The longest time that a restart of the engine, or of the host's services, is expected to take. */
 const waitTimeoutMs = 15_000
 
 export interface EngineWatchListener {
-  /** The engine has been away for too long. Called once, until it is back. */
+  /** Called once per outage, when the engine has been down for too long. */
   onAway(reason: string): void
   onBack(): void
 }
 
-/** Looks whether the engine is there. Short absences are sat out. */
+/** Pings the engine periodically and reports outages, except short ones. */
 export class EngineWatch {
   readonly #env: Env
   readonly #ping: (signal: AbortSignal) => Promise<void>
   readonly #listener: EngineWatchListener
-  /** Monotonic: when the first of the looks in vain began. */
+  /** Monotonic time at which the first of the consecutive failed pings began. */
   #awaySinceMs: number | undefined
   #isGone = false
   #stopped = false
@@ -66,7 +66,7 @@ export class EngineWatch {
     this.#later(this.#awaySinceMs === undefined ? lookEveryMs : lookAgainMs)
   }
 
-  /** @throws after a while, whatever the engine does. */
+  /** Pings the engine. Rejects after a timeout, even if the ping ignores its abort signal. */
   #answers(): Promise<void> {
     return withDeadline(this.#env, responseTimeoutMs, (signal) =>
       Promise.race([

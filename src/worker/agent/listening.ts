@@ -2,7 +2,7 @@ import type { Env } from '../../env/env.js'
 import { listenTimeoutMs, type Controller } from '../executor/interface.js'
 import { errorText } from '../../model/errors.js'
 
-/** `portless`: the container has not listened within the timeout. `listening` may still follow. */
+/** `portless` means that the container did not listen on a port within the timeout. `listening` may still follow. */
 export type ListeningResult = 'listening' | 'portless'
 
 /** Watches a running container until it accepts connections. */
@@ -16,7 +16,7 @@ export class ListeningWatch {
     this.#onResult = onResult
   }
 
-  /** The container accepts no connections yet, as far as known. */
+  /** True while the watch waits for the container to accept connections. */
   get isWaiting(): boolean {
     return this.#stop !== undefined
   }

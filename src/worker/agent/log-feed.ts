@@ -9,18 +9,18 @@ import {
   type LogSubscribeMessage,
 } from '../../wire/index.js'
 
-/** A frame is sent when it has so much, or some time after the one before: engines hand over line by line. */
+/** Engines deliver logs line by line, so lines are batched. A frame is sent at this size, or after `frameEveryMs`. */
 const frameBytes = 32 * 1024
 const frameEveryMs = 10
 
-/** The log of one task, in the order of time. */
+/** The log of one task, in chronological order. */
 export interface TaskLog extends TaskLocation {
   readonly messages: AsyncIterable<readonly LogMessage[]>
 }
 
 /**
- * Sends log messages for one subscription, no faster than its reader takes them: a container that writes
- * without end must fill neither this process nor the manager.
+ * Sends the log messages of one subscription with flow control, so that a container that logs heavily cannot exhaust
+ * the memory of this process or the manager.
  */
 export class LogFeed {
   readonly #env: Env
@@ -48,13 +48,13 @@ export class LogFeed {
     signal.addEventListener('abort', () => this.#wake(), { once: true })
   }
 
-  /** The reader took so many bytes. */
+  /** Allows `bytes` more to be sent, because the reader has consumed that many. */
   credit(bytes: number): void {
     this.#creditBytes += bytes
     this.#wake()
   }
 
-  /** Says where a log begins, before any of its messages. */
+  /** Sends the start position of a task's log. Call it before sending any of the log's messages. */
   begin(taskId: string, position: LogPosition): void {
     if (this.#signal.aborted) return
     const frame = {
@@ -65,7 +65,7 @@ export class LogFeed {
     this.#channel.sendFrame(encodeLogFrame(frame))
   }
 
-  /** Sends a log as it comes, beside others. */
+  /** Streams a log as it is written, concurrently with other logs. */
   follow(log: TaskLog): void {
     const pump = async () => {
       const name = naming(log)
@@ -85,8 +85,8 @@ export class LogFeed {
   }
 
   /**
-   * Sends logs that have an end as one, in the order of time. Never rejects.
-   * @returns what could not be read.
+   * Merges finite logs in chronological order and sends them. Never rejects.
+   * @returns an error text for each log that could not be read.
    */
   async merge(logs: readonly TaskLog[]): Promise<string[]> {
     const errors: string[] = []
@@ -116,9 +116,9 @@ export class LogFeed {
     else this.#scheduleFlush()
   }
 
-  /** Resolves when the next message may come. */
+  /** Resolves when flow control allows the next message. */
   async #credited(): Promise<void> {
-    // The reader takes nothing that is still here.
+    // Flushes first, because the reader grants credit only for messages that it has received.
     this.#flush()
     while (this.#creditBytes <= 0 && !this.#signal.aborted) {
       await new Promise<void>((resolve) => this.#waiters.push(resolve))
@@ -152,7 +152,7 @@ export class LogFeed {
   }
 }
 
-/** One of several logs that are merged. */
+/** Buffers one task's log while several logs are merged. */
 class TaskLogReader {
   readonly queue = new LogQueue<TaskLogMessage>()
   readonly #taskId: string
@@ -167,7 +167,7 @@ class TaskLogReader {
     this.#errors = errors
   }
 
-  /** Reads on where the queue is empty, until the log ends. Never rejects. */
+  /** Reads until the queue has a message or the log ends. Never rejects. */
   async fill(): Promise<void> {
     try {
       while (this.queue.head === undefined) {
@@ -185,7 +185,10 @@ class TaskLogReader {
   }
 }
 
-/** Says of messages whose they are; in few objects, since each costs its place in a frame. */
+/**
+ * Returns a function that adds the source to each message. It reuses source objects, because each takes space in a
+ * frame.
+ */
 function naming({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
   return ({ stream, attrs, timestampNs, data }) => {

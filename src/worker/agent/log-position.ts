@@ -9,16 +9,16 @@ import {
 
 export type ReadLog = Controller['logs']
 
-/** More than that a reader who comes back has seldom missed. */
+/** A reader that reconnects has rarely missed more messages than this. */
 const nearMessages = 10_000
-/** A longer tail reads the whole log. */
+/** A request for more messages than this reads the whole log. */
 const mostTail = 100_000_000
-/** How many more messages than were asked for are looked at, to find a time before them. */
+/** Initial number of extra messages to read before the requested tail, to find a timestamp to start from. */
 const firstMargin = 100
 
 /**
- * Where the last `tail` messages of a log begin that is followed. They are counted in both streams, of which the reader
- * may want one: so does dockerd. Nothing of the log is kept meanwhile.
+ * Finds the position at which the last `tail` messages of a followed log begin, without buffering the log. Like
+ * dockerd, it counts the messages of both streams, even if the reader wants only one.
  */
 export async function findTail(
   read: ReadLog,
@@ -31,9 +31,9 @@ export async function findTail(
   for (let margin = firstMargin; ; margin *= 10) {
     const asked = tail + margin
     let firstNs: bigint | undefined
-    /** The first time of which all messages are there. */
+    /** The earliest timestamp for which the engine returned all messages. */
     let markNs: bigint | undefined
-    /** Messages, and those of them that the reader wants: before that time, all, and the last ones. */
+    /** Message counts (all, and those in the requested streams): before `markNs`, in total, and within the tail. */
     const before = { count: 0, desired: 0 }
     const seen = { count: 0, desired: 0 }
     const last = new Uint8Array(tail)
@@ -55,7 +55,7 @@ export async function findTail(
       }
     }
     const skip = seen.desired - last.reduce((sum, desired) => sum + desired, 0)
-    // That was the whole log.
+    // Fewer messages than requested means that the engine returned the whole log.
     if (seen.count < asked || signal.aborted) return { ...all, skip }
     if (markNs !== undefined && before.count <= seen.count - tail)
       return { sinceNs: markNs, skip: skip - before.desired }
@@ -63,9 +63,10 @@ export async function findTail(
 }
 
 /**
- * The last `tail` messages of a log that is not followed, as the engine counts them. A place to begin from would not
- * do: what a container has written since would come, too, and a busy one writes faster than its log is searched.
- * @param onBegin told where that is: another reader goes on there, and may see messages of the same time again.
+ * Yields the last `tail` messages of a log, as the engine counts them, without following it. Reading from a position
+ * instead would include newer messages, and a busy container writes faster than its log can be searched.
+ * @param onBegin receives the start position. A reader that resumes there may see messages with the same timestamp
+ * again.
  */
 export async function* readTail(
   read: ReadLog,
@@ -85,8 +86,8 @@ export async function* readTail(
 }
 
 /**
- * Reads a log from a place on. Engines look through a whole log to find a time, but find its end at once: so the end
- * is tried first.
+ * Reads a log from a position. Tries the log's tail first, because engines find that at once but must scan the whole
+ * log to find a timestamp.
  */
 export async function* readFrom(
   read: ReadLog,

@@ -14,7 +14,7 @@ import { LogFeed, type TaskLog } from './log-feed.js'
 import { findTail, readFrom, readTail, type ReadLog } from './log-position.js'
 import type { TaskManager } from './task-manager.js'
 
-/** How the publisher reaches the manager. */
+/** The log publisher's connection to the manager. */
 export interface LogChannel {
   send(message: AgentMessage): void
   sendFrame(frame: Uint8Array): void
@@ -28,7 +28,7 @@ interface Subscription {
 }
 
 /**
- * Sends the logs of this node's tasks to the readers that managers announce.
+ * Sends the logs of this node's tasks for the subscriptions that managers create.
  * Behaviour: moby/swarmkit agent/worker.go, Subscribe.
  */
 export class LogPublisher {
@@ -37,7 +37,7 @@ export class LogPublisher {
   readonly #managers: () => Iterable<TaskManager>
   readonly #subscriptions = new Map<string, Subscription>()
 
-  /** @param managers all tasks of the node. */
+  /** @param managers returns the task manager of every task on this node. */
   constructor(env: Env, channel: LogChannel, managers: () => Iterable<TaskManager>) {
     this.#env = env
     this.#channel = channel
@@ -80,12 +80,12 @@ export class LogPublisher {
     this.#subscriptions.get(subscriptionId)?.feed.credit(bytes)
   }
 
-  /** The session ended: the readers ask again where they still want something. */
+  /** Drops all subscriptions when the session ends. Readers that are still interested subscribe again. */
   reset(): void {
     for (const id of this.#subscriptions.keys()) this.unsubscribe(id)
   }
 
-  /** A task came to the node. */
+  /** Adds a new task's log to the matching subscriptions that follow logs. */
   taskStarted(manager: TaskManager): void {
     for (const subscription of this.#subscriptions.values()) {
       if (!subscription.message.options.follow) continue
@@ -93,7 +93,7 @@ export class LogPublisher {
     }
   }
 
-  /** The task's log if the subscription is about it. */
+  /** Returns the task's log if the subscription selects the task, or else an empty list. */
   #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
     const { id, serviceId = '', nodeId = '' } = manager.task
     const isDesired = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
@@ -105,8 +105,8 @@ export class LogPublisher {
 }
 
 /**
- * A follower waits for the container; without following, one that was never made has no log.
- * @param onBegin told where the log begins when only its end was asked for.
+ * Reads a task's log. With `follow`, waits for the container; without it, a task with no container yields nothing.
+ * @param onBegin receives the start position if only the tail was requested.
  */
 async function* readLog(
   manager: TaskManager,

@@ -12,23 +12,23 @@ import {
 } from '../../wire/index.js'
 import type { TableStorage } from './table-database.js'
 
-/** The data path of this node's containers. */
+/** The interface through which the agent configures this node's data path. */
 export interface NetworkConsumer {
-  /** How the node takes part. Read again whenever the node describes itself. */
+  /** This node's address and capabilities on the data path. The agent reads it each time it describes the node. */
   readonly description: DataPathDescription
-  /** Takes the tables, whole. Resolves when the kernel has what they say. */
+  /** Replaces all network tables. Resolves when the kernel matches them. */
   setTables(tables: NetworkTables): Promise<void>
 }
 
-/** For simulated containers: nothing has to carry packets that nobody sends. */
+/** A data path that does nothing, for simulated containers, which send no packets. */
 export const simulatedNetwork: NetworkConsumer = {
   description: { addr: '', simulated: true },
   setTables: () => Promise.resolve(),
 }
 
-/** After a write, the disk rests this many times as long as the write took, so that many changes cost few writes. */
+/** After a write, the next one waits this many times the write's duration, so that many changes need few writes. */
 const restPerWrite = 10
-/** Enough for an election and a new session. */
+/** How long a start waits for fresh tables before it applies the stored ones. Covers an election and a new session. */
 const awaitManagersMs = 5000
 const applyBackoff = { firstMs: 1000, maxMs: 30_000 }
 
@@ -36,24 +36,24 @@ export interface NetworkTablesOptions {
   readonly nodeId: string
   readonly consumer: NetworkConsumer
   readonly storage: TableStorage
-  /** The kernel has the tables of that revision. */
+  /** Called when the kernel matches the tables of this revision. */
   readonly onApplied: (revision: number) => void
 }
 
 /**
- * The network tables of this node, as the managers told them last. They stay in force without managers, and over
- * restarts. The kernel gets the newest ones; those in between are left out. The disk never holds it up.
+ * Holds the latest network tables from the managers, which stay in effect without managers and across restarts. Applies
+ * only the newest tables to the kernel, skipping intermediate ones, and never waits for the disk to do so.
  */
 export class NetworkTablesKeeper {
   readonly #env: Env
   readonly #options: NetworkTablesOptions
   readonly #closing = new AbortController()
   #tables: NetworkTables
-  /** Revision of the tables in this session; undefined while a complete set is awaited. */
+  /** Revision of the tables in this session. Undefined while waiting for a complete set. */
   #revision: number | undefined
   #isApplying = false
   #isNew = false
-  /** Ends the wait after a failure. */
+  /** Skips the rest of the retry delay. */
   #retryNow: () => void = () => undefined
   #cancelFallback: () => void = () => undefined
   /** The tables on disk, or those that are being written. */
@@ -68,8 +68,8 @@ export class NetworkTablesKeeper {
   }
 
   /**
-   * Puts the tables of the last run in force, unless the managers soon send theirs. After a crash, the kernel can have
-   * newer tables than the disk, and going back would refuse connections.
+   * Applies the stored tables, unless the managers send theirs soon. It waits because, after a crash, the kernel can
+   * have newer tables than the disk, and reverting to older ones would refuse connections.
    */
   async start(): Promise<void> {
     const stored = await this.#options.storage.loadTables()
@@ -79,15 +79,18 @@ export class NetworkTablesKeeper {
     this.#cancelFallback = this.#env.after(awaitManagersMs, () => this.#apply())
   }
 
-  /** The session has ended: the next one begins with a complete set. */
+  /** Call when the session ends. The next session starts with a complete set of tables. */
   disconnected(): void {
     this.#revision = undefined
   }
 
-  /** @returns false at a gap: the managers have to tell everything again. */
+  /**
+   * Applies and stores a change to the tables.
+   * @returns false if a message was missed: the caller must then request the complete set.
+   */
   take(message: NetworkTablesMessage): boolean {
     if (message.kind === 'incremental' && message.appliesTo !== this.#revision) {
-      // Asked once: messages before the complete set are useless.
+      // Requests the complete set only once, and ignores increments until it arrives.
       const isAsked = this.#revision === undefined
       this.#revision = undefined
       return isAsked
@@ -137,7 +140,10 @@ export class NetworkTablesKeeper {
     this.#isApplying = false
   }
 
-  /** New tables may well be possible, and others wait for their acknowledgement. */
+  /**
+   * Waits before a retry. New tables end the wait, because they may apply cleanly and other nodes await their
+   * acknowledgement.
+   */
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
     this.#retryNow = () => pause.abort()
@@ -146,7 +152,10 @@ export class NetworkTablesKeeper {
     )
   }
 
-  /** Begins at once: a host may crash right after a change, while no manager can repeat it. */
+  /**
+   * Writes the tables without an initial delay, because the host may crash right after a change and restart with no
+   * manager available.
+   */
   async #saveAll(): Promise<void> {
     const { signal } = this.#closing
     while (this.#saved !== this.#tables && !signal.aborted) {
@@ -172,7 +181,7 @@ export class NetworkTablesKeeper {
   }
 }
 
-/** The tables after a message. Parts that stay are the same objects. */
+/** Returns the tables with the message applied. Unchanged parts keep their object identity. */
 export function changedTables(before: NetworkTables, message: NetworkTablesMessage): NetworkTables {
   const { nodeId } = before
   const { port, removedNodes, removedNetworks } = message
@@ -212,7 +221,7 @@ function changedRows<T extends { readonly id: string }>(
   return after
 }
 
-/** Within what managers take: see `DataPathDescription` in `wire`. */
+/** Truncates a description to the limits that managers accept: see `DataPathDescription` in `wire`. */
 export function boundedDescription(description: DataPathDescription): DataPathDescription {
   const { problem, warnings, otherAddrs } = description
   return {

@@ -1,9 +1,9 @@
 import { TaskState } from '../../model/task-state.js'
 
-/** The next step of a task. `state` is the task’s state after it. */
+/** The next step of a task. `state` is the task's state after the step. */
 export type Step =
   | { readonly kind: 'idle' }
-  /** Only a new state: nothing happens on the node. */
+  /** Changes only the task's state, with no action on the node. */
   | { readonly kind: 'enter'; readonly state: TaskState; readonly message: string }
   | {
       readonly kind: 'act'
@@ -15,12 +15,12 @@ export type Step =
 const idle: Step = { kind: 'idle' }
 
 /**
- * The one step from the observed state towards the desired one.
+ * Returns the next step from the observed state towards the desired one.
  *
- * 1. What is to be shut down and has not ended is stopped.
- * 2. What is past its desired state stays.
- * 3. A step that was begun is finished, even where that leads past the desired state.
- * 4. A new one is begun only towards the desired state: desired READY parks a task that is ready to start.
+ * 1. A task that must shut down and has not ended is stopped.
+ * 2. A task that is past its desired state stays as it is.
+ * 3. A step in progress is finished, even if that passes the desired state.
+ * 4. A new step starts only towards the desired state, so desired READY holds a task just before its start.
  *
  * Behaviour: moby/swarmkit agent/exec/controller.go, Do.
  */
@@ -52,12 +52,12 @@ export function nextStep(observed: TaskState, desired: TaskState): Step {
   }
 }
 
-/** Whether a task does not stay in the state: if all goes well, the next one follows soon. */
+/** Whether the observed state is transient, so that the next state normally follows soon. */
 export function isPassing(observed: TaskState, desired: TaskState): boolean {
   return observed < TaskState.Running && nextStep(observed, desired).kind !== 'idle'
 }
 
-/** The state of a task that a step has failed for good. */
+/** Returns the state that a task enters when a step fails permanently. */
 export function failedState(observed: TaskState): TaskState {
   return observed < TaskState.Starting ? TaskState.Rejected : TaskState.Failed
 }

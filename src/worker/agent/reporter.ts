@@ -3,36 +3,36 @@ import type { TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { maxUpdatesPerReport, type AgentMessage } from '../../wire/index.js'
 
-/** Longest report, far below the limit of the managers. */
+/** Maximum size of a status report, far below the limit that managers accept. */
 const maxReportBytes = 512 * 1024
-/** A status on the way is told when a task has kept it for so long. Most are RUNNING by then, which saves a write. */
+/** A transient status is reported only after this delay. Most tasks are RUNNING by then, which saves a write. */
 const onTheWayMs = 500
 /**
- * Reports under way at one time. One that is not full waits for the answer to the one before, unless a task has ended:
- * an update that fails must not go on meanwhile.
+ * Maximum number of unacknowledged reports. A partial report also waits for the previous acknowledgement, unless a task
+ * has ended: the managers must learn of that at once to stop a failing update.
  */
 const maxReportsInFlight = 4
 
 type Send = (message: AgentMessage) => void
 
 /**
- * Sends the newest status of each task until the managers confirm that it is committed. A new session repeats what was
- * not acknowledged in the last one.
+ * Sends the newest status of each task until the managers confirm that it is committed. Unacknowledged statuses are
+ * sent again in the next session.
  */
 export class Reporter {
   readonly #env: Env
   readonly #pending = new Map<string, TaskStatus>()
-  /** Tasks whose status is on the way and not to be told yet, the oldest first, with when it will be. Monotonic ms. */
+  /** Tasks whose transient status is held back, oldest first, with the monotonic time in ms at which to send it. */
   readonly #held = new Map<string, number>()
-  /** Tasks whose status the managers have not heard in this session. */
+  /** Tasks whose latest status has not been sent in this session. */
   readonly #unsent = new Set<string>()
-  /** By report number: what it said. */
+  /** The statuses in each unacknowledged report, by report number. */
   readonly #inFlight = new Map<number, ReadonlyMap<string, TaskStatus>>()
   #send: Send | undefined
   #nextReport = 1
   #scheduled = false
   #isTimerSet = false
-  /** One of the unsent statuses says that a task has ended. */
+  /** True if an unsent status reports that a task has ended. */
   #hasEnded = false
   #waiters: (() => void)[] = []
 
@@ -40,7 +40,10 @@ export class Reporter {
     this.#env = env
   }
 
-  /** @param isOnTheWay if all goes well, the next status follows soon, and nobody needs to hear of this one. */
+  /**
+   * Queues a task's status.
+   * @param isOnTheWay the status is transient, so it is held back in case the next one replaces it.
+   */
   update(taskId: string, status: TaskStatus, isOnTheWay: boolean): void {
     this.#pending.set(taskId, status)
     if (!isOnTheWay) {
@@ -53,7 +56,7 @@ export class Reporter {
     this.#releaseLater(onTheWayMs)
   }
 
-  /** The task no longer belongs to this node, so its state is not reported. */
+  /** Drops the pending status of a task that no longer belongs to this node. */
   forget(taskId: string): void {
     this.#pending.delete(taskId)
     this.#held.delete(taskId)
@@ -61,7 +64,7 @@ export class Reporter {
     this.#settle()
   }
 
-  /** A session is open. */
+  /** Call when a session opens. Sends all unacknowledged statuses again. */
   connected(send: Send): void {
     this.#send = send
     this.#inFlight.clear()
@@ -83,7 +86,7 @@ export class Reporter {
     for (const [taskId, status] of this.#inFlight.get(report) ?? []) {
       if (this.#pending.get(taskId) !== status) continue
       this.#pending.delete(taskId)
-      // The same status may have been told again meanwhile.
+      // The same status may have been queued again since it was sent.
       this.#unsent.delete(taskId)
     }
     this.#inFlight.delete(report)
@@ -91,7 +94,7 @@ export class Reporter {
     this.#schedule()
   }
 
-  /** Tells all that is left. Resolves when it is acknowledged, or with `signal`. */
+  /** Sends all remaining statuses. Resolves when they are acknowledged or `signal` aborts. */
   idle(signal: AbortSignal): Promise<void> {
     for (const taskId of this.#held.keys()) this.#release(taskId)
     return new Promise((resolve) => {
@@ -101,14 +104,14 @@ export class Reporter {
     })
   }
 
-  /** Its status can be told. */
+  /** Queues the task's status for sending. */
   #release(taskId: string): void {
     this.#held.delete(taskId)
     this.#unsent.add(taskId)
     this.#schedule()
   }
 
-  /** One timer for all: most are told before it fires. */
+  /** Uses one timer for all held statuses, because most are replaced before it fires. */
   #releaseLater(delayMs: number): void {
     if (this.#isTimerSet) return
     this.#isTimerSet = true
@@ -172,7 +175,7 @@ export class Reporter {
   }
 }
 
-/** JSON takes up to six bytes for a character. */
+/** Upper bound of a status's size in JSON, where one character can take six bytes. */
 function mostBytes({ message, err = '', ports = [] }: TaskStatus): number {
   return 6 * (message.length + err.length) + 128 * ports.length + 512
 }

@@ -17,45 +17,48 @@ import {
 
 const build = { release: packageVersion(), clusterVersion: latestClusterVersion }
 
-/** Time for a connection, for the first message, and for the answer to each heartbeat. */
+/** Timeout for connecting, for the first message, and for each heartbeat response. */
 const responseTimeoutMs = 5000
 /**
  * Upper limit of the connect timeout, which grows with each failure. When thousands of nodes connect at once, giving up
  * early wastes the manager's work.
  */
 const maxTimeoutMs = 20_000
-/** Extra time for the dialler, which has its own timeout and names the manager in its error. */
+/** Extra time that lets the dialer's own timeout fire first, because its error names the manager. */
 const dialGraceMs = 200
-/** Behaviour: moby/swarmkit agent/session.go: the wait is uniform in [0, backoff). */
+/**
+ * The delay before a reconnect is uniformly random in [0, backoff).
+ * Behaviour: moby/swarmkit agent/session.go.
+ */
 const initialBackoffMs = 100
 const maxBackoffMs = 8000
 
 export interface SessionListener {
-  /** All that the manager says of this node and of the cluster; again whenever it changes. */
+  /** Called with the manager's view of this node and the cluster, and again on each change. */
   onSession(session: SessionMessage): void
-  /** The session is open: what is pending can be sent. */
+  /** Called when the session opens, so that pending messages can be sent. */
   onOpen(): void
   onAssignments(message: AssignmentsMessage): void
-  /** Anything else. */
+  /** Called for all other messages from the manager. */
   onMessage(
     message: Exclude<ManagerMessage, { readonly type: 'session' | 'heartbeat' | 'assignments' }>,
   ): void
   onLost(): void
-  /** The managers removed this node from the swarm: no session will open again. */
+  /** Called when the managers have removed this node from the swarm. No session will open again. */
   onRemoved(reason: string): void
 }
 
 interface Live {
   readonly connection: Connection
-  /** The description in the greeting. */
+  /** The node description that was sent in the `hello` message. */
   readonly greeting: NodeFacts
   isOpen: boolean
-  /** As the leader calls the session; a manager that relays may find another leader. */
+  /** The leader's ID for this session. It changes when a relaying manager switches to another leader. */
   sessionId: string
-  /** The assignment set that this node has; undefined = a complete one is awaited. */
+  /** Position of the last assignment set received. Undefined while waiting for a complete set. */
   position: number | undefined
   cancelTimer: () => void
-  /** Ends the session from this side. */
+  /** Closes the session from the agent's side. */
   readonly give: (code: number, reason: string) => void
 }
 
@@ -66,8 +69,8 @@ interface End {
 }
 
 /**
- * Keeps one session with some manager, forever: connects, greets, beats, and begins again with growing,
- * jittered waits whenever anything goes wrong.
+ * Keeps a session open with one of the managers: connects, sends `hello` and heartbeats, and reconnects with jittered
+ * exponential backoff after any failure.
  */
 export class SessionClient {
   readonly #env: Env
@@ -76,10 +79,10 @@ export class SessionClient {
   readonly #stopping = new AbortController()
   #facts: NodeFacts
   #live: Live | undefined
-  /** Ends what is under way: a connection that is being made, or the session on it. */
+  /** Cancels the current connection attempt or session. */
   #cancelConnect: (() => void) | undefined
   #running: Promise<void> | undefined
-  /** In how long all nodes come back when their manager is gone. */
+  /** The period over which nodes spread their reconnects after they lose their manager. */
   #reconnectSpreadMs = 0
   #waitTimeoutMs = responseTimeoutMs
   #whenOpen: () => void = () => undefined
@@ -114,14 +117,14 @@ export class SessionClient {
     this.#running ??= this.#run()
   }
 
-  /** Ends the session in order. */
+  /** Closes the session gracefully and stops reconnecting. */
   async stop(): Promise<void> {
     this.#stopping.abort(new Error('the agent stops'))
     this.#cancelConnect?.()
     await this.#running
   }
 
-  /** Sends to the manager if a session is open; else what was to be said is moot or said again later. */
+  /** Sends a message to the manager. Drops it if no session is open: the next session resends whatever still matters. */
   send(message: AgentMessage): void {
     if (this.#live?.isOpen === true) this.#live.connection.send(encodeMessage(message))
   }
@@ -130,14 +133,14 @@ export class SessionClient {
     if (this.#live?.isOpen === true) this.#live.connection.send(frame)
   }
 
-  /** Asks for everything that is assigned to this node. */
+  /** Requests the complete set of this node's assignments. */
   resync(): void {
     if (this.#live?.isOpen !== true) return
     this.#live.position = undefined
     this.send({ type: 'resync' })
   }
 
-  /** Begins again with a manager, at which the node then counts as ready. */
+  /** Closes the session and opens a new one, which makes the manager mark the node as ready. */
   renew(reason: string): void {
     this.#live?.give(CloseCode.GoingAway, reason)
   }
@@ -172,7 +175,10 @@ export class SessionClient {
     }
   }
 
-  /** One session from its connection to its end. @throws when none came about. */
+  /**
+   * Runs one session and resolves when it ends.
+   * @throws when no connection could be opened.
+   */
   async #session(): Promise<End> {
     const connection = await this.#connect()
     return new Promise((resolve) => {
@@ -185,7 +191,7 @@ export class SessionClient {
         cancelTimer: () => undefined,
         give: (code, reason) => {
           connection.close(code, reason)
-          // Does not wait for the other side, which may be gone.
+          // Ends the session without waiting for the manager, which may be down.
           end(code, reason)
         },
       }
@@ -248,9 +254,9 @@ export class SessionClient {
     this.#reconnectSpreadMs = message.reconnectSpreadMs ?? 0
     this.#listener.onSession(message)
     if (!isNew) return
-    // It knows nothing of what was said before.
+    // A new leader has no state from the previous session, so this counts as a lost session.
     if (isOtherLeader) this.#listener.onLost()
-    // Nor does any manager know what has changed since the greeting.
+    // Resends the description to a new leader, or if it has changed since `hello`.
     if (isOtherLeader || live.greeting !== this.#facts) this.describe(this.#facts)
     this.#beat(live)
     this.#listener.onOpen()
@@ -259,7 +265,7 @@ export class SessionClient {
 
   #assign(live: Live, message: AssignmentsMessage): void {
     if (message.kind === 'incremental' && message.appliesTo !== live.position) {
-      // Asked once: messages before the complete set are useless.
+      // Requests the complete set only once, and ignores increments until it arrives.
       if (live.position !== undefined) this.resync()
       return
     }
@@ -277,7 +283,7 @@ export class SessionClient {
     live.cancelTimer = this.#env.after(timeoutMs, () => live.give(CloseCode.Silent, text))
   }
 
-  /** A connection that comes too late is closed again. */
+  /** Dials a manager with a timeout. Closes a connection that opens after the timeout. */
   #connect(): Promise<Connection> {
     return new Promise((resolve, reject) => {
       let isLate = false

@@ -3,10 +3,10 @@ import type { Env } from '../../env/env.js'
 import type { StopScope } from '../../model/node-absence.js'
 import type { SessionClient } from './session-client.js'
 
-/** Long enough for an election. Without a leader, a stop takes this much longer. */
+/** How long a stop waits for the leader's acknowledgement. Long enough for an election. */
 const timeoutMs = 2000
 
-/** Tells the leader that this daemon stops, until one has committed it. */
+/** Notifies the leader that this daemon is stopping, and repeats the notice until a leader has committed it. */
 export class StopNotice {
   readonly #session: SessionClient
   readonly #scope: StopScope
@@ -17,7 +17,7 @@ export class StopNotice {
     this.#scope = scope
   }
 
-  /** Resolves after the acknowledgement, or after a timeout. */
+  /** Sends the notice. Resolves on the acknowledgement or after a timeout. */
   async deliver(env: Env): Promise<void> {
     const acknowledged = new Promise<true>((resolve) => (this.#onAcknowledged = () => resolve(true)))
     this.send()
@@ -25,7 +25,7 @@ export class StopNotice {
       env.log.info({}, 'no leader has confirmed that this node stops')
   }
 
-  /** Each new session needs the notice again. */
+  /** Sends the notice. Call it again for each new session. */
   send(): void {
     this.#session.send({ type: 'stopping', scope: this.#scope })
   }

@@ -7,13 +7,13 @@ import type {
   NetworkTables,
 } from '../../model/data-path.js'
 
-/** Where an agent keeps its network tables over restarts. */
+/** Persists an agent's network tables across restarts. */
 export interface TableStorage {
   loadTables(): Promise<NetworkTables | undefined>
   putTables(tables: NetworkTables): Promise<void>
 }
 
-/** One row for each network, and one with an empty ID for the rest. */
+/** Has one row per network. The row with an empty ID holds the node ID, the port and the list of nodes. */
 export const tableSchema = `CREATE TABLE IF NOT EXISTS networks (
     id TEXT PRIMARY KEY, data TEXT NOT NULL
   ) WITHOUT ROWID`
@@ -33,7 +33,7 @@ interface NetworkRow {
 const byId = <T extends { readonly id: string }>(items: readonly T[]): ReadonlyMap<string, T> =>
   new Map(items.map((item) => [item.id, item]))
 
-/** Network tables in the agent's SQLite file. */
+/** Stores network tables in the agent's SQLite file. */
 export class TableDatabase implements TableStorage {
   readonly #db: RestingDatabase
   /** The tables on disk. Unchanged networks and nodes are the same objects, and are not written again. */
@@ -62,7 +62,7 @@ export class TableDatabase implements TableStorage {
     return this.#stored
   }
 
-  /** The file no longer has tables. */
+  /** Call after the tables were deleted from the file, so that the next write stores everything. */
   cleared(): void {
     this.#stored = undefined
   }

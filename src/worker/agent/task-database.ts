@@ -9,9 +9,9 @@ import { TableDatabase, tableSchema, type TableStorage } from './table-database.
 export interface StoredTask {
   readonly task: AssignedTask
   readonly status: TaskStatus
-  /** False: the manager took it away, but its container may still be there. */
+  /** False if the manager has unassigned the task. Its container may still exist. */
   readonly isAssigned: boolean
-  /** The task had credentials for its image's registry. They are never written down. */
+  /** True if the task had registry credentials, which are never stored on disk. */
   readonly lacksRegistryAuth: boolean
 }
 
@@ -29,23 +29,23 @@ const schema = [
 
 /**
  * State that an agent needs after a restart: its tasks, their progress, and its networks. It never contains secrets. A
- * process with thousands of agents uses something lighter than a file each.
+ * process that simulates thousands of agents uses a lighter implementation than one file per agent.
  */
 export interface TaskStorage extends TableStorage {
-  /** Sorted by task ID. */
+  /** Returns all stored tasks, sorted by ID. */
   load(): Promise<readonly StoredTask[]>
-  /** Resolves when new and changed tasks are on disk; the status of a known one stays. */
+  /** Stores new and changed tasks, and resolves when they are on disk. Existing tasks keep their stored status. */
   putTasks(tasks: readonly AssignedTask[]): Promise<void>
   putStatus(taskId: string, status: TaskStatus): Promise<void>
-  /** The tasks are no longer this node's; their containers may still be there. */
+  /** Marks tasks as no longer assigned to this node. Their containers may still exist. */
   unassign(taskIds: readonly string[]): Promise<void>
-  /** Nothing of the task is left. */
+  /** Deletes the task's record. Call it once the task's container is gone. */
   remove(taskId: string): Promise<void>
   clear(): Promise<void>
   close(): Promise<void>
 }
 
-/** Tasks and network tables in a SQLite file. */
+/** Stores tasks and network tables in a SQLite file. */
 export class TaskDatabase implements TaskStorage {
   readonly #db: RestingDatabase
   readonly #tables: TableDatabase

@@ -13,22 +13,25 @@ import { failedState, isPassing, isSameStep, nextStep, type Step } from './next-
 
 type Act = Extract<Step, { readonly kind: 'act' }>
 
-/** The worker, as its task managers use it. */
+/** The functions that a task manager needs from the worker. */
 export interface TaskManagerHost {
-  /** @throws whatever the executor throws: the task is then refused. */
+  /**
+   * Creates the task's controller.
+   * @throws any error of the executor. The task is then rejected.
+   */
   controller(task: AssignedTask): Controller
-  /** Keeps the status and reports it. `isOnTheWay`: if all goes well, the next one follows soon. */
+  /** Stores and reports the status. `isOnTheWay` marks a transient status, which the next one normally replaces soon. */
   onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void
-  /** Resolves when all is known that `prepare` and `start` read; rejects with the signal's reason. */
+  /** Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts. */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
 }
 
-/** A step that failed for a passing reason is tried again after so long, doubled each time up to the limit. */
+/** Delay before a step is retried after a temporary failure. It doubles each time, up to the limit. */
 const stepBackoff = { firstMs: 1000, maxMs: 30_000 }
 
 /**
- * Steps one task through its life, one step at a time, until it is closed. It never ends by itself: what
- * is desired may change at any time.
+ * Drives one task through its states, one step at a time. It runs until it is closed, because the desired state can
+ * change at any time.
  */
 export class TaskManager {
   readonly #env: Env
@@ -37,17 +40,17 @@ export class TaskManager {
   #status: TaskStatus
   #controller: Controller | undefined
   #isUpdated = false
-  /** Its container was started again, beside its successor's. */
+  /** True if someone restarted the container of this ended task, so that it runs beside its replacement. */
   #isRevived = false
   #step: Step = { kind: 'idle' }
   #abort = new AbortController()
-  /** Ends the wait for something to do. */
+  /** Wakes the loop when it is idle. */
   #wake: () => void = () => undefined
   #retries = 0
   #closed = false
   #watchers: readonly (() => void)[] = []
   readonly #listening: ListeningWatch
-  /** An earlier process of skepd made the container, and nobody has looked at its networks since. */
+  /** True if an earlier skepd process created the container and its networks have not been checked since. */
   #isAdopted: boolean
   #running: Promise<void> | undefined
 
@@ -88,7 +91,7 @@ export class TaskManager {
     this.#running ??= this.#run()
   }
 
-  /** A newer version of the task. What is desired never goes back. */
+  /** Accepts a newer version of the task. The desired state never moves backwards. */
   update(task: AssignedTask): void {
     const known = this.#task
     const desiredState =
@@ -96,21 +99,21 @@ export class TaskManager {
     this.#task = { ...task, desiredState }
     if (isSameTask(known, this.#task)) return
     this.#isUpdated = true
-    // Waiting can be taken up again at any time; all else goes on while it is still what is wanted.
+    // Always aborts a `wait` step, which can safely restart. Other steps continue if they are still the next step.
     const isWaiting = this.#step.kind === 'act' && this.#step.action === 'wait'
     if (isWaiting || !isSameStep(this.#step, this.#nextStep()))
       this.#abort.abort(new Error('the task is to do something else'))
     this.#wake()
   }
 
-  /** The container runs, whoever started it. That of a task which ended and must not run is stopped again. */
+  /** Call when the task's container is seen running. Stops it again if the task has ended and must not run. */
   containerRuns(): void {
     if (this.#status.state <= TaskState.Running || this.#task.desiredState < TaskState.Shutdown) return
     this.#isRevived = true
     this.#wake()
   }
 
-  /** Stops stepping. The container stays as it is. */
+  /** Stops managing the task and leaves its container as it is. */
   async close(): Promise<void> {
     this.#closed = true
     this.#listening.stop()
@@ -120,7 +123,7 @@ export class TaskManager {
     await this.#controller?.close()
   }
 
-  /** Stops stepping and removes all that the task left on the node. */
+  /** Stops managing the task and removes its container and other resources from the node. */
   async remove(signal: AbortSignal): Promise<void> {
     this.#closed = true
     this.#listening.stop()
@@ -140,7 +143,7 @@ export class TaskManager {
       try {
         await this.#once()
       } catch (error) {
-        // Nothing of a task may end its stepping for good.
+        // An unexpected error must not end the loop, or the task would be stuck.
         this.#env.log.error(
           { task: this.#task.id, err: errorText(error) },
           'a step of the task failed unexpectedly',
@@ -151,7 +154,7 @@ export class TaskManager {
   }
 
   async #once(): Promise<void> {
-    // To make one takes longer than many a step.
+    // Reuses the controller until it is aborted, because creating one costs more than many steps do.
     if (this.#abort.signal.aborted) this.#abort = new AbortController()
     this.#step = this.#nextStep()
     if (this.#isUpdated) {
@@ -166,7 +169,7 @@ export class TaskManager {
         this.#wake = resolve
       })
     } else if (this.resolve() === undefined) {
-      // Refused, which was noted: there is nothing to do.
+      // The executor rejected the task, and `resolve` has already recorded that.
     } else if (this.#step.kind === 'enter') {
       await this.#reach(this.#step)
     } else {
@@ -174,7 +177,7 @@ export class TaskManager {
     }
   }
 
-  /** The task's controller, or undefined when the executor refuses the task, which is then noted. */
+  /** Returns the task's controller. If the executor rejects the task, records the failure and returns undefined. */
   resolve(): Controller | undefined {
     if (this.#controller !== undefined) return this.#controller
     try {
@@ -191,7 +194,7 @@ export class TaskManager {
   async #act(step: Act): Promise<void> {
     const { signal } = this.#abort
     try {
-      // After a restart of the agent nobody watches yet.
+      // After an agent restart, the watch for listening sockets must be started again.
       const mayListenLater = this.#status.serving === false || this.#status.portless === true
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
       if (step.action === 'wait' && this.#isAdopted) this.#noteIsolation()
@@ -199,7 +202,7 @@ export class TaskManager {
       if (this.#lacksLocalMounts(step)) await this.#noteLocalMounts(signal)
       await this.resolve()?.[step.action](signal)
     } catch (error) {
-      // Given up for another step, which comes to its own end.
+      // The step was aborted in favour of another one, which will set the status.
       if (signal.aborted) return
       if (error instanceof TaskError && error.temporary) await this.#retryLater(error)
       else await this.#fail(error)
@@ -209,14 +212,14 @@ export class TaskManager {
     await this.#reach(step)
   }
 
-  /** Without a promise while there is no container: by far the most steps of a new task. */
+  /** Records the new state. Avoids a promise while there is no container, which is true for most steps of a new task. */
   #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
     if (state >= TaskState.Starting) return this.#enter(state, message)
     this.#note({ state, message })
     return undefined
   }
 
-  /** Notes the new state, with what is known of the container. */
+  /** Records the new state, together with the container's status and ports. */
   async #enter(state: TaskState, message: string): Promise<void> {
     const isRunning = state === TaskState.Running
     if (isRunning) this.#awaitListening()
@@ -231,7 +234,7 @@ export class TaskManager {
     })
   }
 
-  /** A task that already runs lacks them if an earlier build started it. */
+  /** Whether the status still needs `localMounts`. A running task lacks them if an earlier build started it. */
   #lacksLocalMounts({ action }: Act): boolean {
     const mayWrite = action === 'start' || action === 'wait'
     return mayWrite && this.#status.localMounts === undefined && hasDataMounts(this.#task)
@@ -250,21 +253,27 @@ export class TaskManager {
     this.#amend({ localMounts }, this.#status.timestampMs)
   }
 
-  /** Only containers in networks get connections from other nodes. */
+  /**
+   * Waits for the container to listen, but only if it is in a network: other containers get no connections from other
+   * nodes.
+   */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     if (isInNetwork && this.#controller !== undefined) this.#listening.start(this.#controller)
     else this.#serves('listening')
   }
 
-  /** Tells managers of a container that started before this node had a data path. */
+  /** Reports the container as isolated if it started before this node had a data path. */
   #noteIsolation(): void {
     this.#isAdopted = false
     if (this.#status.isolated === true || this.resolve()?.isIsolated?.() !== true) return
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
-  /** Reports that the container can get connections. The status keeps its time, from which updates count. */
+  /**
+   * Reports that the container can receive connections. Keeps the status's timestamp, which rolling updates measure
+   * from.
+   */
   #serves(result: ListeningResult): void {
     const { serving, portless = false, timestampMs, ...status } = this.#status
     const isPortless = result === 'portless'
@@ -316,7 +325,7 @@ export class TaskManager {
     }
   }
 
-  /** The present status with some changes. */
+  /** Records the current status with the given changes. */
   #amend(changes: Partial<TaskStatus>, timestampMs?: number): void {
     const { timestampMs: _known, ...status } = this.#status
     this.#note({ ...status, ...changes }, timestampMs)
@@ -338,7 +347,7 @@ export class TaskManager {
   }
 }
 
-/** Whether nothing changed that a controller could want to know. */
+/** Whether two tasks are equal in every field that matters to a controller. */
 function isSameTask(a: AssignedTask, b: AssignedTask): boolean {
   const { status: _statusA, version: _versionA, ...partsA } = a
   const { status: _statusB, version: _versionB, ...partsB } = b

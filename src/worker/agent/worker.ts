@@ -14,21 +14,23 @@ import { DependencyStore } from './dependency-store.js'
 import type { TaskStorage } from './task-database.js'
 import { TaskManager, type TaskManagerHost } from './task-manager.js'
 
-/** A container that cannot be removed is tried again after so long, doubled up to the limit. */
+/** Delay before a failed container removal is retried. It doubles each time, up to the limit. */
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 
 export interface WorkerListener {
-  /** A status that the managers do not know yet. `isOnTheWay`: if all goes well, the next one follows soon. */
+  /**
+   * Called with a status that must be reported. `isOnTheWay` marks a transient one, which the next normally replaces
+   * soon.
+   */
   onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void
-  /** The managers assigned a new task. */
+  /** Called when the managers have assigned a new task. */
   onTaskStarted(manager: TaskManager): void
-  /** The task no longer belongs to this node. */
+  /** Called when a task no longer belongs to this node. */
   onTaskGone(taskId: string): void
 }
 
 /**
- * The tasks of this node. Works without any manager: what was assigned goes on, whether the managers are
- * there or not, and after a restart too.
+ * Runs the tasks of this node. Assigned tasks keep running without any manager, and across restarts.
  * Behaviour: moby/swarmkit agent/worker.go.
  */
 export class Worker implements TaskManagerHost {
@@ -41,13 +43,13 @@ export class Worker implements TaskManagerHost {
   readonly #managers = new Map<string, TaskManager>()
   readonly #removals = new Map<string, { readonly user: string; readonly done: Promise<void> }>()
   readonly #closing = new AbortController()
-  /** Tasks from disk that wait for credentials which only the managers have. */
+  /** IDs of tasks restored from disk that must wait until the managers resend their registry credentials. */
   readonly #lackRegistryAuth = new Set<string>()
-  /** Resolves with the first full set of assignments. */
+  /** Resolves when the first complete set of assignments has arrived. */
   readonly #synced: Promise<void>
   #onSynced: () => void = () => undefined
   #stopListening: (() => void) | undefined
-  /** Assignment sets. */
+  /** Applies assignment sets one at a time. */
   readonly #sets = new SerialQueue()
 
   constructor(
@@ -59,7 +61,7 @@ export class Worker implements TaskManagerHost {
       readonly listener: WorkerListener
     },
   ) {
-    // All tasks that are being removed listen to it.
+    // Removes the listener limit, because every task that is being removed listens to this signal.
     setMaxListeners(0, this.#closing.signal)
     this.#env = env
     this.#nodeId = parts.node.id
@@ -74,7 +76,7 @@ export class Worker implements TaskManagerHost {
     return this.#managers
   }
 
-  /** Takes up the tasks of the last run. Before any manager is asked. */
+  /** Resumes the tasks of the last run. Call it before connecting to a manager. */
   async start(): Promise<void> {
     for (const { task, status, isAssigned, lacksRegistryAuth } of await this.#db.load()) {
       const manager = new TaskManager(this.#env, this, task, status)
@@ -90,12 +92,12 @@ export class Worker implements TaskManagerHost {
     await this.#removeLeftovers()
   }
 
-  /** Applies an assignment set; sets must come in their order. Rejects when it could not be stored. */
+  /** Applies an assignment set. Sets must be passed in order. Rejects if the set could not be stored. */
   apply(message: AssignmentsMessage): Promise<void> {
     return this.#sets.run(() => this.#apply(message))
   }
 
-  /** Stops stepping; all containers stay as they are. */
+  /** Stops managing all tasks and leaves their containers as they are. */
   async close(): Promise<void> {
     this.#stopListening?.()
     this.#closing.abort(new Error('the agent stops'))
@@ -104,7 +106,7 @@ export class Worker implements TaskManagerHost {
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
   }
 
-  /** Asks all tasks to stop. Resolves when they have ended, or with `signal`. */
+  /** Stops all tasks. Resolves when they have ended or `signal` aborts. */
   async shutdown(signal: AbortSignal): Promise<void> {
     for (const manager of this.#managers.values())
       manager.update({ ...manager.task, desiredState: TaskState.Shutdown })
@@ -113,7 +115,7 @@ export class Worker implements TaskManagerHost {
     while (isRunning() && !signal.aborted) await sleep(this.#env, 50, signal).catch(() => undefined)
   }
 
-  /** Removes every container of this node's tasks, and all memory of them. Does what it can until `signal`. */
+  /** Removes the containers and records of all tasks of this node. Gives up on the containers when `signal` aborts. */
   async removeAll(signal: AbortSignal): Promise<void> {
     this.#stopListening?.()
     await this.#sets.idle()
@@ -138,19 +140,22 @@ export class Worker implements TaskManagerHost {
 
   onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void {
     this.#listener.onStatus(taskId, status, isOnTheWay)
-    // After a restart the task would take these steps again.
+    // Transient statuses are not stored: after a restart, the task simply repeats those steps.
     if (isOnTheWay) return
     this.#db.putStatus(taskId, status).catch((error: unknown) => {
-      // Every step can be repeated, so after a restart the task goes on from an older state.
+      // Only logs the error: steps are idempotent, so after a restart the task can resume from an older state.
       this.#env.log.error({ task: taskId, err: errorText(error) }, 'could not store the task status')
     })
   }
 
-  /** Secrets, configs and credentials are not on disk: after a restart they come with the first full set. */
+  /**
+   * Waits until the task can start. Secrets, configs and credentials are not stored on disk, so after a restart they
+   * arrive with the first complete assignment set.
+   */
   async whenReady(task: AssignedTask, signal: AbortSignal): Promise<void> {
     if (this.#lackRegistryAuth.has(task.id) || !this.#dependencies.has(task))
       await abortable(signal, this.#synced)
-    // After a long partition, the managers have given up the old task, which may still write to the same volume.
+    // Waits until the task's predecessors are removed: after a long partition, one may still write to the same volume.
     if (!hasDataMounts(task)) return
     await this.#sets.idle()
     const predecessors = [...this.#removals.values()].filter(({ user }) => user === userOf(task))
@@ -188,7 +193,7 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  /** On disk first: a container of which the agent knows nothing would be removed after a restart. */
+  /** Stores tasks before starting them, because after a restart the agent removes containers of unknown tasks. */
   async #assign(tasks: readonly AssignedTask[]): Promise<void> {
     await this.#db.putTasks(tasks)
     for (const task of tasks) {
@@ -243,7 +248,7 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  /** Containers of unknown tasks: the daemon died before it had recorded or removed them. */
+  /** Removes the containers of unknown tasks, which are left if the daemon died before recording or removing them. */
   async #removeLeftovers(): Promise<void> {
     try {
       for (const { taskId, containerId } of await this.#executor.listTaskContainers(this.#nodeId)) {
@@ -266,7 +271,7 @@ export class Worker implements TaskManagerHost {
   }
 }
 
-/** Whether the managers have the node's own status, or one that stands above it. */
+/** Whether the managers already have the node's status, or one with a later state. */
 function isKnown(own: TaskStatus, theirs: TaskStatus): boolean {
   if (own.state !== theirs.state) return own.state < theirs.state
   const { appliedAtMs: _at, appliedBy: _by, ...status } = theirs

@@ -2,7 +2,7 @@ import { readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { Coalescer } from './coalescer.js'
 
 /**
- * Keeps data across restarts of skepd, until the next boot. The file needs no fsync: its first line names the boot, so
+ * Keeps data across restarts of skepd, until the next boot. The file needs no fsync: its first line is the boot ID, so
  * a file that a power failure damaged is ignored.
  */
 export class BootFile<T> {
@@ -19,14 +19,14 @@ export class BootFile<T> {
     return text === undefined ? undefined : (JSON.parse(text) as T)
   }
 
-  /** Everything after the first line. */
+  /** Returns the file's content after the boot ID, or undefined if the file is missing or from an earlier boot. */
   async readText(): Promise<string | undefined> {
     const content = await readIfPresent(this.#path)
     const boot = await bootId()
     return content?.startsWith(boot) === true ? content.slice(boot.length + 1) : undefined
   }
 
-  /** Resolves when the file has this state, or a later one. */
+  /** Saves the state. Resolves when the file contains this state or a later one. */
   write(state: T): Promise<void> {
     this.#state = state
     return this.#changes.run()

@@ -1,7 +1,8 @@
 import { SerialQueue } from '../../env/serial-queue.js'
 
 /**
- * Runs `work` one at a time. Calls during a run share the next one, which sees all changes made until it begins.
+ * Runs `work` without overlap. All calls made during one run share the next run, which sees every change made before it
+ * starts.
  */
 export class Coalescer<T> {
   readonly #work: () => Promise<T>
@@ -24,7 +25,7 @@ export class Coalescer<T> {
     return this.#next
   }
 
-  /** Does something else while `work` does not run. */
+  /** Runs another task in the same queue, so that it never overlaps with `work`. */
   alone<R>(task: () => Promise<R>): Promise<R> {
     return this.#queue.run(task)
   }

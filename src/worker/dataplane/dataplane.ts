@@ -31,15 +31,15 @@ import { DriftWatch } from './watch/drift-watch.js'
 
 export interface KernelDataPathOptions {
   readonly env: Env
-  /** An existing folder, which keeps the containers of this host across restarts. */
+  /** An existing folder in which the data path records this host's containers across restarts. */
   readonly stateDir: string
-  /** Address to which other nodes send VXLAN packets. Empty: the one that managers see. */
+  /** The address to which other nodes send VXLAN packets. Empty means the address that the managers see. */
   readonly addr: string
-  /** Absent: containers get no DNS server. */
+  /** Runs the containers' DNS server. If absent, they get none. */
   readonly dns?: DnsSupervisor
 }
 
-/** The addresses for `findHostAddresses`. */
+/** The address arguments of `findHostAddresses`. */
 interface HostQuery {
   readonly own: string
   readonly peer: string | undefined
@@ -51,7 +51,7 @@ interface LocalState {
   readonly endpoints: readonly LocalEndpoint[]
 }
 
-/** How long a network that failed to open is reported. The next task usually tries again before that. */
+/** How long the failure to open a network is reported. The next task usually retries sooner. */
 const failedOpenMs = 60_000
 
 const partOf = ({ networkId }: LocalEndpoint) => (networkId === gatewayNetworkId ? hostPart : networkId)
@@ -68,17 +68,17 @@ export class KernelDataPath implements DataPath {
   readonly #release: () => Promise<void>
   readonly #hostLooks = new SerialQueue()
   #addresses: HostAddresses
-  /** The query that `#addresses` answers. */
+  /** The query that produced `#addresses`. */
   #lookedFor: HostQuery | undefined
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
-  /** The result for the nodes that managers sent last. */
+  /** Caches the result of `usableNodes` for the latest node table. */
   #usable: (UsableNodes & { readonly of: NetworkTables['nodes'] }) | undefined
   #silent: ReadonlySet<string> = new Set()
-  /** Networks that the engine has, by ID. */
+  /** The networks that exist on the engine, by ID. */
   readonly #networks = new Map<string, DataPathNetwork>()
   readonly #endpoints = new Map<string, LocalEndpoint>()
-  /** Networks that failed to open, by ID. Nothing else of them remains. */
+  /** Recent failures to open a network, by network ID. The networks themselves were closed again. */
   readonly #failedOpens = new Map<string, { readonly what: string; readonly untilMs: number }>()
   readonly #parts: Parts
   readonly #ports: PortHolder
@@ -121,7 +121,7 @@ export class KernelDataPath implements DataPath {
     this.#addresses = { underlay: { address: addr, mtu: 1500 }, others: [], isDockerGatewayFree: false }
   }
 
-  /** Containers may have lived on while no skepd ran. */
+  /** Restores the saved networks and endpoints, because containers keep running while skepd is stopped. */
   async start(): Promise<void> {
     const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
     for (const network of networks) this.#networks.set(network.id, network)
@@ -147,7 +147,9 @@ export class KernelDataPath implements DataPath {
     return mtuOf(network, this.#addresses.underlay)
   }
 
-  /** Returns the same map for the same nodes, because a new one makes `setTables` plan every network again. */
+  /**
+   * Returns the nodes that can be peers. Caches the map, because a new one makes `setTables` plan every network again.
+   */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
     const known = this.#usable?.faults ?? []
@@ -194,8 +196,8 @@ export class KernelDataPath implements DataPath {
       await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
-      // The engine does not close a network that it could not open.
-      // If closing fails too, `failures` reports that.
+      // Cleans up here, because the engine never closes a network that failed to open. `failures` reports a failed
+      // cleanup.
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
       if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
@@ -210,7 +212,7 @@ export class KernelDataPath implements DataPath {
     })
   }
 
-  /** Before an encrypted network exists, its packets must have no other way than the tunnel. */
+  /** Sets up the tunnel before an encrypted network is created, so that its packets never leave unencrypted. */
   async #openTunnel(): Promise<void> {
     await this.#parts.apply([hostPart])
     if (this.#tunnel.problem !== undefined) throw new Error(this.#tunnel.problem)
@@ -239,7 +241,7 @@ export class KernelDataPath implements DataPath {
     throw new SwarmError('FailedPrecondition', problem)
   }
 
-  /** Why a container cannot have one of the ports of the host that it wants for itself. */
+  /** Returns the reason why a container cannot get one of its host ports, or undefined if it can get them all. */
   #portProblem({ id, hostPorts = [] }: LocalEndpoint): string | undefined {
     const others = this.endpoints().filter((other) => other.id !== id)
     for (const port of hostPorts) {
@@ -267,12 +269,13 @@ export class KernelDataPath implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
-    // The next container with these addresses waits for this, because the changes of a part keep their order.
+    // Not awaited: changes to a namespace are applied in order, so a container that reuses the addresses waits for this
+    // one.
     update().catch((error: unknown) => this.#logRetry(error))
     await this.#save()
   }
 
-  /** The parts whose plans depend on an endpoint. */
+  /** Returns the parts (namespaces) whose plans depend on the endpoint. */
   #partsWith({ networkId, sandbox }: LocalEndpoint): readonly string[] {
     if (networkId === gatewayNetworkId) return [hostPart]
     const hasGatewayEndpoint = this.endpoints().some(
@@ -281,14 +284,17 @@ export class KernelDataPath implements DataPath {
     return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasGatewayEndpoint)]
   }
 
-  /** No container may start while the host's rules are missing. So a host part that has failed is always tried again. */
+  /**
+   * Returns the host part if it has changed or has failed before, because no container may start without the host's
+   * rules.
+   */
   #hostIf(isChanged: boolean): readonly string[] {
     return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
   }
 
   async announce(taskId: string): Promise<void> {
     this.#announced.add(taskId)
-    // With Podman, the task is attached already.
+    // With Podman, the task's endpoints are already attached at this point.
     for (const endpoint of this.endpoints()) if (endpoint.taskId === taskId) await this.#awaitTable(endpoint)
     await this.#updateDns()
   }
@@ -351,7 +357,7 @@ export class KernelDataPath implements DataPath {
 
   async diff(networkId?: string): Promise<readonly Drift[]> {
     const ids = networkId === undefined ? [...this.#networks.keys(), hostPart] : [networkId]
-    // A failure explains the differences of its part. Every network depends on the host's part.
+    // Reports a failed part's error instead of its differences. Failures of the host part affect every network.
     const differences = await this.#parts.differences(ids.filter((id) => !this.#parts.failures.has(id)))
     const failures = this.failures.filter(
       (one) => networkId === undefined || [networkId, hostPart].includes(one.networkId),
@@ -384,15 +390,16 @@ export class KernelDataPath implements DataPath {
     await this.#file.remove()
   }
 
-  /** Nothing here needs a network: the host stays as it is. */
+  /** True if nothing on this node needs a network. The host's network is then left unchanged. */
   get #isUnused(): boolean {
     const known = this.#tables?.networks.size ?? 0
     return known === 0 && this.#networks.size === 0 && this.#endpoints.size === 0
   }
 
   /**
-   * @param next tables that take effect together with the result. A plan from new tables and an old address would delete
-   * the VXLAN devices.
+   * Reads the host's addresses and firewalls again.
+   * @param next new tables, which take effect together with the result: a plan from new tables and an old address would
+   * delete the VXLAN devices.
    */
   #lookAtHost(next?: NetworkTables): Promise<void> {
     return this.#hostLooks.run(async () => {
@@ -410,7 +417,8 @@ export class KernelDataPath implements DataPath {
 
   #hostQuery(tables: NetworkTables | undefined): HostQuery {
     const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-    // The oldest one, so that a new node cannot choose this node's source address by reporting an odd one of its own.
+    // Uses the oldest peer, so that a new node cannot influence this node's source address by reporting an unusual
+    // address.
     const [peer] = [...nodes.values()]
       .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
       .sort((a, b) => a.index - b.index)
@@ -426,12 +434,12 @@ export class KernelDataPath implements DataPath {
       this.#lookedFor = undefined
       throw error
     }
-    // The ports depend on all addresses of the host, but the networks only on the underlay.
+    // Published ports depend on all of the host's addresses, but overlay networks depend only on the underlay.
     const isSame = isDeepStrictEqual(underlay, this.#addresses.underlay)
     await this.#parts.apply(isSame ? [hostPart] : this.#partIds())
   }
 
-  /** Looks after the things that the kernel's notifications do not cover. */
+  /** Periodically checks the state that kernel notifications do not cover. */
   async #tend(): Promise<void> {
     for (const [id, { untilMs }] of this.#failedOpens)
       if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
@@ -459,7 +467,7 @@ export class KernelDataPath implements DataPath {
     return this.#file.write({ networks: [...this.#networks.values()], endpoints: this.endpoints() })
   }
 
-  /** @returns undefined where nothing is wanted: the engine has no such network, or nothing needs one. */
+  /** Returns the desired state of a part, or undefined if the part should not exist. */
   async #plan(part: string): Promise<DesiredNamespace | undefined> {
     const { ipv6, hostIpv6, idleTimeouts } = this.#facts
     const { underlay } = this.#addresses

@@ -1,47 +1,48 @@
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
-/** Something in the kernel that differs from the plan. */
+/** One difference between the kernel's state and the desired state. */
 export interface Drift {
-  /** ID of the network; `host` for what all networks share. */
+  /** The ID of the affected network, or `host` for the host's namespace, which all networks share. */
   readonly networkId: string
-  /** `missing route 10.0.2.12/32 via 240.0.0.2` */
+  /** Describes the difference, for example `missing route 10.0.2.12/32 via 240.0.0.2`. */
   readonly what: string
 }
 
 /**
- * The network of this node's containers. All methods may be called again with the same arguments; none waits for
- * managers or for the container engine.
+ * Manages the networking of this node's containers. All methods are idempotent, and none depends on the managers or the
+ * container engine being available.
  */
 export interface DataPath {
-  /** What the node can carry, as probed at the start; `warnings` change later. */
+  /** This node's network capabilities, as probed at startup. `warnings` can change later. */
   readonly description: DataPathDescription
 
-  /** Takes the managers' tables, whole. Resolves when the kernel has what they say. */
+  /** Replaces all network tables with those from the managers. Resolves when the kernel matches them. */
   setTables(tables: NetworkTables): Promise<void>
 
-  /** MTU of the interfaces of a network's containers. */
+  /** Returns the MTU for the interfaces of a network's containers. */
   mtu(network: DataPathNetwork): number
 
   /**
-   * Makes a network's namespace before the first container joins, even if no table has come yet.
-   * @throws {SwarmError} with the reason why this node cannot carry it.
+   * Creates a network's namespace before the first container joins, even if its table has not arrived yet.
+   * @throws {SwarmError} FailedPrecondition when this node cannot carry the network.
    */
   openNetwork(network: DataPathNetwork): Promise<void>
 
-  /** The last container has left, and the engine has removed its network. */
+  /** Removes a network's namespace. Call it after the last container has left and the engine has removed the network. */
   closeNetwork(networkId: string): Promise<void>
 
   /**
-   * A container has one interface more: adds routes, neighbours, filters. The caller has made the veth pair, whose outer
-   * end is in the network's namespace (`namespaceOf`), or in the host's for a leg.
+   * Adds the routes, neighbours and rules for a container's new interface. The caller must have created the veth pair,
+   * with its outer end in the network's namespace (`namespaceOf`), or in the host's for a gateway endpoint.
    */
   attach(endpoint: LocalEndpoint): Promise<void>
-  /** A task's container has opened its ports. Resolves when clients of both IP families can reach them. */
+  /** Call when a task's container has opened its ports. Resolves when both IPv4 and IPv6 clients can reach them. */
   noteListening(taskId: string): Promise<void>
   /**
    * Removes what `attach` has added. Does nothing for an unknown endpoint.
-   * @param deleteDevice deletes the veth pair. With it, this resolves when the pair is gone; rules and names follow.
+   * @param deleteDevice deletes the veth pair. If given, `detach` resolves once the pair is gone, and updates rules and
+   * DNS afterwards.
    */
   detach(endpointId: string, deleteDevice?: () => Promise<void>): Promise<void>
   /** Lists a task under `tasks.NAME` on this node as soon as it is attached, before the managers know that it runs. */
@@ -49,29 +50,35 @@ export interface DataPath {
   /** Forgets an announced task, which has ended. */
   withdraw(taskId: string): void
   endpoints(): readonly LocalEndpoint[]
-  /** Networks that containers of this node are in. */
+  /** Returns the networks that have containers on this node. */
   networks(): readonly DataPathNetwork[]
 
   /**
-   * Nodes that do not answer on the data path get no new connections, as long as others can take them.
-   * @param nodeIds replaces those of the last call.
+   * Stops sending new connections to nodes that do not respond on the data path, as long as other nodes can serve them.
+   * @param nodeIds all such nodes; replaces the set from the previous call.
    */
   setSilentPeers(nodeIds: ReadonlySet<string>): Promise<void>
 
-  /** Number of differences that were repaired since the start. */
+  /** Number of differences that were repaired since skepd started. */
   readonly repaired: number
-  /** Plans that the host refuses, one line each. `diff` lists them too. */
+  /** One entry for each plan that could not be applied on this host. `diff` includes them too. */
   readonly failures: readonly Drift[]
-  /** Compares everything with the kernel and repairs it. @returns what differed. */
+  /**
+   * Compares all desired state with the kernel and repairs it.
+   * @returns the differences that were found.
+   */
   reconcile(): Promise<readonly Drift[]>
-  /** What differs now, without repairing it. @param networkId only that network. */
+  /**
+   * Returns the current differences from the desired state, without repairing them.
+   * @param networkId limits the comparison to this network.
+   */
   diff(networkId?: string): Promise<readonly Drift[]>
 
-  /** Ends this process's part; containers keep their network. */
+  /** Stops managing the data path. The kernel's state stays, so containers remain connected. */
   close(): Promise<void>
-  /** Removes everything of ours from the host: the node has left its swarm. */
+  /** Removes all of Skep's network state from the host. Call it when the node has left its swarm. */
   remove(): Promise<void>
 }
 
-/** Name of a network's namespace below `/run/netns`. */
+/** Returns the name of a network's namespace in `/run/netns`. */
 export const namespaceOf = (networkId: string): string => `sk-${networkId.slice(0, 12)}`

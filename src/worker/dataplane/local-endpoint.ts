@@ -1,30 +1,33 @@
 /**
- * A container of this node in one network, as the kernel has it: one end of a veth pair is in the container, the other
- * one in the network's namespace or, for the gateway leg, in the host's.
+ * A local container's interface in one network. It is a veth pair with one end in the container, and the other in the
+ * network's namespace or, for the gateway endpoint, in the host's.
  */
 export interface LocalEndpoint {
-  /** Unique on the node: the engine's endpoint ID, or `<task>.<network>`. */
+  /** An ID that is unique on the node: the engine's endpoint ID, or `<task>.<network>`. */
   readonly id: string
-  /** ID of the swarm's network; `gateway` for the leg that leads to the host. */
+  /** The ID of the swarm network, or `gateway` for the gateway endpoint, which leads to the host. */
   readonly networkId: string
   /** The container's network namespace. All endpoints of a container share it. */
   readonly sandbox: string
-  /** Absent until it is known. */
+  /** The container's task. Absent until the task is known. */
   readonly taskId?: string
-  /** The end of the pair that stays outside of the container. */
+  /** The name of the veth end that stays outside the container. */
   readonly device: string
   readonly mac: string
-  /** Without a prefix, IPv4 first. */
+  /** IP addresses without prefix length, IPv4 first. */
   readonly addresses: readonly string[]
-  /** From `--link name:alias`. In this container alone, the alias resolves like the name. */
+  /** Values of `--link name:alias`. In this container only, the alias resolves like the name. */
   readonly links?: readonly string[]
-  /** Ports of the host that lead to this container alone (mode `host`). Legs only. */
+  /** Host ports that are published only for this container (mode `host`). Only gateway endpoints have them. */
   readonly hostPorts?: readonly PortMapping[]
-  /** Addresses of the DNS servers that the user wants for names outside the swarm. Absent: the host's. */
+  /** The user's DNS servers for names outside the swarm. If absent, the host's servers are used. */
   readonly dnsServers?: readonly string[]
-  /** The routing mesh leads to the container, so it needs a gateway endpoint even in an internal network. */
+  /**
+   * Set if the routing mesh sends traffic to the container, which then needs a gateway endpoint even in an internal
+   * network.
+   */
   readonly isPublished?: true
-  /** The engine runs its own resolver in the sandbox. */
+  /** Set if the engine runs its own DNS resolver in the sandbox. */
   readonly hasEngineResolver?: true
 }
 
@@ -32,7 +35,7 @@ export interface PortMapping {
   readonly protocol: 'tcp' | 'udp' | 'sctp'
   readonly hostPort: number
   readonly containerPort: number
-  /** Absent: on all addresses of the host. `0.0.0.0` or `::`: on all of one family. */
+  /** The host address to bind. Absent means all addresses; `0.0.0.0` or `::` means all of one family. */
   readonly hostAddr?: string
 }
 

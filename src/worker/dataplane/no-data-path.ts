@@ -3,7 +3,7 @@ import { SwarmError } from '../../model/errors.js'
 import type { DataPath, Drift } from './interface.js'
 import type { LocalEndpoint } from './local-endpoint.js'
 
-/** The data path of a host that cannot carry networks between nodes. Its networks stay on the host. */
+/** A stand-in for hosts that cannot carry traffic between nodes. Networks on such a host stay local to it. */
 export class NoDataPath implements DataPath {
   readonly description: DataPathDescription
   readonly failures = []

@@ -14,7 +14,10 @@ import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probeWith } from './peers/probe.js'
 
-/** The network of this host as its daemon runs it: the data path, and what containers, engine and peers ask of it. */
+/**
+ * Ties together a daemon's networking: the data path, the DNS server, the engine's network plugin and the probes of
+ * peers.
+ */
 export class NodeNetwork {
   readonly dataPath: DataPath
   readonly #plugin: NetworkPlugin | undefined
@@ -38,8 +41,8 @@ export class NodeNetwork {
   }
 
   /**
-   * Serves the engine's plugin from now on. It must be there before the engine starts.
-   * @param stateDir made where it is missing.
+   * Opens the data path and starts the network plugin. Call it before the engine starts.
+   * @param stateDir is created if it does not exist.
    */
   static async open(env: Env, stateDir: string): Promise<NodeNetwork> {
     await mkdir(stateDir, { recursive: true, mode: 0o700 })
@@ -49,13 +52,13 @@ export class NodeNetwork {
       const recordsPath = join(stateDir, 'engine-networks.json')
       const plugin =
         problem === undefined ? await NetworkPlugin.start({ env, dataPath, recordsPath }) : undefined
-      // `openDataPath` has logged why koffi does not load.
+      // Ignores a failure to load koffi, because `openDataPath` has already logged it.
       const libc = plugin && (await loadLibc().catch(() => undefined))
       return new NodeNetwork(env, dataPath, plugin, libc)
     } catch (error) {
       await dataPath.close()
       if (!(error instanceof SwarmError)) throw error
-      // Another daemon's plugin does not keep this one from running.
+      // If another daemon already serves the plugin's socket, this one runs without a data path.
       return new NodeNetwork(env, new NoDataPath('', error.message), undefined)
     }
   }
@@ -64,7 +67,7 @@ export class NodeNetwork {
     return this.dataPath.description
   }
 
-  /** Nodes whose containers get connections from here, and whether they answer on the data path. */
+  /** The nodes to whose containers this node sends connections, and whether each has stopped responding to probes. */
   get peers(): readonly { readonly addr: string; readonly isSilent: boolean }[] {
     return [...this.#probes.asked].map((id) => ({
       addr: this.#tables?.nodes.get(id)?.addr ?? '',
@@ -72,33 +75,33 @@ export class NodeNetwork {
     }))
   }
 
-  /** Undefined before managers have sent any. */
+  /** The latest network tables. Undefined until the managers have sent some. */
   get tables(): NetworkTables | undefined {
     return this.#tables
   }
 
-  /** UDP port of the data path. Undefined before managers have said it. */
+  /** The UDP port of the data path. Undefined until the managers have sent tables. */
   get port(): number | undefined {
     return this.#tables?.port
   }
 
-  /** Takes the managers' tables. Resolves when they are in force. */
+  /** Applies the managers' tables. Resolves when they are in effect. */
   async setTables(tables: NetworkTables): Promise<void> {
     this.#tables = tables
-    // Probes travel through the ingress network. If the user has removed it, all peers would look dead.
+    // Probes use the ingress network, so without it they are disabled: all peers would appear to be down.
     const hasIngress = [...tables.networks.values()].some(({ network }) => network.ingress)
     this.#probes.update(hasIngress ? tables : undefined)
     await Promise.all([this.dataPath.setTables(tables), this.#responder?.respondAs(tables)])
   }
 
-  /** The node has left its swarm: nothing of the swarm's networks stays on the host. */
+  /** Removes all of the swarm's network state from the host. Call it when the node has left its swarm. */
   async remove(): Promise<void> {
     this.#tables = undefined
     this.#probes.update(undefined)
     await Promise.all([this.dataPath.remove(), this.#responder?.remove()])
   }
 
-  /** Ends this process's part; containers keep their network. */
+  /** Stops managing the network. The kernel's state stays, so containers remain connected. */
   async close(): Promise<void> {
     this.#probes.close()
     await this.#responder?.close()

@@ -10,7 +10,9 @@ import type { DataPath } from './interface.js'
 import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
-/** Carries the networks of this host, or says in its description why it cannot. */
+/**
+ * Opens this host's data path. If the host cannot have one, returns a stand-in whose description contains the reason.
+ */
 export async function openDataPath(options: KernelDataPathOptions): Promise<DataPath> {
   const { env, addr, stateDir } = options
   const programs = new DirectPrograms()

@@ -7,29 +7,32 @@ import type { LocalEndpoint } from './local-endpoint.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
 
-/** ID of the part that all networks share: the host's own namespace. Others have their network's ID. */
+/**
+ * The ID of the part that is the host's namespace. Every other part is a network's namespace, and has that network's
+ * ID.
+ */
 export const hostPart = 'host'
 
 interface Part {
   readonly namespace: Namespace
-  /** The only one that changes the namespace. */
+  /** Serializes all changes to the namespace. */
   readonly work: Coalescer<readonly Drift[]>
 }
 
-/** Gives what a part should hold now; undefined: it should not exist. */
+/** Returns the desired state of a part (a network namespace), or undefined if it should not exist. */
 export type PartPlan = (id: string) => Promise<DesiredNamespace | undefined>
 
-/** Follows the work on parts. Its methods do not throw. */
+/** Is notified of each change to a part (a network namespace). Its methods must not throw. */
 export interface PartObserver {
-  /** Is called before and after each change of a part. Before the first one, its namespace may not exist. */
+  /** Called before and after each change to a part. Before the first change, its namespace may not exist. */
   observe(id: string, desired: DesiredNamespace, applied: Applied): void
-  /** The part is about to be removed. */
+  /** Called just before the part's namespace is removed. */
   forget(id: string): void
 }
 
 /**
- * The network namespaces that Skep changes. They change side by side, each one in one piece of work at a time; changes
- * that come meanwhile become one.
+ * Manages the parts: the network namespaces that Skep configures. Different parts change concurrently. Changes to one
+ * part run one at a time, and those that arrive meanwhile are merged.
  */
 export class Parts {
   readonly #env: Env
@@ -37,11 +40,11 @@ export class Parts {
   readonly #plan: PartPlan
   readonly #observer: PartObserver
   readonly #parts = new Map<string, Part>()
-  /** Parts whose next work begins by reading the kernel. */
+  /** IDs of the parts whose next change must read the kernel's state first. */
   readonly #doubted = new Set<string>()
   /** Parts whose namespace was removed. */
   readonly #removed = new Set<string>()
-  /** Why the last work on a part failed. */
+  /** The error of each part whose last change failed, by part ID. */
   readonly #failures = new Map<string, string>()
   #repaired = 0
   #isClosed = false
@@ -58,19 +61,19 @@ export class Parts {
     return this.#repaired
   }
 
-  /** Parts whose plan the host refused the last time, each with the reason in one line. */
+  /** A one-line error for each part whose last change failed, by part ID. */
   get failures(): ReadonlyMap<string, string> {
     return this.#failures
   }
 
-  /** Ways to other nodes that the kernel refused. Their parts work without them. */
+  /** The peers' forwarding entries that the kernel refused. The rest of each part still works. */
   get refused(): readonly Drift[] {
     return [...this.#parts].flatMap(([networkId, { namespace }]) =>
       namespace.refused.map((what) => ({ networkId, what })),
     )
   }
 
-  /** Brings parts to their plans. All are tried; the first error is thrown. */
+  /** Makes the given parts match their plans. Tries all of them, then throws the first error. */
   async apply(ids: readonly string[]): Promise<readonly Drift[]> {
     const done = await Promise.allSettled([...new Set(ids)].map((id) => this.#part(id).work.run()))
     for (const id of this.#removed) {
@@ -84,13 +87,16 @@ export class Parts {
     })
   }
 
-  /** Like `apply`, but compares with the kernel first. @returns what somebody else had changed. */
+  /**
+   * Applies the plans of the given parts after reading the kernel's state.
+   * @returns the changes that other programs had made.
+   */
   repair(ids: readonly string[]): Promise<readonly Drift[]> {
     for (const id of ids) this.#doubted.add(id)
     return this.apply(ids)
   }
 
-  /** What differs from the plans now. */
+  /** Returns the current differences between the kernel and the plans. */
   async differences(ids: readonly string[]): Promise<readonly Drift[]> {
     const found = await Promise.all(
       ids.map((id) => {
@@ -106,7 +112,7 @@ export class Parts {
     return found.flat()
   }
 
-  /** Runs `work` between two changes of a part. @returns undefined if the part is gone. */
+  /** Runs `work` while no change to the part is in progress. Resolves to undefined if the part does not exist. */
   async between<T>(id: string, work: (namespace: Namespace) => T | Promise<T>): Promise<T | undefined> {
     const part = this.#parts.get(id)
     return part?.work.alone(async () => work(part.namespace))
@@ -120,7 +126,7 @@ export class Parts {
     return drifts
   }
 
-  /** Deletes a container's interface between two changes of a part. Later plans must not name it. */
+  /** Deletes a container's interface while no change to the part is in progress. Later plans must not include it. */
   deleteDevice(id: string, { device, addresses }: LocalEndpoint, remove: () => Promise<void>): Promise<void> {
     const part = this.#parts.get(id)
     if (part === undefined) return remove()
@@ -130,17 +136,17 @@ export class Parts {
     })
   }
 
-  /** A device was made since the kernel was read. */
+  /** Records that a device was created after the kernel was last read. */
   expect(id: string, device: string): void {
     this.#part(id).namespace.expect(device)
   }
 
-  /** Whether a device that the plan names does not exist. */
+  /** Whether a device in the part's plan is missing from the kernel. */
   lacks(id: string, device: string): boolean {
     return this.#part(id).namespace.lacks(device)
   }
 
-  /** Waits for the work that has begun, and leaves the kernel as it is. */
+  /** Waits for the changes in progress, and leaves the kernel's state as it is. */
   async close(): Promise<void> {
     this.#isClosed = true
     await Promise.all(
@@ -148,7 +154,7 @@ export class Parts {
     )
   }
 
-  /** Removes namespaces of ours that no part stands for: an earlier skepd left them. */
+  /** Removes the namespaces that an earlier skepd left behind and that belong to no current part. */
   async removeOthers(): Promise<void> {
     const known = this.#names()
     for (const name of await ourNamespaces()) {

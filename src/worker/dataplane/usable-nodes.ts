@@ -3,13 +3,13 @@ import { peerAddress, peerAddresses } from '../../model/peer-checks.js'
 
 export interface UsableNodes {
   readonly nodes: NetworkTables['nodes']
-  /** One sentence for each node that has lost its address or keys. */
+  /** One message for each node whose address or keys had to be left out. */
   readonly faults: readonly string[]
 }
 
 /**
- * The nodes of the tables that this host can give to its kernel. Managers check them too, but older ones do not, and `nft`
- * refuses all rules if one address is bad. WireGuard knows a peer by its key, so only one node can have each key.
+ * Returns the nodes without invalid addresses and duplicate WireGuard keys. Older managers do not validate these, and
+ * one bad address makes `nft` refuse all rules. Keys must be unique, because WireGuard identifies a peer by its key.
  */
 export function usableNodes({ nodes: all, nodeId }: Pick<NetworkTables, 'nodes' | 'nodeId'>): UsableNodes {
   const nodes = new Map<string, DataPathNode>()

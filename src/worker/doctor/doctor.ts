@@ -5,13 +5,13 @@ import { checks } from './checks/index.js'
 import type { Facts } from './facts.js'
 import type { Finding } from './finding.js'
 
-/** How each fact is measured. */
+/** The function that measures each fact. */
 export type Gauges = { readonly [K in keyof Facts]: () => Promise<Facts[K]> }
 
-/** A host that needs longer for one fact has a fault there. */
+/** Timeout for measuring one fact. Exceeding it is itself reported as a fault. */
 const measureMs = 8000
 
-/** Examines this node. */
+/** Runs all health checks on this node, for `skep doctor`. */
 export class Doctor {
   readonly #env: Env
   readonly #gauges: Gauges
@@ -22,7 +22,7 @@ export class Doctor {
     this.#gauges = gauges
   }
 
-  /** Calls at the same time share one examination, so that nobody can keep the disk busy with them. Never rejects. */
+  /** Runs all checks. Concurrent calls share one run, so that many requests cannot keep the disk busy. Never rejects. */
   examine(): Promise<readonly Finding[]> {
     this.#running ??= this.#examine().finally(() => (this.#running = undefined))
     return this.#running

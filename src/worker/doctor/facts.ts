@@ -1,77 +1,77 @@
 import type { EngineInfo } from '../engine/responses.js'
 
-/** Input of the checks. Each member is measured on its own. */
+/** The input of the checks. Each field is measured independently. */
 export interface Facts {
   readonly engine: EngineState
-  /** Containers of swarm tasks that belong to another node ID, with their number. */
+  /** Number of task containers on this engine that belong to another node, by that node's ID. */
   readonly leftovers: ReadonlyMap<string, number>
-  /** Absent: the containers are simulated. */
+  /** The state of overlay networking. Undefined if the containers are simulated. */
   readonly network: NetworkState | undefined
   readonly iptables: IptablesState
   readonly clusterPort: PortState
-  /** UDP port of the data path. Absent: the containers are simulated. */
+  /** The data path's UDP port. Undefined if the containers are simulated. */
   readonly dataPort: PortState | undefined
-  /** Other nodes whose containers get connections from here. */
+  /** The other nodes to whose containers this node sends connections. */
   readonly peers: readonly CheckedPeer[]
-  /** Why this node could not join or start in its swarm. Empty: nothing is wrong. */
+  /** The reason why this node could not join its swarm or start in it, or an empty string. */
   readonly swarmError: string
-  /** Managers on other hosts. */
+  /** The connectivity to each manager on another host. */
   readonly managers: readonly ManagerLink[]
-  /** Absent outside of a swarm. */
+  /** Undefined if the node is not in a swarm. */
   readonly certificate: CertificateTimes | undefined
   readonly space: { readonly path: string; readonly freeBytes: number }
   readonly sync: { readonly path: string; readonly medianMs: number }
-  /** Only on managers. */
+  /** Undefined unless this node is a manager. */
   readonly quorum: Quorum | undefined
-  /** Addresses at which the API takes clients without a certificate, except loopback. */
+  /** The non-loopback addresses on which the API accepts clients without a certificate. */
   readonly openListeners: readonly string[]
   readonly clashes: readonly Clash[]
-  /** Only on managers. */
+  /** Undefined unless this node is a manager. */
   readonly backup: BackupTimes | undefined
-  /** Versions of what takes part, in one line. */
+  /** The versions of the components involved, on one line for bug reports. */
   readonly versions: string
 }
 
 export interface EngineState {
-  /** `Docker 28.2.2 at unix:///var/run/docker.sock` */
+  /** The engine's name, version and address, such as `Docker 28.2.2 at unix:///var/run/docker.sock`. */
   readonly description: string
-  /** `unix:///var/run/docker.sock`. Empty: the engine is simulated. */
+  /** The engine's address, such as `unix:///var/run/docker.sock`. Empty if the engine is simulated. */
   readonly url: string
-  /** Why it does not answer. Else its answer to `GET /info`. */
+  /** The engine's response to `GET /info`, or the reason why it did not respond. */
   readonly answer: { readonly problem: string } | EngineInfo
 }
 
 export interface NetworkState {
-  /** Packages whose programs are missing. */
+  /** The packages to install, because required programs are missing. */
   readonly missingPackages: readonly string[]
-  /** Why overlay networks do not work on this node. Absent: they do. */
+  /** The reason why overlay networks do not work on this node. Absent if they work. */
   readonly problem?: string
-  /** Plans that the host refuses, one line each. */
+  /** One line for each network plan that could not be applied on this host. */
   readonly failures: readonly string[]
-  /** Chains that drop forwarded packets: `inet firewalld filter_FORWARD`. */
+  /** Other firewalls' chains that drop forwarded packets, such as `inet firewalld filter_FORWARD`. */
   readonly firewalls: readonly string[]
-  /** Published ports that this host cannot serve, one sentence each. */
+  /** One message for each published port that this host cannot serve. */
   readonly portWarnings: readonly string[]
 }
 
 export interface IptablesState {
   /** The output of `iptables -S` and `ip6tables -S`, by program. Empty if this node carries no overlay networks. */
   readonly listings: Readonly<Record<string, string>>
-  /** Ports of the routing mesh. */
+  /** The ports that the routing mesh publishes. */
   readonly ports: readonly {
     readonly protocol: string
     readonly published: number
     readonly target: number
   }[]
-  /** No network of the host has the usual addresses of Docker's `docker_gwbridge`. */
+  /** True if none of the host's networks uses the usual addresses of Docker's `docker_gwbridge`. */
   readonly isDockerGatewayFree: boolean
 }
 
 export interface PortState {
   readonly port: number
-  /** The program that has it, unless it is skepd itself. */
+  /** The program that is using the port, unless that is skepd itself. */
   readonly holder?: { readonly program: string; readonly pid: number }
-  /** Whether this node needs the port now. Else only when it joins a swarm or is promoted. */
+  /** True if this node needs the port now, rather than only after it joins a swarm or is promoted. */
   readonly isNeeded: boolean
 }
 
@@ -82,16 +82,16 @@ export interface CheckedPeer {
 }
 
 export interface ManagerLink {
-  /** `10.0.0.1:2377` */
+  /** The manager's address and cluster port, such as `10.0.0.1:2377`. */
   readonly addr: string
-  /** Code of the error: `ECONNREFUSED`, `ETIMEDOUT`. Absent: the manager answers. */
+  /** The connection's error code, such as `ECONNREFUSED` or `ETIMEDOUT`. Absent if the manager responds. */
   readonly error?: string
-  /** How far the manager's clock is ahead of this node's. Absent: it could not be asked. */
+  /** How far the manager's clock is ahead of this node's. Absent if that could not be measured. */
   readonly aheadMs?: number
-  /** Largest packet that reached the manager, and the largest that this node sends. In bytes. */
+  /** Size in bytes of the largest packet that reached the manager. `mtu` is the largest that this node sends. */
   readonly largestPacket: number
   readonly mtu: number
-  /** The interface that leads there. */
+  /** The local interface through which the manager is reached. */
   readonly device: string
 }
 
@@ -103,9 +103,9 @@ export interface CertificateTimes {
 
 export interface BackupTimes {
   readonly nowMs: number
-  /** Since when there is something to back up. */
+  /** The time at which the swarm was created, in Unix milliseconds. */
   readonly swarmCreatedMs: number
-  /** Absent: there is no backup yet. */
+  /** The time of the last backup. Absent if there has been none. */
   readonly lastMs?: number
 }
 
@@ -115,13 +115,13 @@ export interface Quorum {
   readonly reachable: number
   /** How many more managers the swarm can lose and still accept changes. */
   readonly spare: number
-  /** Names of managers that do not answer. */
+  /** The names of the managers that do not respond. */
   readonly silent: readonly string[]
-  /** Entries of the log that reachable managers have yet to confirm, by name. Only the leader knows. */
+  /** Number of log entries that each reachable manager has not yet acknowledged, by name. Empty except on the leader. */
   readonly lags: ReadonlyMap<string, number>
 }
 
-/** An overlay network and a route of the host that have addresses in common. */
+/** An overlay network whose subnet overlaps with one of the host's routes. */
 export interface Clash {
   readonly network: string
   readonly subnet: string

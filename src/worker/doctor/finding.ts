@@ -1,12 +1,12 @@
 /** The result of one check on one node. */
 export interface Finding extends Verdict {
-  /** Name of the check: `disk latency`. */
+  /** The name of the check, such as `disk latency`. */
   readonly check: string
 }
 
 export interface Verdict {
   readonly result: 'ok' | 'warn' | 'fail'
-  /** One sentence or figure that names the object. */
+  /** The check's observation, as one sentence or figure that names the object concerned. */
   readonly measured: string
   /** The fix, with commands between backticks. Empty if the result is `ok`. */
   readonly fix: string

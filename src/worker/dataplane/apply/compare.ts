@@ -1,21 +1,21 @@
 import { protocol, type Entries, type KernelEntry } from './entries.js'
 
-/** Commands that turn one state into another, in batches, in this order. `nft` stands between adding and removing. */
+/** The commands that turn one kernel state into another, in execution order. `nft` runs between `add` and `remove`. */
 export interface Changes {
-  /** `net.ipv4.ip_forward=1`. Those of a device must follow its creation. */
+  /** Settings such as `net.ipv4.ip_forward=1`. Per-device settings are separate, because the device must exist first. */
   readonly sysctls: readonly string[]
   readonly deviceSysctls: readonly string[]
-  /** Names. A link that differs is deleted and made again. */
+  /** Names of the links to delete. A link whose settings differ is deleted and created again. */
   readonly deletedLinks: readonly string[]
-  /** Name and what makes it. */
+  /** The name of each link to create, and its arguments for `ip link add`. */
   readonly newLinks: readonly (readonly [name: string, words: string])[]
   readonly add: Batches
   readonly remove: Batches
-  /** Addresses that no route leads to now. */
+  /** Addresses whose host route is removed. */
   readonly gone: readonly string[]
 }
 
-/** Lines for `ip -batch`, `bridge -batch`, and for the rules of one family each. */
+/** Input lines for `ip -batch` and `bridge -batch`. Routing rules need one batch per address family. */
 export interface Batches {
   readonly ip: readonly string[]
   readonly bridge: readonly string[]
@@ -78,14 +78,14 @@ export function changesBetween(before: Entries, desired: Entries): Changes {
   }
 }
 
-/** The changes without those that take something away. */
+/** Returns the changes without removals, except of links that are created again. */
 export const additionsOf = (changes: Changes): Changes => ({
   ...changes,
   deletedLinks: changes.newLinks.map(([name]) => name).filter((name) => changes.deletedLinks.includes(name)),
   remove: { ip: [], bridge: [], rules4: [], rules6: [] },
 })
 
-/** What differs, as sentences: `missing route 10.0.2.12/32 table main via 240.0.0.2 dev vx0 onlink`. */
+/** Returns one line per difference, such as `missing route 10.0.2.12/32 table main via 240.0.0.2 dev vx0 onlink`. */
 export function differences(actual: Entries, desired: Entries): readonly string[] {
   return kinds.flatMap(([kind, name]) => {
     const { added, changed, removed } = compare(actual[kind], desired[kind])
@@ -110,7 +110,7 @@ const kinds = [
   ['rules6', 'IPv6 rule'],
 ] as const
 
-/** The state without all that vanishes together with some devices. */
+/** Returns the entries without the given devices and without everything that refers to them. */
 export function withoutDevices(entries: Entries, devices: ReadonlySet<string>): Entries {
   if (devices.size === 0) return entries
   const stays = (entry: KernelEntry): KernelEntry =>
@@ -127,7 +127,7 @@ export function withoutDevices(entries: Entries, devices: ReadonlySet<string>): 
   }
 }
 
-/** Devices that entries name. */
+/** Returns the names of all devices that the entries refer to. */
 export function devicesOf({ addresses, routes, neighbours, forwarding }: Entries): ReadonlySet<string> {
   return new Set(
     [addresses, routes, neighbours, forwarding].flatMap((entry) =>
@@ -138,10 +138,10 @@ export function devicesOf({ addresses, routes, neighbours, forwarding }: Entries
 
 const deviceOf = (words: string) => / dev (\S+)/.exec(words)?.[1] ?? ''
 
-/** `net.ipv4.conf.skmesh.rp_filter`, but not `…conf.all…`. */
+/** Whether a sysctl belongs to one device: true for `net.ipv4.conf.skmesh.rp_filter`, false for `…conf.all…`. */
 const ofDevice = (setting: string) => /^net\.ipv[46]\.(conf|neigh)\.(?!all\.|default\.)/.test(setting)
 
-/** The address that a route with this key leads to, if it is a single one. */
+/** Returns the destination address if the key is that of a host route, or else an empty list. */
 export function addressOfHostRoute(key: string): readonly string[] {
   const address = /^(\S+)\/(32|128) table main$/.exec(key)?.[1]
   return address === undefined ? [] : [address]

@@ -2,21 +2,24 @@ import { isIpv6 } from '../addresses.js'
 import { enter } from './kernel.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** For more addresses than this, it is cheaper to look first which ones have connections. */
+/** With more addresses than this, it is cheaper to list the connections first and skip addresses that have none. */
 const few = 4
 
-/** Options of conntrack: which connections to forget. */
+/** Options of `conntrack` that select the entries to delete. */
 type Kind = readonly string[]
 const all: readonly Kind[] = [[]]
-/** UDP knows no connections: whoever goes on sending would stay with a container that no longer answers. */
+/**
+ * Selects TCP handshakes and all UDP flows. A UDP client that keeps sending would otherwise stay with an unreachable
+ * container.
+ */
 const unanswered: readonly Kind[] = [
   ['-p', 'tcp', '--state', 'SYN_SENT'],
   ['-p', 'udp'],
 ]
 
 /**
- * Forgets connections that containers behind a silent peer have not accepted. Otherwise the client's next attempt, and
- * later ones from the same port, would go there again.
+ * Deletes the conntrack entries of connections that containers on an unreachable peer have not accepted. Otherwise the
+ * client's retries, and later connections from the same port, would go to that peer again.
  */
 export function forgetUnanswered(
   programs: Programs,
@@ -27,8 +30,8 @@ export function forgetUnanswered(
 }
 
 /**
- * Forgets connections to containers that are gone. The client's next packet to a service then meets another container,
- * or is refused at once.
+ * Deletes the conntrack entries of removed containers. The client's next packet to the service then reaches another
+ * container, or is refused at once.
  */
 export async function forgetConnections(
   programs: Programs,
@@ -55,7 +58,10 @@ async function connectedOnes(
   return addresses.filter((address) => sources.has(address))
 }
 
-/** @param options of conntrack, which select the entries. */
+/**
+ * Deletes conntrack entries.
+ * @param options the `conntrack` options that select them.
+ */
 export async function forget(
   programs: Programs,
   name: string | undefined,
@@ -65,7 +71,7 @@ export async function forget(
   try {
     await programs.run(...enter(name, 'conntrack', ['-D', '-f', family, ...options]))
   } catch (error) {
-    // This is how conntrack says that there was none.
+    // `conntrack` fails with this text if no entry matched, which is not an error here.
     if (!(error instanceof ProgramError) || !error.stderr.includes('0 flow entries')) throw error
   }
 }

@@ -12,12 +12,12 @@ interface Kernel {
   readonly routes: RouteChanges
 }
 
-/** One for the process, because it limits the threads in use. Undefined where koffi does not load. */
+/** Shared by the whole process, to limit the number of threads in use. Resolves to undefined if koffi does not load. */
 let kernel: Promise<Kernel | undefined> | undefined
 
 /**
- * Carries out the frequent changes of `ip`, `bridge` and `sysctl` with system calls of this process. It runs the real
- * program for every other command, and on hosts where koffi does not load.
+ * Implements the frequent commands of `ip`, `bridge` and `sysctl` with system calls, without starting a process. Runs
+ * the real program for all other commands, and on hosts where koffi does not load.
  */
 export class DirectPrograms implements Programs {
   readonly #programs: Programs
@@ -41,7 +41,9 @@ export class DirectPrograms implements Programs {
   }
 }
 
-/** Resolves with a reason for each part that failed. Undefined: only the program knows the command. */
+/**
+ * Resolves to an error text for each part of a command that failed. Undefined if the real program must run the command.
+ */
 type Work = Promise<readonly string[]> | undefined
 
 function changeLinks({ routes }: Kernel, command: string, input: string): Work {
@@ -60,7 +62,7 @@ function changeLinks({ routes }: Kernel, command: string, input: string): Work {
     )
 }
 
-/** The kernel sets these without a lock. Others may block the thread. */
+/** Sysctls that the kernel sets without taking a lock. Writing other ones may block the thread. */
 const lockFree = /\.(rp_filter|route_localnet|send_redirects|accept_ra|accept_dad)$/
 
 function writeSysctls({ libc }: Kernel, command: string): Work {

@@ -9,31 +9,32 @@ import {
 } from '../plan/desired.js'
 
 /**
- * State of a network namespace as words of `ip` and `bridge`: what identifies an entry → what may differ. Both the
- * wanted state and the kernel's take this form, so that they can be compared and a difference is a command.
+ * The state of a network namespace, written as arguments of `ip` and `bridge`. Each map goes from an entry's identity
+ * to its attributes. The desired state and the kernel's state both use this form, so each difference maps directly to a
+ * command.
  */
 export interface Entries {
-  /** `vx0` → `address … type vxlan …` */
+  /** Link name → settings, for example `vx0` → `address … type vxlan …`. */
   readonly links: KernelEntry
-  /** `vx0` → `1450` */
+  /** Link name → MTU, for example `vx0` → `1450`. */
   readonly mtus: KernelEntry
   readonly sysctls: KernelEntry
-  /** `10.0.2.1/32 dev gw0` → nothing */
+  /** Keys such as `10.0.2.1/32 dev gw0`, with empty values. */
   readonly addresses: KernelEntry
-  /** `10.0.2.12/32 table main` → `via 240.0.0.2 dev vx0 onlink` */
+  /** Destination → next hop, for example `10.0.2.12/32 table main` → `via 240.0.0.2 dev vx0 onlink`. */
   readonly routes: KernelEntry
-  /** `240.0.0.2 dev vx0` → `lladdr …` */
+  /** IP address → MAC address, for example `240.0.0.2 dev vx0` → `lladdr …`. */
   readonly neighbours: KernelEntry
-  /** `02:53:00:00:00:02 dev vx0` → `dst 10.77.0.2` */
+  /** VXLAN forwarding database: MAC address → remote host, for example `02:53:00:00:00:02 dev vx0` → `dst 10.77.0.2`. */
   readonly forwarding: KernelEntry
-  /** `pref 500 fwmark 0x5b000002/0xff00ffff table 5002` → nothing */
+  /** Routing rules: keys such as `fwmark 0x5b000002/0xff00ffff pref 500 table 5002`, with empty values. */
   readonly rules4: KernelEntry
   readonly rules6: KernelEntry
 }
 
 export type KernelEntry = ReadonlyMap<string, string>
 
-/** Marks our routes and rules, so that others can be told from them: `ip route show proto 83`. */
+/** The routing protocol number that marks Skep's routes and rules. List them with `ip route show proto 83`. */
 export const protocol = '83'
 
 export function desiredEntries(plan: DesiredNamespace): Entries {
@@ -67,25 +68,28 @@ export function desiredEntries(plan: DesiredNamespace): Entries {
 
 const defaultMtu = 1500
 
-/** The words that create a link, without its name and its MTU, which can change later. */
+/** Returns the `ip link add` arguments of a link, without its name and without its MTU, which can change later. */
 export function linkWords(link: DesiredLink): string {
   if (link.kind === 'bridge') return 'type bridge'
   const { mac, vxlanId, port, local } = link
   return `address ${mac} type vxlan id ${vxlanId} dstport ${port} local ${canonical(local)} nolearning`
 }
 
-/** @param via gateway; undefined: the destination is on the device itself. */
+/** @param via the gateway, or undefined if the destination is directly on the device. */
 export function routeWords(device: string, via: string | undefined): string {
   return via === undefined ? `dev ${device}` : `via ${via} dev ${device} onlink`
 }
 
-/** Without a family's name, `default` would mean IPv4. */
+/** Returns a route's key. Writes `default` as a prefix, because `ip` would otherwise take it for IPv4. */
 export function routeKey(destination: string, family: 4 | 6, table: string): string {
   const prefix = destination === 'default' ? (family === 4 ? '0.0.0.0/0' : '::/0') : destination
   return `${prefix.includes('/') ? prefix : hostPrefix(prefix)} table ${table}`
 }
 
-/** @param action `table 5002`, `goto 32766` or `nop`. */
+/**
+ * Returns the `ip rule` arguments of a rule.
+ * @param action `table 5002`, `goto 32766` or `nop`.
+ */
 export function ruleWords(
   priority: number,
   mark: number,
@@ -108,7 +112,7 @@ function desiredRule({ priority, mark, mask, not, action }: DesiredRule): string
 
 const hex = (value: number) => `0x${value.toString(16)}`
 
-/** IPv6 addresses as the kernel writes them: `FD00:0::1/128` → `fd00::1/128`. */
+/** Normalizes an IPv6 address to the kernel's notation: `FD00:0::1/128` → `fd00::1/128`. */
 function canonical(address: string): string {
   if (!isIpv6(address)) return address
   const [host = '', prefix] = address.split('/')

@@ -3,10 +3,10 @@ import type { Iptables } from './iptables.js'
 import type { Programs } from './programs.js'
 
 /**
- * Prepares a host that did not forward packets until now. Others must not use it as their router, so it forwards only
- * what somebody accepts, as with engines that turn on forwarding. And a host that forwards IPv6 ignores router
- * advertisements, by which it may have its own default route, unless each interface says otherwise.
- * @param sysctls as they are before forwarding is turned on.
+ * Prepares a host on which IP forwarding is about to be enabled. Sets the FORWARD policy to DROP, as engines do, so
+ * that other machines cannot use the host as a router. Also keeps IPv6 router advertisements accepted, because a
+ * forwarding host ignores them by default and could lose its default route.
+ * @param sysctls the values before forwarding is enabled.
  */
 export async function prepareForwarding(
   programs: Programs,
@@ -19,7 +19,7 @@ export async function prepareForwarding(
   await programs.run('sh', ['-c', keepAdvertisements])
 }
 
-/** 1 stands for: unless the host forwards; 2: even if it does. */
+/** Changes `accept_ra` from 1 (accept unless forwarding) to 2 (accept even when forwarding). */
 const keepAdvertisements = `
   for file in /proc/sys/net/ipv6/conf/*/accept_ra; do
     if [ "$(cat "$file")" = 1 ]; then echo 2 >"$file"; fi

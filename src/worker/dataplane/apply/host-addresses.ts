@@ -2,12 +2,12 @@ import { dockerGateway } from '../addresses.js'
 import type { Underlay } from '../plan/underlay.js'
 import type { Programs } from './programs.js'
 
-/** How this host reaches others, and is seen by them. */
+/** The addresses and the interface through which this host reaches other hosts. */
 export interface HostAddresses {
   readonly underlay: Underlay
-  /** Addresses beside the given one that connections to other hosts may come from. */
+  /** The host's other addresses that may be the source of connections to other hosts. */
   readonly others: readonly string[]
-  /** No route but the default one covers `dockerGateway`. */
+  /** True if only the default route covers `dockerGateway`, so that the host does not use that address. */
   readonly isDockerGatewayFree: boolean
 }
 
@@ -26,10 +26,10 @@ interface Route {
 }
 
 /**
- * Finds how VXLAN packets leave this host.
- * @param address at which other nodes reach this one; empty: not known yet. Behind address translation, no interface has
- * it.
- * @param peer address of another node, if there is one.
+ * Finds the address and the interface from which this host sends VXLAN packets.
+ * @param address the address at which other nodes reach this one, or empty if not known yet. Behind NAT, no interface
+ * has it.
+ * @param peer the address of another node, if there is one.
  */
 export async function findHostAddresses(
   programs: Programs,
@@ -40,7 +40,7 @@ export async function findHostAddresses(
     ask<Interface>(programs, 'addr', 'show'),
     ask<Route>(programs, 'route', 'show', 'match', dockerGateway),
     ask<Route>(programs, '-6', 'route', 'show', 'default'),
-    // A host without a way to it cannot send it anything.
+    // The lookup fails if the host has no route to the peer; then no interface is chosen by it.
     peer === undefined ? [] : ask<Route>(programs, 'route', 'get', peer).catch(() => []),
   ])
   const defaults = covering.filter(({ dst }) => dst === 'default')
@@ -72,6 +72,6 @@ async function ask<T>(programs: Programs, ...args: readonly string[]): Promise<r
   return output.trim() === '' ? [] : (JSON.parse(output) as readonly T[])
 }
 
-/** The loopback device's own is larger than a UDP packet. */
+/** Uses the usual MTU instead of the loopback device's, which exceeds the size of a UDP packet. */
 const mtuOf = (device: Interface | undefined) =>
   device === undefined || device.ifname === 'lo' ? usualMtu : device.mtu

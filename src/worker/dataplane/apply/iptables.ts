@@ -2,9 +2,7 @@ import { gatewayAddress, gatewayAddress6 } from '../addresses.js'
 import type { DesiredIptablesRule } from '../plan/desired.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/**
- * Our rules among those of others in the `filter` table of `iptables` and `ip6tables`.
- */
+/** Manages Skep's rules in the `filter` table of `iptables` and `ip6tables`, which other programs share. */
 export class Iptables {
   readonly #programs: Programs
 
@@ -12,7 +10,10 @@ export class Iptables {
     this.#programs = programs
   }
 
-  /** Adds what is missing and deletes what is ours but not wanted. @returns what differed. */
+  /**
+   * Adds missing rules, and deletes Skep's rules that are no longer desired.
+   * @returns one line per difference.
+   */
   async repair(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     const found = await this.#compare(desired)
     for (const { program, missing, foreign } of found) {
@@ -29,12 +30,12 @@ export class Iptables {
     return found.flatMap(describe)
   }
 
-  /** What `repair` would find. */
+  /** Returns the differences that `repair` would fix, without changing anything. */
   async differences(desired: readonly DesiredIptablesRule[]): Promise<readonly string[]> {
     return (await this.#compare(desired)).flatMap(describe)
   }
 
-  /** The output of `-S`, by program. */
+  /** Returns the output of `iptables -S` and `ip6tables -S`, by program name. */
   async listings(): Promise<Readonly<Record<string, string>>> {
     const listed = Object.values(programs).map(
       async (program) => [program, (await this.#read(program))?.join('\n') ?? ''] as const,
@@ -42,7 +43,7 @@ export class Iptables {
     return Object.fromEntries(await Promise.all(listed))
   }
 
-  /** Makes the host forward only what somebody accepts. */
+  /** Sets the FORWARD policy to DROP, so that the host forwards only packets that a rule accepts. */
   async closeForwarding(family: 4 | 6): Promise<void> {
     const program = programs[family]
     if ((await this.#read(program)) === undefined) return
@@ -62,7 +63,10 @@ export class Iptables {
     return compared.flat()
   }
 
-  /** Undefined where the host has no iptables, and so nobody's chains that could be in the way. */
+  /**
+   * Lists the current rules. Returns undefined if the program is not installed, in which case Skep needs no rules
+   * there.
+   */
   async #read(program: string): Promise<readonly string[] | undefined> {
     try {
       return (await this.#programs.run(program, ['-w', lockSeconds, '-S'])).split('\n')
@@ -75,10 +79,10 @@ export class Iptables {
 
 const programs = { 4: 'iptables', 6: 'ip6tables' } as const
 
-/** Engines and firewalls change rules, too, and hold iptables' lock meanwhile. */
+/** How long to wait for the iptables lock, which engines and firewalls hold while they change rules. */
 const lockSeconds = '10'
 
-/** The forms of the rules that skepd writes. Users may have other rules for our interfaces. */
+/** Matches exactly the rules that skepd writes, because users may have their own rules for Skep's interfaces. */
 const ownRule = new RegExp(
   `^-A (FORWARD -[io] (skg\\+|skmesh) -j ACCEPT$|(FORWARD|DOCKER-ISOLATION-STAGE-1) -i skg\\+ .* -j DOCKER-ISOLATION-STAGE-2$|INPUT -d (${gatewayAddress}/32|${gatewayAddress6}/128) .*-m conntrack --(ctorigdstport 53|ctstate DNAT) )`,
 )
@@ -93,7 +97,7 @@ function hasChains(present: readonly string[], { chain, rule }: DesiredIptablesR
 interface Comparison {
   readonly program: string
   readonly missing: readonly DesiredIptablesRule[]
-  /** Lines of `iptables -S`. */
+  /** Skep's rules that are no longer desired, as lines of `iptables -S`. */
   readonly foreign: readonly string[]
 }
 
@@ -114,7 +118,9 @@ const describe = ({ program, missing, foreign }: Comparison): readonly string[] 
   ...foreign.map((line) => `foreign ${program} rule ${line}`),
 ]
 
-/** iptables lists options in an order of its own, names the match of a protocol, and adds prefixes to addresses. */
+/**
+ * Normalizes a rule for comparison: `iptables -S` reorders options, adds `-m tcp` or `-m udp`, and adds prefix lengths.
+ */
 const canonical = (line: string) =>
   line
     .split(/ (?=-)/)

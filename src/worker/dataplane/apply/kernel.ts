@@ -10,24 +10,24 @@ import {
 } from './entries.js'
 import type { Programs } from './programs.js'
 
-/** What a namespace holds now. */
+/** The current state of a network namespace, as read from the kernel. */
 export interface KernelState {
   readonly entries: Entries
-  /** All devices, those of containers and of others included. */
+  /** The names of all devices, including those of containers and other programs. */
   readonly devices: ReadonlySet<string>
 }
 
-/** Devices of ours in the host's namespace. Everything in a namespace of ours is ours. */
+/** Whether a device in the host's namespace belongs to Skep. In Skep's own namespaces, all devices do. */
 export const isOurHostDevice = (name: string): boolean => /^(skhost|skmesh|skwg\d*|skg.*)$/.test(name)
 
-/** Options by which `ip` and `bridge` work in a namespace. */
+/** Returns the options that make `ip` and `bridge` operate in a namespace. */
 export const inNamespace = (name: string | undefined): readonly string[] =>
   name === undefined ? [] : ['-n', name]
 
 /**
- * Reads a namespace with one `ip`, one `bridge` and one `sysctl`.
- * @param name undefined: the host's own, of which only entries of ours are read.
- * @param sysctls keys that matter.
+ * Reads the state of a namespace with `ip`, `bridge` and `sysctl`.
+ * @param name undefined for the host's namespace, where only Skep's entries are read.
+ * @param sysctls the keys to read.
  */
 export async function readKernel(
   programs: Programs,
@@ -77,7 +77,7 @@ async function readSysctls(
   keys: readonly string[],
 ): Promise<KernelEntry> {
   if (keys.length === 0) return new Map()
-  // A key of a device that is gone is an error, which does not keep the others from being read.
+  // Ignores the exit code: `sysctl` fails for the key of a deleted device, but still prints the others.
   const script = 'sysctl "$@" 2>/dev/null || true'
   const output = await programs.run(...enter(name, 'sh', ['-c', script, 'sh', ...keys]))
   return new Map(
@@ -90,7 +90,7 @@ async function readSysctls(
 
 export const namespacePath = (name: string): string => `/run/netns/${name}`
 
-/** Program and arguments that run a command in a namespace. */
+/** Returns the program and arguments that run a command in a namespace. */
 export function enter(
   name: string | undefined,
   program: string,
@@ -120,7 +120,7 @@ function text(record: JsonRecord, key: string): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
 
-/** Links of the kinds that we make. */
+/** Returns the entry for a bridge or VXLAN link, the kinds that Skep creates, or else an empty list. */
 function linkOf(link: JsonRecord): readonly (readonly [string, string])[] {
   const info = field(link, 'linkinfo')
   const name = text(link, 'ifname')
@@ -152,9 +152,9 @@ function addressesOf(link: JsonRecord): readonly (readonly [string, string])[] {
     ])
 }
 
-/** Routes that somebody added; the kernel adds others by itself. */
+/** Returns the entry for a route, or an empty list if the kernel added the route automatically. */
 function routeOf(route: JsonRecord, isHost: boolean): readonly (readonly [string, string])[] {
-  // `ip` leaves out the protocol that it was asked for.
+  // The host's routes are already filtered by protocol, and `ip` then omits that field.
   if (!isHost && (route['protocol'] === 'kernel' || route['protocol'] === 'ra')) return []
   if (route['type'] !== 'unicast') return []
   const destination = text(route, 'dst')

@@ -7,14 +7,14 @@ type Kind = keyof Entries
 /** Remembers the entries that skepd has applied to a namespace. Computes the next changes, and skips unchanged groups. */
 export class KnownEntries {
   readonly #entries: Record<Kind, Map<string, string>>
-  /** The plan that the entries follow. Undefined: the next one must be compared in full. */
+  /** The plan that produced the entries. Undefined if the next plan must be compared in full. */
   #plan: DesiredNamespace | undefined
 
   constructor(entries: Entries) {
     this.#entries = byKind((kind) => new Map(entries[kind]))
   }
 
-  /** Changes with each call of the methods. */
+  /** A live view of the entries: `advance` and `dropDevice` modify it. */
   get entries(): Entries {
     return this.#entries
   }
@@ -24,7 +24,7 @@ export class KnownEntries {
     this.#plan = undefined
   }
 
-  /** The kernel has deleted a device, and all entries that name it. */
+  /** Removes all entries that refer to a deleted device, as the kernel has done. */
   dropDevice(device: string): void {
     const words = `dev ${device}`
     const { sysctls, addresses, routes, neighbours } = this.#entries
@@ -35,13 +35,13 @@ export class KnownEntries {
   }
 
   /**
-   * Takes on the entries of a plan.
-   * @param absent devices whose entries are left out.
-   * @returns the changes that the kernel needs for that.
+   * Updates the entries to match a plan.
+   * @param absent devices whose entries are skipped.
+   * @returns the changes that make the kernel match too.
    */
   advance(desired: DesiredNamespace, absent: ReadonlySet<string>): Changes {
     const last = this.#plan
-    // A new link loses the entries of all groups.
+    // Compares all groups if the links have changed, because a recreated link loses all its entries.
     const isPartial = last !== undefined && JSON.stringify(last.links) === JSON.stringify(desired.links)
     const next = withoutDevices(desiredEntries(isPartial ? withoutGroupsOf(last, desired) : desired), absent)
     const before = isPartial
@@ -56,7 +56,10 @@ export class KnownEntries {
     return changes
   }
 
-  /** The known entries that are `old`, or that `next` overwrites. Another group may have overwritten an old one. */
+  /**
+   * Returns the known entries that are in `old` or that `next` overwrites. Skips old entries that another group has
+   * overwritten.
+   */
   #replacedBy(next: Entries, old: Entries): Entries {
     return byKind((kind) => {
       const known = this.#entries[kind]

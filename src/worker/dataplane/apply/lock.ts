@@ -1,11 +1,11 @@
 import { createServer, type Server } from 'node:net'
 
-/** An abstract socket: each network namespace has its own names, and the name ends with the process. */
+/** The lock is an abstract socket: its name is scoped to the network namespace and is freed when the process exits. */
 const name = '\0skep-dataplane'
 
 /**
- * Makes this the only process that changes the network of its host.
- * @returns what releases it; undefined when another process has it.
+ * Takes the lock that lets only one process change the host's network.
+ * @returns a function that releases the lock, or undefined if another process holds it.
  */
 export function lockHostNetwork(): Promise<(() => Promise<void>) | undefined> {
   return new Promise((resolve, reject) => {

@@ -2,12 +2,12 @@ import { open, rm, statfs, type FileHandle } from 'node:fs/promises'
 import { namespacePath } from './kernel.js'
 import type { Programs } from './programs.js'
 
-/** Type of the file system that namespaces are files of. */
+/** The magic number of nsfs, the file system of namespace files. */
 const nsfs = 0x6e736673
 
 /**
- * The name of a network namespace below `/run/netns`. It is held open: when somebody deletes the name, the namespace and
- * the containers' interfaces in it live on, and get their name back.
+ * A network namespace's file in `/run/netns`. skepd holds it open, so if someone deletes the file, the namespace and
+ * the containers' interfaces in it survive and the file can be restored.
  */
 export class NamespaceFile {
   readonly #name: string
@@ -28,18 +28,19 @@ export class NamespaceFile {
     }
   }
 
-  /** Makes the namespace, or gives it its name back. */
+  /** Creates the namespace, or restores its file if that was deleted. */
   async ensure(): Promise<'found' | 'created' | 'restored'> {
     const path = namespacePath(this.#name)
     const missing = !(await this.exists())
     if (missing) {
-      // A plain file is what is left of a name whose mount is gone.
+      // If the namespace was only unmounted, an ordinary file is left at the path.
       await rm(path, { force: true })
       if (this.#handle === undefined) {
         await this.#programs.run('ip', ['netns', 'add', this.#name])
       } else {
         await (await open(path, 'wx')).close()
-        // The link of a namespace without a name leads nowhere, so `mount` must not follow it by itself.
+        // `mount` must not resolve this symlink itself, because for a namespace without a name it points to no real
+        // path.
         const held = `/proc/${process.pid}/fd/${this.#handle.fd}`
         await this.#programs.run('mount', ['--no-canonicalize', '--bind', held, path])
       }
@@ -50,7 +51,7 @@ export class NamespaceFile {
     return isHeld ? 'restored' : 'created'
   }
 
-  /** The namespace ends with the last process or socket in it. */
+  /** Deletes the namespace's file. The kernel frees the namespace once no process or socket uses it. */
   async remove(): Promise<void> {
     await this.close()
     if (await this.exists()) await this.#programs.run('ip', ['netns', 'del', this.#name])

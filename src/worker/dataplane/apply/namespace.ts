@@ -25,45 +25,48 @@ import { StaleConnections } from './stale-connections.js'
 import { UdpFlows } from './udp-flows.js'
 import { freeVxlanId } from './vxlan-owner.js'
 
-/** Runs the lines for `bridge` that add ways to other nodes. */
+/** Runs the `bridge` commands that add forwarding entries for other nodes. */
 type AddPeers = (lines: readonly string[]) => Promise<void>
 
 /** The state that skepd has applied to a namespace. `watch/` uses it to recognize skepd's own changes. */
 export interface Applied {
-  /** Undefined after a failure, and before the first complete plan. */
+  /** The applied entries. Undefined after a failure, and before the first complete plan. */
   readonly entries: Entries | undefined
   /** Number of nftables transactions on Skep's tables so far. */
   readonly transactions: number
 }
 
 /**
- * Brings one network namespace to what is wanted. It remembers what it did last, so that a change costs only the
- * commands that differ; `repair` looks at the kernel. Calls must not overlap.
+ * Makes one network namespace match its desired state. `apply` compares against the last applied state and runs only
+ * the commands that differ; `repair` reads the kernel first. Calls must not overlap.
  */
 export class Namespace {
   readonly #name: string | undefined
   readonly #programs: Programs
   readonly #log: Logger
   readonly #inUse: () => ReadonlySet<string>
-  /** Undefined for the host's own. */
+  /** Undefined for the host's namespace. */
   readonly #file: NamespaceFile | undefined
   readonly #ruleset: Ruleset
   readonly #udpFlows: UdpFlows
   readonly #stale: StaleConnections
   readonly #broadcast: Ruleset
   readonly #iptables: Iptables
-  /** What the kernel has, by our last commands. Undefined: it must be asked. */
+  /** The kernel's state according to the last commands. Undefined if the kernel must be read again. */
   #known: KnownEntries | undefined
-  /** Devices that the last plan named but the kernel lacks: those of containers that ended. */
+  /** Devices that are in the last plan but not in the kernel, because their containers have exited. */
   #absent = new Set<string>()
-  /** One of them exists again, so unchanged groups may lack their entries. */
+  /** True if an absent device exists again, so that even unchanged groups may lack entries in the kernel. */
   #isDeviceBack = false
-  /** Lines for `bridge` that failed in the last repair, with the reason. Each leads to one other node. */
+  /**
+   * The `bridge` commands that failed in the last repair, with their errors. Each adds the forwarding entry of one
+   * peer.
+   */
   #refused: ReadonlyMap<string, string> = new Map()
 
   /**
-   * @param name undefined: the host's own.
-   * @param inUse names of all namespaces of open networks.
+   * @param name undefined for the host's namespace.
+   * @param inUse returns the namespace names of all open networks.
    */
   constructor(
     name: string | undefined,
@@ -90,42 +93,45 @@ export class Namespace {
     }
   }
 
-  /** Makes the next change load the nftables tables whole. */
+  /** Makes the next change reload the nftables tables completely. */
   doubtRules(): void {
     this.#ruleset.doubt()
     this.#broadcast.doubt()
     this.#udpFlows.doubt()
   }
 
-  /** Whether a device that the plan names does not exist. */
+  /** Whether a device in the plan is missing from the kernel. */
   lacks(device: string): boolean {
     return this.#absent.has(device)
   }
 
-  /** Ways to other nodes that the kernel refused, one sentence each. Each repair tries them again. */
+  /** One message for each peer whose forwarding entry the kernel refused. Each repair retries these entries. */
   get refused(): readonly string[] {
     return [...this.#refused.values()].map((reason) => `cannot add the way to another node: ${reason}`)
   }
 
-  /** A device was made since the kernel was read. */
+  /** Records that a device was created after the kernel was last read. */
   expect(device: string): void {
     if (this.#absent.delete(device)) this.#isDeviceBack = true
   }
 
-  /** skepd has deleted the interface of a container with these addresses. Later plans must not name it. */
+  /**
+   * Records that skepd has deleted the interface of the container with these addresses. Later plans must not include
+   * it.
+   */
   dropDevice(device: string, addresses: readonly string[]): void {
     this.#known?.dropDevice(device)
     this.#stale.addGone(addresses)
   }
 
-  /** @param settings such as `net.ipv4.ip_forward=1`. */
+  /** @param settings lines such as `net.ipv4.ip_forward=1`. */
   async setSysctls(settings: readonly string[]): Promise<void> {
     if (settings.length === 0) return
     await this.#programs.run(...enter(this.#name, 'sysctl', ['-q', '-w', ...settings]))
   }
 
   async apply(desired: DesiredNamespace): Promise<void> {
-    // Somebody may have deleted the name since, and a container's interface is made by it.
+    // Checks that the namespace's file still exists, because containers' interfaces are created through that name.
     if (this.#known !== undefined && (await this.#file?.exists()) !== false) {
       try {
         await this.#change(this.#known, desired, (lines) => this.#batch('bridge', [], lines))
@@ -141,7 +147,10 @@ export class Namespace {
     await this.repair(desired)
   }
 
-  /** Reads the kernel and repairs it. @returns what differed from what was applied last. */
+  /**
+   * Reads the kernel and makes it match the plan.
+   * @returns one line per difference from the last applied state.
+   */
   async repair(desired: DesiredNamespace): Promise<readonly string[]> {
     const before = this.#known?.entries
     const file = (await this.#file?.ensure()) ?? 'found'
@@ -151,7 +160,7 @@ export class Namespace {
       file === 'created'
         ? [this.#startEmpty(), []]
         : await Promise.all([readKernel(this.#programs, this.#name, [...sysctls]), this.#ruleDifferences()])
-    // Nothing is known of the rules that an earlier skepd loaded.
+    // The rules of an earlier skepd are unknown, so assumes that they may have led to any routed address.
     if (before === undefined) this.#stale.addTargets([...actual.routes.keys()].flatMap(addressOfHostRoute))
     this.#absent = new Set(
       [...devicesOf(planned)].filter((device) => !devices.has(device) && !planned.links.has(device)),
@@ -174,7 +183,7 @@ export class Namespace {
     ]
   }
 
-  /** What `repair` would find. */
+  /** Returns the differences that `repair` would fix, without changing anything. */
   async differences(desired: DesiredNamespace): Promise<readonly string[]> {
     if (desired.isIncomplete === true) return []
     if ((await this.#file?.exists()) === false) return [`missing namespace ${this.#name}`]
@@ -187,7 +196,7 @@ export class Namespace {
     return [...differences(actual, entries), ...ruleset, ...iptables]
   }
 
-  /** Removes what is ours. */
+  /** Removes the namespace. In the host's namespace, removes only Skep's devices and rules. */
   async remove(): Promise<void> {
     this.#known = undefined
     this.#refused = new Map()
@@ -196,7 +205,8 @@ export class Namespace {
       await this.#file?.remove()
       return
     }
-    // The devices go first: a socket keeps a namespace alive, and a VXLAN device in it would keep its id.
+    // Deletes the devices first: an open socket keeps a namespace alive, and a VXLAN device in it would keep its ID in
+    // use.
     const { devices, entries } = await readKernel(this.#programs, this.#name, [])
     const ours = this.#file === undefined ? [...devices].filter(isOurHostDevice) : [...entries.links.keys()]
     await this.#ip(ours.map((name) => `link del ${name}`))
@@ -210,12 +220,12 @@ export class Namespace {
     await this.#iptables.repair([])
   }
 
-  /** Leaves the kernel as it is. */
+  /** Closes the namespace's file without changing the kernel's state. */
   async close(): Promise<void> {
     await this.#file?.close()
   }
 
-  /** A new namespace need not be read. */
+  /** Returns the state of a newly created namespace, without reading the kernel. */
   #startEmpty(): KernelState {
     this.#ruleset.assumeEmpty()
     this.#broadcast.assumeEmpty()
@@ -233,7 +243,7 @@ export class Namespace {
     this.#refused = refused
   }
 
-  /** A refused entry is missing, but nobody has deleted it. */
+  /** Omits the forwarding entries that the kernel refused, so that they are not reported as drift. */
   #withoutRefused(entries: Entries): Entries {
     const lines = [...this.#refused.keys()]
     const others = [...entries.forwarding].filter(([key]) => !lines.some((line) => line.includes(` ${key} `)))
@@ -259,8 +269,8 @@ export class Namespace {
   }
 
   /**
-   * All steps are tried, because one wrong entry must not keep others out.
-   * @param nftables undefined: they stay.
+   * Runs all steps even if some fail, so that one bad entry does not block the others.
+   * @param nftables undefined to leave the rules unchanged.
    */
   async #execute(changes: Changes, nftables: string | undefined, addPeers: AddPeers): Promise<void> {
     const errors: Error[] = []
@@ -279,7 +289,7 @@ export class Namespace {
     if (nftables !== undefined) await step(this.#ruleset.load(nftables))
     await step(this.#batches(changes.remove))
     await step(this.#stale.forget())
-    // An error with advice for the operator says more than a program's.
+    // Prefers Skep's own errors to those of programs, because they include advice for the operator.
     const first = errors.find((error) => !(error instanceof ProgramError)) ?? errors[0]
     if (first !== undefined) throw first
   }
@@ -304,7 +314,7 @@ export class Namespace {
     await this.#programs.run(program, args, `${lines.join('\n')}\n`)
   }
 
-  /** A device is made from the host's namespace, where a VXLAN device then has its socket. */
+  /** Creates the device from the host's namespace, because a VXLAN device keeps its socket where it was created. */
   async #addLink(name: string, words: string): Promise<void> {
     const target = this.#name === undefined ? [] : ['netns', this.#name]
     const add = () => this.#programs.run('ip', ['link', 'add', name, ...target, ...words.split(' ')])

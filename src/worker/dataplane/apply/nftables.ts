@@ -1,14 +1,17 @@
 /**
- * Our nftables table as text, object by object: `chain sk_svc-web` → its whole text. Plans and `nft list` both have this
- * form, though not the same wording.
+ * The objects of an nftables table, as a map from header (`chain sk_svc-web`) to full text. Plans and the output of
+ * `nft list` both parse to this form, but their wording differs.
  */
 export type Objects = ReadonlyMap<string, string>
 
-/** Family and name. */
+/** The family and name of one of Skep's nftables tables. */
 export type NftTable = 'inet skep' | 'ip skep'
 export const mainTable: NftTable = 'inet skep'
 
-/** @param body sets, maps and chains; or a whole table as `nft list table` prints it. */
+/**
+ * Splits nftables text into objects.
+ * @param body sets, maps and chains, or a whole table as `nft list table` prints it.
+ */
 export function nftObjects(body: string): Objects {
   const objects = new Map<string, string>()
   let header: string | undefined
@@ -17,7 +20,7 @@ export function nftObjects(body: string): Objects {
   for (const line of body.split('\n').map((line) => line.trim())) {
     if (line === '' || line.startsWith('table ')) continue
     if (header === undefined) {
-      // The end of the table.
+      // Skips the table's closing brace.
       if (line === '}') continue
       header = line.replace(/\s*\{.*$/, '')
       lines = []
@@ -31,11 +34,11 @@ export function nftObjects(body: string): Objects {
   return objects
 }
 
-/** Like `nftObjects`, for one plan after the other. Parses only the objects that the previous plan did not have. */
+/** Splits successive plans into nftables objects. Parses only the objects that the previous plan did not have. */
 export class PlanParser {
   #known: ReadonlyMap<string, Objects> = new Map()
 
-  /** @param body from `plan/nft.ts`, where only the end of an object is a brace at the start of a line. */
+  /** @param body text from `plan/nft.ts`, in which a line starts with a brace only at the end of an object. */
   parse(body: string): Objects {
     const known = new Map<string, Objects>()
     const objects = new Map<string, string>()
@@ -49,7 +52,7 @@ export class PlanParser {
   }
 }
 
-/** Replaces the whole table in one transaction. Connections go on. */
+/** Returns a script that replaces the whole table in one transaction. Existing connections are not affected. */
 export function replacingScript(desired: Objects, table = mainTable): string {
   return `${removingScript(table)}${tableScript(desired, table)}`
 }
@@ -60,8 +63,10 @@ export const tableScript = (objects: Objects, table: NftTable): string =>
 export const removingScript = (table: NftTable): string => `table ${table}\ndelete table ${table}\n`
 
 /**
- * Changes only objects that differ, in one transaction: a table of a thousand services takes 0.2 s to load as a whole.
- * @returns undefined when that is impossible, because a set has another type, say; '' when nothing differs.
+ * Returns a script that changes only the objects that differ, in one transaction. Reloading a whole table with a
+ * thousand services takes 0.2 s.
+ * @returns an empty string if nothing differs; undefined if an update is impossible, for example because a set's type
+ * changed.
  */
 export function updatingScript(before: Objects, desired: Objects, table = mainTable): string | undefined {
   const gone = [...before.keys()].filter((header) => !desired.has(header))
@@ -88,7 +93,7 @@ export function updatingScript(before: Objects, desired: Objects, table = mainTa
   ].join('')
 }
 
-/** Lines of a script: before the table's block, in it, and after it. */
+/** The script lines that update one object: before the table's block, inside it, and after it. */
 interface Edit {
   readonly first?: string
   readonly declared?: string
@@ -96,9 +101,9 @@ interface Edit {
 }
 
 /**
- * Only adds if that is enough. If a script deletes something or declares a chain again, `nft` waits until no packet can
- * use the old object: 10 ms or more.
- * @param address `set inet skep sk_self`
+ * Returns the edit for one object, using only additions if possible. A deletion or a redeclared chain makes `nft` wait
+ * 10 ms or more, until no packet can use the old object.
+ * @param address the object's full name, such as `set inet skep sk_self`.
  */
 function editOf(address: string, before: string, desired: string): Edit {
   if (address.startsWith('chain ')) {
@@ -124,7 +129,7 @@ const elementsPattern = /^elements = \{ ([^}]*) \}$/m
 const elementsOf = (text: string): ReadonlySet<string> =>
   new Set(elementsPattern.exec(text)?.[1]?.split(/,\s/))
 
-/** Removes what depends on the namespace from a listing: the order of elements, and the defaults of timeouts. */
+/** Normalizes a listing by removing what varies between namespaces: the order of elements and the default timeouts. */
 export function comparable(listed: Objects): Objects {
   return new Map(
     [...listed].map(([header, text]) => {
@@ -134,18 +139,18 @@ export function comparable(listed: Objects): Objects {
   )
 }
 
-/** Chains before what their rules named. */
+/** Puts chains first, because a set or map cannot be deleted while a rule refers to it. */
 const deletionOrder = (headers: readonly string[]) =>
   headers.toSorted((a, b) => Number(b.startsWith('chain ')) - Number(a.startsWith('chain ')))
 
-/** The lines that cannot change while the object exists: a set's type, a chain's hook. */
+/** Returns the lines that cannot change while the object exists, such as a set's type or a chain's hook. */
 const declaration = (text: string) =>
   text
     .split('\n')
     .filter((line) => /^(type|typeof|flags|size|timeout) /.test(line))
     .join('\n')
 
-/** Lines that differ: `missing rule … in chain sk_svc-web`. */
+/** Returns one line per difference, such as `missing nftables chain sk_svc-web: …`. */
 export function objectDifferences(actual: Objects, desired: Objects, table = mainTable): readonly string[] {
   if (actual.size === 0 && desired.size > 0) return [`missing nftables table ${table}`]
   return [...new Set([...desired.keys(), ...actual.keys()])].flatMap((header) => {

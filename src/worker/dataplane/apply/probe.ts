@@ -7,22 +7,22 @@ import { meshDevice } from '../plan/mesh-nodes.js'
 import { sampleRules } from '../plan/sample-rules.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** What this host can do, as tried. */
+/** The network features of this host, found by trying them. */
 export interface HostFacts {
-  /** In network namespaces of our own. */
+  /** Whether IPv6 works in Skep's own network namespaces. */
   readonly ipv6: boolean
-  /** On new devices of the host. Many administrators disable it there. */
+  /** Whether new devices in the host's namespace get IPv6. Many administrators disable it there. */
   readonly hostIpv6: boolean
-  /** Timeouts of single services' connections. */
+  /** Whether nftables supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
-  /** Copies of broadcast and multicast packets. */
+  /** Whether nftables can copy broadcast and multicast packets. */
   readonly broadcast: boolean
   readonly wireguard: 'kernel' | 'userspace' | undefined
 }
 
 export type ProbeResult = { readonly problem: string } | { readonly facts: HostFacts }
 
-/** Packages by program, for the way out. */
+/** The required programs, each with the package that error messages suggest installing. */
 const programs = {
   ip: 'iproute2',
   bridge: 'iproute2',
@@ -32,7 +32,7 @@ const programs = {
   sysctl: 'procps',
 }
 
-/** Programs that the data path needs and this host lacks, each with its package. */
+/** Returns the programs that the data path needs and this host lacks, each with its package. */
 export async function missingPrograms(run: Programs): Promise<ReadonlyMap<string, string>> {
   const names = Object.keys(programs).join(' ')
   const output = await run.run('sh', [
@@ -43,7 +43,7 @@ export async function missingPrograms(run: Programs): Promise<ReadonlyMap<string
   return new Map(Object.entries(programs).filter(([name]) => missing.has(name)))
 }
 
-/** Each is tried in a network namespace that ends with the shell. */
+/** Shell commands that test kernel features. They run in a temporary network namespace. */
 const trials = {
   vxlan: 'ip link add vx0 type vxlan id 1 dstport 4789 nolearning',
   bridge: 'ip link add gw0 type bridge',
@@ -64,14 +64,17 @@ function loadRules(features: Parameters<typeof sampleRules>[0]): string {
   return `printf %s '${tables.join('')}${redirectSample}' | nft -f -`
 }
 
-/** Trials that succeeded for a process with these capabilities and this version of `nft`. */
+/** The feature tests that succeeded for a process with these capabilities and this version of `nft`. */
 interface Passed {
   readonly capabilities: string
   readonly nft: string
   readonly commands: readonly string[]
 }
 
-/** @param file trials that succeeded since the last boot, which are not repeated. */
+/**
+ * Tests which network features this host supports.
+ * @param file caches the tests that have succeeded since the last boot, so that they are not repeated.
+ */
 export async function probeHost(
   run: Programs,
   file: Pick<BootFile<Passed>, 'read' | 'write'>,
@@ -142,8 +145,9 @@ async function hasUserspaceWireguard(run: Programs): Promise<boolean> {
 }
 
 /**
- * Chains of other tables that drop forwarded packets, whatever our own accept: `inet firewalld filter_FORWARD`. iptables'
- * chain is none of them, because our rules are in it. Neither is a chain with a rule for our interfaces.
+ * Returns other firewalls' chains that drop forwarded packets even if Skep accepts them, such as `inet firewalld
+ * filter_FORWARD`. Skips iptables' FORWARD chain, where Skep adds its own rules, and chains that have a rule for Skep's
+ * interfaces.
  */
 export async function foreignFirewalls(run: Programs): Promise<readonly string[]> {
   const listed = JSON.parse(await run.run('nft', ['-j', 'list', 'chains'])) as {
@@ -155,7 +159,7 @@ export async function foreignFirewalls(run: Programs): Promise<readonly string[]
     .filter(({ table, name }) => !(table === 'filter' && name === 'FORWARD'))
   const closed: string[] = []
   for (const { family, table, name } of dropping) {
-    // In JSON, because a name may be a keyword of this `nft`.
+    // Sends the command as JSON, because the chain's name may be a keyword in this version of `nft`.
     const command = { nftables: [{ list: { chain: { family, table, name } } }] }
     const rules = await run.run('nft', ['-j', JSON.stringify(command)])
     if (!rules.includes(meshDevice)) closed.push(`${family} ${table} ${name}`)

@@ -6,19 +6,19 @@ import { Spawner, type ProgramEnd, type SpawnRequest } from './spawn.js'
 /** Runs programs of the host. Tests replace it. */
 export interface Programs {
   /**
-   * Runs a program to its end and gives its stdout.
-   * @throws {ProgramError} when it is missing, fails, or is killed.
+   * Runs a program until it exits, and returns its stdout.
+   * @throws {ProgramError} when the program is missing, fails, or is killed.
    */
   run(program: string, args: readonly string[], input?: string): Promise<string>
 }
 
 export class ProgramError extends Error {
   override readonly name = 'ProgramError'
-  /** Absent when it could not start or was killed. */
+  /** Undefined if the program could not start or was killed. */
   readonly exitCode: number | undefined
   readonly stderr: string
 
-  /** The host does not have the program. */
+  /** True if the program is not installed. */
   get isMissing(): boolean {
     return this.exitCode === undefined && this.message.endsWith(notFound)
   }
@@ -32,11 +32,11 @@ export class ProgramError extends Error {
 
 const notFound = 'not found'
 
-/** Ends a program that hangs, on a lock for instance. */
+/** A program that runs longer than this is killed. It may be waiting for a lock, for example. */
 const timeoutMs = 30_000
-/** Many networks may change at once; more processes than this only compete. */
+/** Limits concurrent programs when many networks change at once. More would only compete with each other. */
 const maxRunning = 8
-/** Where Debian and others keep `ip` and `nft`; the PATH of a service may lack it. */
+/** Folders appended to PATH, because a service's PATH may lack those that contain `ip` and `nft`. */
 const folders = '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin'
 
 export class HostPrograms implements Programs {
@@ -80,7 +80,7 @@ async function execute(program: string, args: readonly string[], input: string):
     : new ProgramError(command, `exit code ${status}`, status, reason)
 }
 
-/** For hosts where koffi does not load. */
+/** Runs a program with `execFile`. This is the fallback for hosts where koffi does not load. */
 function fork({ program, args, input, env, timeoutMs }: SpawnRequest): Promise<ProgramEnd> {
   return new Promise((resolve, reject) => {
     const options = { env, timeout: timeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const
@@ -90,17 +90,17 @@ function fork({ program, args, input, env, timeoutMs }: SpawnRequest): Promise<P
     })
     child.on('exit', (_, signal) => {
       if (signal === null) return
-      // What it started may live on, and would keep these open.
+      // Closes the pipes, because children of the killed program may survive and keep them open.
       child.stdout?.destroy()
       child.stderr?.destroy()
     })
-    // A program that ends without reading says why by its exit code.
+    // Ignores write errors: if the program exits without reading its input, its exit code reports the problem.
     child.stdin?.on('error', () => undefined)
     child.stdin?.end(input)
   })
 }
 
-/** `ip` and `bridge` give only the number of a line of a batch that failed. */
+/** Replaces line numbers in the errors of `ip -batch` and `bridge -batch` with the text of the failed lines. */
 function namingLines(errors: string, batch: string): string {
   const lines = batch.split('\n')
   return errors.replace(/Command failed -:(\d+)/g, (text, number: string) => {
@@ -109,7 +109,7 @@ function namingLines(errors: string, batch: string): string {
   })
 }
 
-/** The first of a program's errors as one line. `nft` and `ip` name the faulty input below the reason. */
+/** Returns a program's first error as one line, joined with the faulty input that `nft` and `ip` print below it. */
 export function firstError(error: unknown): string {
   const [reason = '', input] = errorText(error)
     .split('\n')

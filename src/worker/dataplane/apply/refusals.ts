@@ -1,10 +1,10 @@
 import { firstError, ProgramError } from './programs.js'
 
 /**
- * Gives a program many entries at once. If it refuses them, each half is tried alone, so that one bad entry does not keep
- * the others out.
- * @param run must be safe to repeat.
- * @returns the refused entries, each with the reason in one line.
+ * Passes many entries to a program at once. If that fails, bisects them, so that one bad entry does not block the
+ * others.
+ * @param run must be idempotent.
+ * @returns the refused entries, each with a one-line reason.
  * @throws {ProgramError} if the program is missing or was killed.
  */
 export async function refusedOf<T>(

@@ -16,7 +16,7 @@ import {
 } from './nftables.js'
 import { ProgramError, type Programs } from './programs.js'
 
-/** One of our nftables tables in one network namespace. */
+/** Manages one of Skep's nftables tables in one network namespace. */
 export class Ruleset {
   readonly #name: string | undefined
   readonly #programs: Programs
@@ -25,13 +25,13 @@ export class Ruleset {
   readonly #parser = new PlanParser()
   /** The body of the last `load` that succeeded, and its objects. */
   #loaded: { readonly body: string; readonly objects: Objects } | undefined
-  /** The kernel may have something else. */
+  /** True if the kernel's table may differ from `#loaded`. */
   #isDoubted = false
-  /** How `nft` lists the loaded objects. Undefined until a comparison needs it. */
+  /** The loaded objects as `nft list` prints them. Undefined until a comparison needs them. */
   #expected: Objects | undefined
   #transactions = 0
 
-  /** @param name of the namespace; undefined: the host's own. */
+  /** @param name the namespace's name, or undefined for the host's namespace. */
   constructor(name: string | undefined, programs: Programs, log: Logger, table = mainTable) {
     this.#table = table
     this.#name = name
@@ -39,17 +39,17 @@ export class Ruleset {
     this.#log = log
   }
 
-  /** Number of successful transactions. The kernel reporting more than these means that another program was at work. */
+  /** Number of successful transactions. If the kernel reports more, another program has changed the table. */
   get transactions(): number {
     return this.#transactions
   }
 
-  /** The namespace is new. */
+  /** Records that the table is empty. Call it for a newly created namespace. */
   assumeEmpty(): void {
     this.#setLoaded('', new Map())
   }
 
-  /** Loads what changed, in one transaction. Resolves when it is in force. */
+  /** Loads the changed objects in one transaction. Resolves when they are in effect. */
   async load(body: string): Promise<void> {
     const loaded = this.#isDoubted ? undefined : this.#loaded
     if (loaded?.body === body) return
@@ -60,12 +60,12 @@ export class Ruleset {
     this.#setLoaded(body, desired)
   }
 
-  /** Whether the kernel has a table of this name, whoever loaded it. */
+  /** Whether the kernel has a table of this name, even one that another process loaded. */
   async exists(): Promise<boolean> {
     return (await this.#list()).size > 0
   }
 
-  /** What somebody else changed since the last `load`. */
+  /** Returns the changes that other programs have made since the last `load`. */
   async differences(): Promise<readonly string[]> {
     if (this.#loaded === undefined) return []
     this.#expected ??= await this.#listElsewhere(this.#loaded.objects)
@@ -73,7 +73,7 @@ export class Ruleset {
     return objectDifferences(comparable(await this.#list()), this.#expected, this.#table)
   }
 
-  /** Makes the next `load` replace everything. */
+  /** Makes the next `load` replace the whole table. */
   doubt(): void {
     this.#isDoubted = true
   }
@@ -90,8 +90,8 @@ export class Ruleset {
   }
 
   /**
-   * `nft` does not list rules in the words in which they were loaded. So this loads them into a temporary namespace, where
-   * nobody else can change them, and lists them there.
+   * Returns the objects as `nft list` prints them, which differs from how they were written. To get that text, loads
+   * them into a temporary namespace, where no other program can change them.
    */
   async #listElsewhere(objects: Objects): Promise<Objects | undefined> {
     if (objects.size === 0) return objects

@@ -7,7 +7,10 @@ const AF_UNIX = 1
 const SOCK_STREAM_CLOEXEC = 1 | 0x8_0000
 const POSIX_SPAWN_SETSIGDEF_SETSIGMASK = 4 | 8
 const WNOHANG = 1
-/** Larger than `posix_spawnattr_t`, `posix_spawn_file_actions_t` and `sigset_t` of glibc and musl. */
+/**
+ * Buffer size for opaque C types: larger than `posix_spawnattr_t`, `posix_spawn_file_actions_t` and `sigset_t` in glibc
+ * and musl.
+ */
 const opaqueBytes = 512
 
 export interface SpawnRequest {
@@ -16,7 +19,7 @@ export interface SpawnRequest {
   readonly args: readonly string[]
   readonly input: string
   readonly env: NodeJS.ProcessEnv
-  /** Then the program gets SIGKILL. */
+  /** The program gets SIGKILL after this time. */
   readonly timeoutMs: number
 }
 
@@ -34,7 +37,7 @@ export interface ProgramEnd {
 export class Spawner {
   readonly #calls
   readonly #attributes = Buffer.alloc(opaqueBytes)
-  /** Takes the wait status, by process ID. libuv collects only its own children. */
+  /** Callbacks for the wait status, by process ID. libuv reaps only the children that it started itself. */
   readonly #children = new Map<number, (status: number) => void>()
 
   constructor({ bind, bindAsync }: Libc) {
@@ -46,7 +49,7 @@ export class Spawner {
       spawn: bindAsync('int', 'posix_spawn', 'void *, str, void *, void *, const char **, const char **'),
       waitpid: bind('int', 'waitpid', 'int, void *, int'),
     }
-    // Programs would inherit that Node.js ignores SIGPIPE.
+    // Resets all signal handling, because programs would otherwise inherit Node.js's ignored SIGPIPE.
     const signals = Buffer.alloc(opaqueBytes)
     bind('int', 'posix_spawnattr_init', 'void *')(this.#attributes)
     bind('int', 'posix_spawnattr_setsigmask', 'void *, void *')(this.#attributes, signals)
@@ -68,7 +71,7 @@ export class Spawner {
       const pair = new Int32Array(2)
       this.#calls.socketpair(AF_UNIX, SOCK_STREAM_CLOEXEC, 0, pair)
       const [fd = -1, other = -1] = pair
-      // A program that ends without reading says why by its exit code.
+      // Ignores socket errors: if the program exits without reading its input, its exit code reports the problem.
       const socket = new Socket({ fd }).on('error', () => undefined)
       theirs.push(other)
       ours.push(socket)
@@ -85,7 +88,7 @@ export class Spawner {
         for (const fd of theirs) closeSync(fd)
       }
       const stop = () => ours.forEach((socket) => socket.destroy())
-      // It repeats, because nothing else keeps Node.js running until the program has ended.
+      // The timer repeats, because nothing else keeps the event loop alive until the program exits.
       // oxlint-disable-next-line no-restricted-globals -- a real program runs in real time
       const timer = setInterval(() => {
         if (this.#children.has(pid)) process.kill(pid, 'SIGKILL')
@@ -102,7 +105,10 @@ export class Spawner {
     }
   }
 
-  /** @param stdio become the descriptors 0, 1 and 2. @returns the process ID. */
+  /**
+   * @param stdio the descriptors that become the child's stdin, stdout and stderr.
+   * @returns the process ID.
+   */
   async #start({ program, args, env }: SpawnRequest, stdio: readonly number[]): Promise<number> {
     const { initActions, addDup, destroyActions, spawn } = this.#calls
     const path = pathOf(program, env['PATH'] ?? '')
@@ -130,7 +136,7 @@ export class Spawner {
   #waitFor(pid: number): Promise<number> {
     return new Promise((resolve) => {
       this.#children.set(pid, resolve)
-      // Its signal may have arrived before its ID.
+      // Checks at once, because SIGCHLD may have arrived before the process ID was known.
       this.#collect()
     })
   }
@@ -145,7 +151,7 @@ export class Spawner {
   }
 }
 
-/** `posix_spawnp` would search the PATH of this process instead of the program's. */
+/** Finds a program in the given PATH. `posix_spawnp` would search this process's PATH instead. */
 function pathOf(program: string, folders: string): string {
   if (program.includes('/')) return program
   const path = folders

@@ -2,8 +2,8 @@ import { forgetConnections } from './connections.js'
 import type { Programs } from './programs.js'
 
 /**
- * Makes the kernel forget connections to containers that are gone. Each time, the kernel searches its whole table, which
- * takes about 10 ms even if it is empty. So only addresses count that rules may have led connections to.
+ * Deletes the conntrack entries of removed containers. Each deletion scans the kernel's whole table and takes about 10
+ * ms even if it is empty, so this skips addresses that no rule has ever pointed to.
  */
 export class StaleConnections {
   readonly #name: string | undefined
@@ -11,23 +11,23 @@ export class StaleConnections {
   readonly #targets = new Set<string>()
   readonly #gone = new Set<string>()
 
-  /** @param name of the namespace; undefined: the host's own. */
+  /** @param name the namespace's name, or undefined for the host's namespace. */
   constructor(name: string | undefined, programs: Programs) {
     this.#name = name
     this.#programs = programs
   }
 
-  /** Rules lead to these addresses, or may have. */
+  /** Records addresses that rules send connections to, or may have done so. */
   addTargets(addresses: Iterable<string>): void {
     for (const address of addresses) this.#targets.add(address)
   }
 
-  /** The containers with these addresses are gone. */
+  /** Records that the containers with these addresses were removed. */
   addGone(addresses: Iterable<string>): void {
     for (const address of addresses) if (this.#targets.delete(address)) this.#gone.add(address)
   }
 
-  /** Call it after the rules that led to the containers are gone. */
+  /** Deletes the entries of the removed containers. Call it after the rules that pointed to them are gone. */
   async forget(): Promise<void> {
     await forgetConnections(this.#programs, this.#name, [...this.#gone])
     this.#gone.clear()

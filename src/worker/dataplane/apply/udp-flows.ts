@@ -5,29 +5,29 @@ import { enter, inNamespace } from './kernel.js'
 import type { Programs } from './programs.js'
 
 /**
- * The kernel chooses a flow's translation at its first packet, and a UDP flow lasts as long as its sender keeps sending.
- * So a sender that began before a rule existed never meets that rule, unless the kernel forgets the flow.
+ * Deletes the conntrack entries of UDP flows that predate a rule. The kernel fixes a flow's NAT at its first packet,
+ * and a UDP flow lasts as long as its sender keeps sending, so the rule would otherwise never apply to it.
  *
  * Behaviour: moby libnetwork/drivers/bridge, clearConntrackEntries.
  */
 export class UdpFlows {
   readonly #name: string | undefined
   readonly #programs: Programs
-  /** The rules that all flows have met. */
+  /** The rules that already apply to all existing flows. */
   #known: Pick<DesiredNamespace, 'udpDestinations' | 'proxied'> = {}
 
-  /** @param name of the namespace; undefined: the host's own. */
+  /** @param name the namespace's name, or undefined for the host's namespace. */
   constructor(name: string | undefined, programs: Programs) {
     this.#name = name
     this.#programs = programs
   }
 
-  /** The rules were missing or wrong for a while. */
+  /** Makes the next `update` check all destinations. Call it if the rules were missing or wrong for a while. */
   doubt(): void {
     this.#known = { ...this.#known, udpDestinations: [] }
   }
 
-  /** Forgets the flows that new rules would send elsewhere. Call it after the rules are loaded. */
+  /** Deletes the entries of flows that the new rules would send elsewhere. Call it after the rules are loaded. */
   async update({ udpDestinations = [], proxied = [] }: DesiredNamespace): Promise<void> {
     const added = without(udpDestinations, this.#known.udpDestinations)
     for (const family of new Set(added.map(({ family }) => family))) {
@@ -56,7 +56,7 @@ export class UdpFlows {
       .map(([, address = '', port]) => ({ address, port: Number(port) }))
       .filter(({ port }) => ports.has(undefined) || ports.has(port))
     if (flows.length === 0) return
-    // Flows to the same port of other machines must keep their masquerading.
+    // Only flows to local addresses count: flows to the same port on other machines must keep their masquerading.
     const own = await this.#ownAddresses()
     const served = new Set(destinations.map(({ address = '*', port = '*' }) => `${address} ${port}`))
     const filters = flows.flatMap(({ address, port }) => {
@@ -78,7 +78,7 @@ export class UdpFlows {
   }
 }
 
-/** A line of `conntrack -L` whose replies come from the original destination. Captures its address and port. */
+/** Matches a line of `conntrack -L` for a flow without destination NAT. Captures the destination's address and port. */
 const untranslated = / dst=(\S+) sport=\d+ dport=(\d+) .*src=\1 /g
 
 function without<T>(all: readonly T[], others: readonly T[] = []): readonly T[] {

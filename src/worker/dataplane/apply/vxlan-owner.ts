@@ -3,20 +3,20 @@ import { SwarmError } from '../../../model/errors.js'
 import { enter, isOurHostDevice } from './kernel.js'
 import type { Programs } from './programs.js'
 
-/** Namespaces of networks, by the names that `namespaceOf` gives. */
+/** Lists the namespaces that Skep has created, which it recognizes by their name prefix. */
 export async function ourNamespaces(): Promise<readonly string[]> {
   return (await filesIn(netnsFolder)).filter((name) => name.startsWith('sk-'))
 }
 
 const netnsFolder = '/run/netns'
-/** Where dockerd keeps those of containers and of swarm mode's networks. */
+/** The folder where dockerd keeps the namespaces of containers and of swarm mode's networks. */
 const dockerFolder = '/run/docker/netns'
 
 /**
- * Makes a VXLAN id free: the kernel allows each one once per port in all namespaces together. Removes what an earlier
- * skepd left.
- * @param inUse names of our namespaces that must stay.
- * @throws {SwarmError} when the device is somebody else's.
+ * Frees a VXLAN ID by deleting the device that an earlier skepd left behind. The kernel allows each ID only once per
+ * port, across all namespaces.
+ * @param inUse the names of Skep's namespaces that must be kept.
+ * @throws {SwarmError} FailedPrecondition when the device is still needed or belongs to another program.
  */
 export async function freeVxlanId(
   programs: Programs,
@@ -27,7 +27,7 @@ export async function freeVxlanId(
     const device = await findDevice(vxlanId, (args) => programs.run(...enter(name, 'ip', args)))
     if (device === undefined) continue
     if (inUse.has(name)) throw taken(vxlanId, `the network of namespace ${name}`)
-    // First the device: a socket may keep the namespace alive.
+    // Deletes the device first, because an open socket may keep the namespace alive.
     await programs.run(...enter(name, 'ip', ['link', 'del', device]))
     await programs.run('ip', ['netns', 'del', name])
     return

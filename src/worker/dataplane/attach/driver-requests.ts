@@ -3,7 +3,7 @@ import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
 
 /**
- * Docker's requests to a network driver, as far as we read them.
+ * Schemas of Docker's requests to a network driver, with only the fields that Skep reads.
  * Source: moby daemon/libnetwork/drivers/remote/api/api.go.
  */
 
@@ -18,7 +18,7 @@ export const DeleteNetwork = Type.Object({ NetworkID: Id })
 export const CreateEndpoint = Type.Object({
   ...endpoint,
   Options,
-  /** Addresses have the subnet's prefix: `10.0.2.11/24`. */
+  /** The addresses include the subnet's prefix length: `10.0.2.11/24`. */
   Interface: optional(
     Type.Object({
       Address: Type.Optional(Type.String()),
@@ -32,7 +32,10 @@ export const OfEndpoint = Type.Object(endpoint)
 export const ProgramExternalConnectivity = Type.Object({ ...endpoint, Options })
 
 const Port = Type.Integer({ minimum: 0, maximum: 65535 })
-/** `Proto` is the number of the IP protocol. Any port from `HostPort` to `HostPortEnd` will do; 0: any at all. */
+/**
+ * `Proto` is the IP protocol number. The driver may pick any port from `HostPort` to `HostPortEnd`; 0 means any free
+ * port.
+ */
 const DriverPortBinding = Type.Object({
   Proto: Type.Integer(),
   Port,
@@ -43,7 +46,10 @@ const DriverPortBinding = Type.Object({
 export type DriverPortBinding = Readonly<Static<typeof DriverPortBinding>>
 export const PortBindings = optional(Type.Array(DriverPortBinding))
 
-/** Checks a value of the engine's. @throws {SwarmError} InvalidArgument when it has another shape. */
+/**
+ * Returns a function that validates a value from the engine. It throws `SwarmError` InvalidArgument if the value does
+ * not match the schema.
+ */
 export function checker<T extends Type.TSchema>(what: string, schema: T): (value: unknown) => Static<T> {
   const shape = new Shape(schema)
   return (value) => {

@@ -22,24 +22,27 @@ import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-r
 import { overlayRoutes } from './routes.js'
 import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 
-/** Options of a container's endpoint in an overlay network, which the engine hands to the driver. */
+/** Endpoint option with the ID of the container's task. The engine passes endpoint options to the driver. */
 export const taskOption = 'skep.task'
-/** Present if the routing mesh leads to the task. */
+/** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
-/** Addresses with their prefix, joined by commas, IPv4 first. For networks in which the engine knows none. */
+/**
+ * Endpoint option with comma-separated CIDR addresses, IPv4 first. Used in networks where the engine assigns no
+ * addresses.
+ */
 export const addressOption = 'skep.address'
-/** The user's MAC address. Docker 28 forgets it if the container is connected while it is stopped. */
+/** Endpoint option with the user's MAC address, which Docker 28 loses if it connects a stopped container. */
 export const macOption = 'skep.mac'
-/** `LocalEndpoint.links`, joined by commas. */
+/** Endpoint option with `LocalEndpoint.links`, separated by commas. */
 export const linksOption = 'skep.links'
-/** Addresses, joined by commas. */
+/** Endpoint option with the addresses of the user's DNS servers, separated by commas. */
 export const dnsServersOption = 'skep.dns'
 
 const networkOptions = 'com.docker.network.generic'
 const portMap = 'com.docker.network.portmap'
 const protocols: Readonly<Record<number, PortMapping['protocol']>> = { 6: 'tcp', 17: 'udp', 132: 'sctp' }
 
-/** An endpoint before its container has joined. */
+/** An endpoint that Docker has created, but whose container has not joined yet. */
 interface Planned extends Pick<
   LocalEndpoint,
   'mac' | 'addresses' | 'links' | 'taskId' | 'dnsServers' | 'isPublished'
@@ -55,8 +58,8 @@ export interface DriverOptions {
 export type DriverCall = (request: unknown) => Promise<object>
 
 /**
- * Docker's network driver `skep`. It gives containers their interfaces in overlay networks and their gateway leg.
- * Every call may come twice, and for things that are gone.
+ * Docker's network driver `skep`. It creates the containers' interfaces in overlay networks and their gateway
+ * endpoints. Docker may repeat any call, even for objects that no longer exist.
  */
 export class NetworkDriver {
   readonly #env: Env
@@ -64,7 +67,7 @@ export class NetworkDriver {
   readonly #programs: Programs
   readonly #records: NetworkRecords
   readonly #planned = new Map<string, Planned>()
-  /** Ports are chosen one container at a time. */
+  /** Serializes the choice of host ports, so that two containers never get the same one. */
   readonly #portChoices = new SerialQueue()
 
   constructor({ env, dataPath, programs, records }: DriverOptions) {
@@ -74,7 +77,7 @@ export class NetworkDriver {
     this.#records = records
   }
 
-  /** By the name that Docker calls them. */
+  /** The request handlers, by Docker's name for each call. */
   readonly calls: Readonly<Record<string, DriverCall>> = {
     'Plugin.Activate': () => Promise.resolve({ Implements: ['NetworkDriver'] }),
     'NetworkDriver.GetCapabilities': () => Promise.resolve({ Scope: 'local', ConnectivityScope: 'global' }),
@@ -136,7 +139,7 @@ export class NetworkDriver {
       ...(textOption(Options, publishedOption) !== undefined && { isPublished: true }),
       ...(dnsServers !== undefined && { dnsServers: dnsServers.split(',') }),
     })
-    // The engine refuses to be told what it has said itself.
+    // Returns only values that the request lacked, because the engine rejects a response that repeats its own.
     return Promise.resolve({
       Interface: {
         ...(MacAddress === '' && { MacAddress: mac }),
@@ -186,7 +189,7 @@ export class NetworkDriver {
         ? { Destination: destination, RouteType: 1 }
         : { Destination: destination, RouteType: 0, NextHop: via },
     )
-    // Without a gateway endpoint, a container has no way out, whatever happens to the host's rules.
+    // Without a gateway endpoint, a container cannot reach the outside, even if the host's rules are lost.
     const isEnclosed = purpose.network.internal && this.#endpoint(EndpointID)?.isPublished !== true
     return { InterfaceName, StaticRoutes, ...(isEnclosed && { DisableGatewayService: true }) }
   }
@@ -197,7 +200,7 @@ export class NetworkDriver {
     if (purpose.kind === 'gateway') {
       await makeVeth(this.#programs, { pair })
     } else {
-      // After a reboot the engine has its networks, but the kernel does not.
+      // Opens the network again, because after a reboot the engine still has it but the kernel does not.
       await this.#dataPath.openNetwork(purpose.network)
       const mtu = this.#dataPath.mtu(purpose.network)
       await makeVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
@@ -205,7 +208,10 @@ export class NetworkDriver {
     await this.#dataPath.attach(endpoint)
   }
 
-  /** What the engine tells only of a container's other interfaces. */
+  /**
+   * Copies the task ID and DNS servers from the sandbox's other endpoints, because the engine omits them for the
+   * gateway endpoint.
+   */
   #ofSandbox(sandbox: string): Pick<LocalEndpoint, 'taskId' | 'dnsServers'> {
     const others = this.#dataPath.endpoints().filter((other) => other.sandbox === sandbox)
     const taskId = others.find((other) => other.taskId !== undefined)?.taskId
@@ -226,7 +232,10 @@ export class NetworkDriver {
     await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
   }
 
-  /** Docker calls this for the interface that is the container's way out: the leg. */
+  /**
+   * Publishes a container's host ports. Docker calls this for the endpoint that has the default route: the gateway
+   * endpoint.
+   */
   async #publish(request: unknown): Promise<object> {
     const { EndpointID, Options } = checkPublish(request)
     const desired = (checkBindings(Options?.[portMap]) ?? []).flatMap(desiredPort)

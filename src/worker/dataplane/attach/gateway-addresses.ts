@@ -4,21 +4,21 @@ import { SwarmError } from '../../../model/errors.js'
 import { formatIp, parseIpSubnet } from '../../../model/ip.js'
 import { gatewaySubnet, gatewaySubnet6 } from '../addresses.js'
 
-/** Whether the host's kernel has IPv6. Without it, legs have IPv4 only. */
+/** Whether the host's kernel supports IPv6. If not, gateway endpoints get only IPv4 addresses. */
 export const hostHasIpv6 = (): boolean => existsSync('/proc/net/if_inet6')
 
-/** The first is the gateway's; both ranges have an address for each number below. */
+/** The range of host numbers for containers, valid in both the IPv4 and the IPv6 subnet. Number 1 is the gateway. */
 const first = 2
 const last = 0xfffe
 
 /**
- * Picks the addresses of a gateway leg, for engines that do not do it themselves.
- * @param taken plain addresses of the other legs.
- * @returns IPv4 first, without a prefix.
+ * Chooses the addresses of a gateway endpoint, for engines that do not assign them.
+ * @param taken the addresses of the other endpoints, without prefix length.
+ * @returns addresses without prefix length, IPv4 first.
  */
 export function chooseGatewayAddresses(env: Env, taken: ReadonlySet<string>): readonly string[] {
   const count = last - first + 1
-  // Not the address that was released last: the kernel may still remember its connections.
+  // Starts at random to avoid a recently released address, which may still have conntrack entries.
   const start = env.randomInt(count)
   for (let tried = 0; tried < count; tried++) {
     const number = first + ((start + tried) % count)

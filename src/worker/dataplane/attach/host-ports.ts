@@ -4,20 +4,22 @@ import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
 import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
-/** A port of a container that the host publishes for it. Any host port of the range will do; 0 to 0: any at all. */
+/**
+ * A container port to publish on the host. Any host port from `from` to `to` is acceptable; 0 to 0 means any free port.
+ */
 export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number
 }
 
-/** Where Docker looks for a port when the user names none: the kernel's own default for outgoing connections. */
+/** The range from which Docker picks a host port if the user names none: the kernel's default ephemeral ports. */
 const firstFreePort = 32768
 const lastFreePort = 60999
 
 /**
- * Picks the ports of a container.
- * @param taken those of the other containers.
- * @throws {SwarmError} AlreadyExists, in Docker's words, when a port is in use.
+ * Chooses the host ports of a container.
+ * @param taken the host ports of the other containers.
+ * @throws {SwarmError} AlreadyExists, with Docker's text, when a port is in use.
  */
 export async function chooseHostPorts(
   env: Env,
@@ -47,14 +49,17 @@ export async function chooseHostPorts(
 const range = (from: number, to: number): readonly number[] =>
   Array.from({ length: Math.max(to - from, 0) + 1 }, (_, index) => from + index)
 
-/** All, from a random one on, so that a port is not given to another container soon after it was released. */
+/** Returns all ephemeral ports, starting at a random one, so that a released port is not reused soon. */
 function anyPort(env: Env): readonly number[] {
   const all = range(firstFreePort, lastFreePort)
   const start = env.randomInt(all.length)
   return [...all.slice(start), ...all.slice(0, start)]
 }
 
-/** Sockets of other programs. Lines of `ss`: `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:* users:(("node",pid=12,fd=20))`. */
+/**
+ * Lists the listening sockets of other programs. Parses `ss` lines such as `tcp LISTEN 0 511 127.0.0.1:80 0.0.0.0:*
+ * users:(("node",pid=12,fd=20))`.
+ */
 async function listListeners(programs: Programs): Promise<readonly HostSocket[]> {
   const text = await programs.run('ss', ['-Hlnp', '--tcp', '--udp', '--sctp'])
   return text.split('\n').flatMap((line) => {

@@ -12,12 +12,12 @@ import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { overlayRoutes, type ContainerRoute } from './routes.js'
 import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
 
-/** The network that a task's container finds when it starts. */
+/** Describes the network namespace in which a task's container starts. */
 export interface NamespaceSpec {
   readonly taskId: string
-  /** In the order of the interfaces. Addresses have the subnet's prefix: `10.0.2.11/24`. */
+  /** The task's networks, in interface order. Addresses include the prefix length: `10.0.2.11/24`. */
   readonly networks: readonly { readonly network: DataPathNetwork; readonly addresses: readonly string[] }[]
-  /** The routing mesh leads to the task. */
+  /** True if the routing mesh sends traffic to the task. */
   readonly isPublished: boolean
   readonly hostPorts: readonly DesiredHostPort[]
   readonly dnsServers?: readonly string[]
@@ -32,21 +32,21 @@ export const namespacePath = (taskId: string): string => `${folder}/${nameOf(tas
 interface Interface {
   readonly name: string
   readonly endpoint: LocalEndpoint
-  /** With their prefix. */
+  /** Addresses with prefix length. */
   readonly addresses: readonly string[]
   readonly routes: readonly ContainerRoute[]
   readonly mtu?: number
 }
 
 /**
- * Network namespaces that are ready before their container is made, for engines that start a container in a namespace
- * of a given name.
+ * Prepares a task's network namespace before its container is created, for engines that start containers in a named
+ * namespace.
  */
 export class NamedNamespaces {
   readonly #env: Env
   readonly #dataPath: DataPath
   readonly #programs: Programs
-  /** One change at a time: a network is closed with its last container. */
+  /** Serializes changes, because removing a network's last container also closes the network. */
   readonly #changes = new SerialQueue()
 
   constructor(env: Env, dataPath: DataPath, programs: Programs) {
@@ -55,7 +55,7 @@ export class NamedNamespaces {
     this.#programs = programs
   }
 
-  /** Makes a task's namespace, unless it is there. */
+  /** Creates a task's namespace, unless it already exists. */
   build(spec: NamespaceSpec): Promise<void> {
     return this.#changes.run(async () => {
       const names = await this.taskIds()
@@ -71,12 +71,12 @@ export class NamedNamespaces {
     })
   }
 
-  /** Removes a task's namespace, and closes networks that no container is left in. */
+  /** Removes a task's namespace, and closes the networks that have no containers left. */
   remove(taskId: string): Promise<void> {
     return this.#changes.run(() => this.#remove(taskId))
   }
 
-  /** Tasks that have a namespace. */
+  /** Returns the IDs of the tasks that have a namespace. */
   async taskIds(): Promise<readonly string[]> {
     const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return []
@@ -161,7 +161,7 @@ export class NamedNamespaces {
   }
 }
 
-/** As in Docker, a container that is only in internal networks has no way out. */
+/** Whether the container gets a gateway endpoint. As in Docker, one that is only in internal networks does not. */
 const hasGateway = ({ networks, isPublished }: NamespaceSpec): boolean =>
   isPublished || networks.length === 0 || networks.some(({ network }) => !network.internal)
 
@@ -182,7 +182,7 @@ function endpointOf(taskId: string, networkId: string, cidrs: readonly string[])
 const outerNamespaceOf = ({ networkId }: LocalEndpoint): string | undefined =>
   networkId === gatewayNetworkId ? undefined : namespaceOf(networkId)
 
-/** Lines for `ip -batch` in the namespace. */
+/** Returns the `ip -batch` lines that configure an interface inside the namespace. */
 function configuration({ name, endpoint, addresses, routes }: Interface): readonly string[] {
   return [
     `link set ${name} address ${endpoint.mac} up`,

@@ -17,7 +17,9 @@ const DataPathNetworkSchema = Type.Object({
   mtu: Type.Optional(Type.Integer()),
 })
 
-/** What a network of the engine is for: one of the swarm's, or the gateway legs. */
+/**
+ * The purpose of a network on the engine: it carries either an overlay network of the swarm or the gateway endpoints.
+ */
 const PurposeSchema = Type.Union([
   Type.Object({
     kind: Type.Literal('overlay'),
@@ -30,7 +32,7 @@ export type NetworkPurpose =
   | {
       readonly kind: 'overlay'
       readonly network: DataPathNetwork
-      /** Default driver options of its endpoints. */
+      /** Default driver options for the network's endpoints. */
       readonly endpoint?: Readonly<Record<string, string>>
     }
   | { readonly kind: 'gateway' }
@@ -39,20 +41,20 @@ const RecordsSchema = Type.Record(Type.String(), PurposeSchema)
 
 const purposeOption = 'skep'
 
-/** The options that the engine's network is created with. The engine hands them to the driver. */
+/** Returns the options for creating a network on the engine, which passes them to the driver. */
 export const driverOptions = (purpose: NetworkPurpose): Readonly<Record<string, string>> => ({
   [purposeOption]: JSON.stringify(purpose),
 })
 
-/** The reverse of `driverOptions`; undefined for a network that somebody else created. */
+/** Parses the result of `driverOptions`. Returns undefined for a network that skepd did not create. */
 export function purposeOf(options: Readonly<Record<string, unknown>>): NetworkPurpose | undefined {
   const text = options[purposeOption]
   return typeof text === 'string' ? parse(PurposeSchema, text) : undefined
 }
 
 /**
- * The engine's networks that have our driver, by their ID on the engine. An engine tells its driver of a network
- * only once, so the records are kept in a file.
+ * Records the engine's networks that use Skep's driver, by their ID on the engine. The records are saved in a file,
+ * because an engine announces each network to its driver only once.
  */
 export class NetworkRecords {
   readonly #path: string
@@ -80,7 +82,7 @@ export class NetworkRecords {
     return this.#records.get(engineId)
   }
 
-  /** Whether a network of the engine carries this one of the swarm. */
+  /** Whether any of the engine's networks carries the swarm network with this ID. */
   carries(networkId: string): boolean {
     return [...this.#records.values()].some(
       (purpose) => purpose.kind === 'overlay' && purpose.network.id === networkId,

@@ -10,15 +10,15 @@ import type { Programs } from '../apply/programs.js'
 import { NetworkDriver, type DriverOptions } from './driver.js'
 import { NetworkRecords } from './network-records.js'
 
-/** Docker finds a driver by the name of its socket in this folder. */
+/** The driver's name. Docker finds a driver by looking for a socket of that name in its plugin folder. */
 export const driverName = 'skep'
 export const pluginSocketPath = `/run/docker/plugins/${driverName}.sock`
-/** Enough for a container that publishes all ports of TCP and UDP. */
+/** Maximum request size. It is enough for a container that publishes every TCP and UDP port. */
 const maxCallLength = 16 * 1024 * 1024
 
 export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
   readonly socketPath?: string
-  /** File that keeps which networks the engine has. */
+  /** Path of the file that records the engine's networks. */
   readonly recordsPath: string
   readonly programs?: Programs
 }
@@ -56,7 +56,7 @@ export class NetworkPlugin {
         },
       )
     })
-    // Docker keeps its connections, and waits a second before it repeats a request on one that was just closed.
+    // Never closes idle connections: Docker reuses them, and waits a second before it retries on a closed one.
     server.keepAliveTimeout = 0
     limitRequests(server)
     await mkdir(dirname(socketPath), { recursive: true })
@@ -73,7 +73,7 @@ export class NetworkPlugin {
     return new NetworkPlugin(server)
   }
 
-  /** Answers the requests in progress. Then closes all connections, because Docker never does. */
+  /** Finishes the requests in progress. Then closes all connections, because Docker never does. */
   async stop(): Promise<void> {
     const closed = once(this.#server, 'close')
     this.#server.close()
@@ -91,7 +91,7 @@ async function answer(driver: NetworkDriver, request: IncomingMessage): Promise<
   return call(body === '' ? {} : (JSON.parse(body) as unknown))
 }
 
-/** @throws {SwarmError} InvalidArgument if it is too long. */
+/** @throws {SwarmError} InvalidArgument if the request body is too long. */
 async function readCall(request: IncomingMessage): Promise<string> {
   let body = ''
   for await (const chunk of request.setEncoding('utf8') as AsyncIterable<string>) {

@@ -8,8 +8,8 @@ export interface ContainerRoute {
 }
 
 /**
- * Routes by which a container sends all traffic of an overlay network to its gateway. The engine also gives the
- * container a route that calls the whole subnet directly reachable, which two halves of the subnet override.
+ * Returns the routes that send all of a container's overlay traffic through the network's gateway. The engine adds an
+ * on-link route for the whole subnet, so these override it with the subnet's two halves.
  */
 export function overlayRoutes({ subnets }: Pick<DataPathNetwork, 'subnets'>): readonly ContainerRoute[] {
   return subnets.flatMap(({ subnet, gateway }) => [

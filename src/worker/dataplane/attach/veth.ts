@@ -5,22 +5,22 @@ import { ProgramError, type Programs } from '../apply/programs.js'
 
 /** The two ends of a container's interface. */
 export interface VethPair {
-  /** Moves into the container. */
+  /** The name of the end that moves into the container. */
   readonly inner: string
-  /** Stays in the network's namespace or, for a leg, in the host's. */
+  /** The name of the end that stays in the network's namespace or, for a gateway endpoint, in the host's. */
   readonly outer: string
 }
 
 /**
- * Names that follow from the endpoint's ID, so that a repeated call finds what the first one made. The kernel allows
- * 15 characters. Firewall rules know the legs by `skg`.
+ * Derives the device names from the endpoint's ID, so that a repeated call finds the same devices. The kernel allows 15
+ * characters. Firewall rules recognize gateway endpoints by the prefix `skg`.
  */
 export function vethNames(endpointId: string, isGatewayEndpoint: boolean): VethPair {
   const hash = createHash('sha256').update(endpointId).digest('hex').slice(0, 12)
   return { inner: `skc${hash}`, outer: `${isGatewayEndpoint ? 'skg' : 'sko'}${hash}` }
 }
 
-/** The hardware address that Docker derives from an IPv4 address. */
+/** Returns the MAC address that Docker derives from an IPv4 address. */
 export function macOf(address: string): string {
   if (parseIp(address)?.family !== 4) {
     throw new SwarmError('InvalidArgument', `${address} is not an IPv4 address`)
@@ -31,14 +31,14 @@ export function macOf(address: string): string {
 
 export interface VethPlace {
   readonly pair: VethPair
-  /** Names of namespaces. Absent: the host's. */
+  /** The namespaces of the two ends. Undefined means the host's namespace. */
   readonly innerNamespace?: string | undefined
   readonly outerNamespace?: string | undefined
-  /** Absent: the kernel's default. */
+  /** Undefined means the kernel's default MTU. */
   readonly mtu?: number | undefined
 }
 
-/** Makes a pair, in place of one that an interrupted call left. The outer end is up. */
+/** Creates a veth pair and brings its outer end up. Replaces a pair that an interrupted call left behind. */
 export async function makeVeth(programs: Programs, place: VethPlace): Promise<void> {
   const { pair, outerNamespace, innerNamespace, mtu } = place
   const end = (name: string, namespace: string | undefined) => [
@@ -59,7 +59,7 @@ export async function makeVeth(programs: Programs, place: VethPlace): Promise<vo
   }
 }
 
-/** Removes a pair by its outer end. Does nothing when the pair or its namespace is gone. */
+/** Deletes a veth pair by its outer end. Does nothing if the pair or its namespace no longer exists. */
 export async function removeVeth(
   programs: Programs,
   outer: string,
@@ -73,6 +73,6 @@ export async function removeVeth(
   }
 }
 
-/** `Cannot find device "x"`; `Cannot open network namespace "x": No such file or directory`. */
+/** Recognizes `Cannot find device "x"` and `Cannot open network namespace "x": No such file or directory`. */
 const isGone = (error: unknown): boolean =>
   error instanceof ProgramError && /Cannot find device|No such file or directory/i.test(error.stderr)

@@ -3,15 +3,15 @@ import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import type { DnsInput } from './config.js'
 
 const pollEveryMs = 20
-/** Then the container starts anyway, because the managers may be gone. */
+/** After this time the container starts without its table, because the managers may be down. */
 const timeoutMs = 10_000
 
 type Known = Pick<DnsInput, 'tables' | 'announced'>
 type Joining = Pick<LocalEndpoint, 'networkId' | 'taskId'>
 
 /**
- * Waits until a container's first look-up can succeed. On a busy node, the container can be ready before the table of its
- * network, or before its own row there.
+ * Waits until a container's first DNS lookup can succeed. On a busy node, the container can be ready before its
+ * network's table, or its own row in that table, has arrived.
  */
 export async function awaitTable(env: Env, endpoint: Joining, known: () => Known): Promise<void> {
   const deadlineMs = env.monotonicMs() + timeoutMs
@@ -19,7 +19,7 @@ export async function awaitTable(env: Env, endpoint: Joining, known: () => Known
 }
 
 function isExpected({ networkId, taskId = '' }: Joining, { tables, announced }: Known): boolean {
-  // A locked manager gets no tables.
+  // Does not wait if there are no tables at all, because a locked manager never gets any.
   if (tables === undefined || networkId === gatewayNetworkId) return false
   const table = tables.networks.get(networkId)
   return table === undefined || (announced.has(taskId) && !table.endpoints.has(taskId))

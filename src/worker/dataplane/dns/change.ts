@@ -4,16 +4,16 @@ import type { DnsConfig, DnsSandbox, Zone } from './config.js'
 
 /** The difference between two configurations. Its size depends only on what has changed. */
 export interface DnsChange {
-  /** By the ID of the network. */
+  /** Keyed by network ID. */
   readonly zones: RowChanges<ZoneChange>
-  /** By path. */
+  /** Keyed by the path of the sandbox's network namespace. */
   readonly sandboxes: RowChanges<DnsSandbox>
 }
 
 interface RowChanges<T> {
   /** New and changed rows. */
   readonly put: readonly T[]
-  /** Keys of the rows that are gone. */
+  /** The keys of the removed rows. */
   readonly removed: readonly string[]
 }
 
@@ -24,7 +24,7 @@ interface ZoneChange extends Pick<Zone, 'networkId' | 'name'> {
 
 const idOf = ({ id }: { readonly id: string }) => id
 
-/** Is fast for zones and rows that both configurations share. */
+/** Returns the change from one configuration to another. Skips zones and rows that are the same object in both. */
 export function diffDns(before: DnsConfig, after: DnsConfig): DnsChange {
   const known = new Map(before.zones.map((zone) => [zone.networkId, zone]))
   const put = after.zones.flatMap((zone) => {
@@ -57,17 +57,17 @@ function diffRows<T>(before: readonly T[], after: readonly T[], keyOf: (row: T) 
   return { put, removed: [...known.keys()] }
 }
 
-/** The configuration that results from a series of changes. A zone keeps its identity until it changes. */
+/** Builds the DNS configuration from a series of changes. A zone remains the same object until it changes. */
 export class DnsState {
   readonly #zones = new Map<string, Zone>()
   readonly #sandboxes = new Map<string, DnsSandbox>()
 
-  /** By the ID of the network. */
+  /** Keyed by network ID. */
   get zones(): ReadonlyMap<string, Zone> {
     return this.#zones
   }
 
-  /** By path. */
+  /** Keyed by the path of the sandbox's network namespace. */
   get sandboxes(): ReadonlyMap<string, DnsSandbox> {
     return this.#sandboxes
   }

@@ -12,13 +12,13 @@ type Envelope =
   | { readonly id: number; readonly request: unknown }
   | { readonly id: number; readonly response?: unknown; readonly error?: string }
 
-/** Requests in both directions over the IPC channel of Node.js. A socket that is sent is closed on this side. */
+/** Sends and serves requests over a Node.js IPC channel. A socket that is sent to the peer is closed on this side. */
 export class Channel<Request, Response> {
   readonly #peer: Pick<ChildProcess, 'send'> & NodeJS.EventEmitter
   readonly #pending = new Map<number, (result: ChannelMessage<Response> | Error) => void>()
   #nextId = 0
 
-  /** @param handle serves the requests of the peer. */
+  /** @param handle serves the peer's requests. */
   constructor(
     peer: ChildProcess | NodeJS.Process,
     handle?: (request: ChannelMessage<unknown>) => Promise<ChannelMessage<unknown>>,
@@ -26,7 +26,7 @@ export class Channel<Request, Response> {
     if (peer.send === undefined) throw new Error('this program has no IPC channel: only skepd can start it')
     this.#peer = peer as ChildProcess
     this.#peer.on('message', (envelope: unknown, socket: SendHandle) => {
-      // The monitor runs as root, and must not trust the server.
+      // Validates each message, because the monitor runs as root and must not trust the server.
       if (!isEnvelope(envelope)) {
         closeSocket(socket)
         return
@@ -47,7 +47,7 @@ export class Channel<Request, Response> {
     })
   }
 
-  /** @throws if the peer fails to handle the request, or ends. */
+  /** @throws if the peer's handler fails, or the peer exits. */
   request(request: Request, socket?: SendHandle): Promise<ChannelMessage<Response>> {
     const id = this.#nextId++
     return new Promise((resolve, reject) => {

@@ -3,21 +3,23 @@ import { BootFile } from '../boot-file.js'
 import { diffDns, DnsState, type DnsChange } from './change.js'
 import { emptyDnsConfig, type DnsConfig } from './config.js'
 
-/** JSON allows a tab after a value, but `JSON.stringify` writes none. */
+/** Marks a complete line. JSON allows a tab after a value, but `JSON.stringify` never writes one. */
 const endOfLine = '\t'
-/** The changes may take this much more room than the configuration. */
+/** The file is compacted when the appended changes exceed the configuration's size by this many bytes. */
 const slackBytes = 64 * 1024
 
 /**
- * Keeps the configuration for the next skepd, which may have no tables. The file has a whole configuration, and then one
- * line for each later change. Make one call at a time.
+ * Saves the DNS configuration for the next skepd, which may start without tables. The file contains a full
+ * configuration, followed by one line per change. Calls must not overlap.
  */
 export class DnsConfigFile {
   readonly #path: string
   readonly #file: BootFile<DnsConfig>
-  /** How much may be appended. Zero if the end of the file is unknown. */
+  /**
+   * Bytes that may be appended before the file is compacted. Zero if the end of the file may be damaged or is unknown.
+   */
   #roomBytes = 0
-  /** The file has lines of changes, or lacks a change. */
+  /** True if the file has appended changes, or is missing one. */
   #needsRewrite = false
 
   constructor(path: string) {
@@ -32,13 +34,13 @@ export class DnsConfigFile {
     const state = new DnsState()
     state.apply(diffDns(emptyDnsConfig, JSON.parse(whole) as DnsConfig))
     for (const line of changes) {
-      // A crash or a full disk may have cut the last line.
+      // Skips an incomplete line, which a crash or a full disk can leave.
       if (line.endsWith(endOfLine)) state.apply(JSON.parse(line) as DnsChange)
     }
     return state.config
   }
 
-  /** @param change leads from the configuration of the previous call to `config`. */
+  /** @param change the difference between the previous call's configuration and `config`. */
   async write(config: DnsConfig, change: DnsChange): Promise<void> {
     const line = `\n${JSON.stringify(change)}${endOfLine}`
     const roomBytes = this.#roomBytes - line.length
@@ -50,8 +52,8 @@ export class DnsConfigFile {
   }
 
   /**
-   * Leaves only a whole configuration in the file. An older skepd cannot read lines of changes.
-   * @param config that of the previous call.
+   * Rewrites the file as one full configuration, because an older skepd cannot read appended changes.
+   * @param config the configuration of the last `write`.
    */
   async compact(config: DnsConfig): Promise<void> {
     if (!this.#needsRewrite) return

@@ -27,17 +27,20 @@ export interface Zone {
 export interface DnsSandbox {
   readonly path: string
   readonly taskId: string | undefined
-  /** In search order. */
+  /** The container's networks, in the order in which names are searched. */
   readonly networkIds: readonly string[]
-  /** As `LocalEndpoint.links`, in lower case. */
+  /** The container's `LocalEndpoint.links`, in lower case. */
   readonly links?: readonly string[]
-  /** Addresses of the interfaces that Skep made. */
+  /** The addresses of the container's interfaces that Skep created. */
   readonly addresses: readonly string[]
-  /** The engine runs a resolver in the namespace, which takes all names that the swarm lacks. */
+  /** True if the engine runs a resolver in the namespace. Queries for names outside the swarm are forwarded to it. */
   readonly hasEngineResolver: boolean
-  /** The servers that the user chose. Empty: those of the host. */
+  /** The DNS servers that the user configured. If empty, the host's servers are used. */
   readonly servers: readonly string[]
-  /** All its overlay networks are internal. Queries must not leave them, because they can carry data (CVE-2024-29018). */
+  /**
+   * True if all of the container's overlay networks are internal. Its queries must then not be forwarded outside,
+   * because they can leak data (CVE-2024-29018).
+   */
   readonly isInternal: boolean
 }
 
@@ -54,8 +57,9 @@ export interface DnsInput {
 export const emptyDnsConfig: DnsConfig = { zones: [], sandboxes: [] }
 
 /**
- * Returns the same zone and sandbox objects for unchanged input, so that a comparison can skip them.
- * @param previous supplies the zone of a network that has containers here, but no table.
+ * Computes the DNS configuration. Returns the same zone and sandbox objects for unchanged input, so that a comparison
+ * can skip them.
+ * @param previous supplies the zone of a network that has local containers but no table.
  */
 export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   const sandboxes = [...groupBy(input.endpoints, ({ sandbox }) => sandbox)]
@@ -69,7 +73,7 @@ export function planDns(input: DnsInput, previous: DnsConfig): DnsConfig {
   return { zones, sandboxes }
 }
 
-/** By the first of the objects that a sandbox was made from. */
+/** Caches each sandbox with the objects it was computed from. The first of those objects is the key. */
 const knownSandboxes = new WeakMap<
   object,
   { readonly sources: readonly object[]; readonly sandbox: DnsSandbox }
@@ -101,13 +105,13 @@ function sandboxOf(
   return sandbox
 }
 
-/** As libnetwork's `Endpoint.Less` sorts overlay networks: internal ones last, else by name. */
+/** Sorts networks as libnetwork's `Endpoint.Less` does: internal ones last, otherwise by name. */
 function bySearchOrder(a: DataPathNetwork, b: DataPathNetwork): number {
   if (a.internal !== b.internal) return a.internal ? 1 : -1
   return a.name < b.name ? -1 : 1
 }
 
-/** The zone as the managers see it, and the IDs of its tasks that are starting. */
+/** Returns the zone as the managers see it, and the IDs of its tasks that are still starting. */
 const managersZone = remember(({ network, endpoints: byId, services }: NetworkTable) => {
   const endpoints = [...byId.values()]
   const zone: Zone = {
@@ -119,7 +123,10 @@ const managersZone = remember(({ network, endpoints: byId, services }: NetworkTa
   return { zone, starting: endpoints.filter(({ phase }) => phase === 'starting').map(({ id }) => id) }
 })
 
-/** @param started IDs of tasks that have started, although the managers may not know it yet. */
+/**
+ * Returns a network's DNS zone.
+ * @param started IDs of tasks that have started, although the managers may not know it yet.
+ */
 export function zoneOf(table: NetworkTable, started?: ReadonlySet<string>): Zone {
   const { zone, starting } = managersZone(table)
   const ahead = new Set(starting.filter((id) => started?.has(id)))

@@ -11,11 +11,11 @@ import { DnsMonitor } from './monitor/monitor.js'
 import { nodeFlags, type MonitorRequest } from './protocol.js'
 
 /**
- * The program `skep-dns`: the privileged half of the DNS server. Its argument is the path of `dns.json`, by which later
- * daemons recognize it.
+ * The program `skep-dns`, the privileged half of the DNS server. Its argument is the path of `dns.json`, which lets a
+ * later skepd find this process.
  */
 
-/** Clients wait this long for a response. */
+/** How long the process keeps serving after SIGTERM. It matches the usual timeout of DNS clients. */
 const drainMs = 5000
 const sweepEveryMs = 5000
 
@@ -32,7 +32,7 @@ const monitor = new DnsMonitor(env, libc, server)
 try {
   setPriority(constants.priority.PRIORITY_HIGH)
 } catch {
-  // A host that is itself a container forbids this. The priority only widens our lead over a starting container.
+  // Fails if the host is itself a container. The priority only helps to get DNS ready before a container starts.
 }
 
 void new Channel(process, async ({ body }) => {
@@ -52,7 +52,7 @@ process.on('SIGTERM', () => {
 async function sweep(): Promise<void> {
   await monitor.reconcile()
   trimMalloc()
-  // Without skepd, no new container can come.
+  // Exits when idle and skepd is gone, because no new container can arrive.
   if (monitor.isIdle && !process.connected) process.exit(0)
   env.after(sweepEveryMs, () => void sweep())
 }

@@ -9,11 +9,14 @@ import { chroot, trimMalloc } from './libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
-/** The unprivileged half of the DNS server. It has no files and no network, only the sockets that the monitor sends. */
+/**
+ * The unprivileged half of the DNS server. It has no access to files or the network, except the sockets that the
+ * monitor sends.
+ */
 
 const nobody = 65_534
 
-// A deleted folder stays empty forever.
+// Uses a deleted folder as the root, because nothing can ever be created in it.
 const root = resolve(mkdtempSync('dns-root-'))
 process.chdir(root)
 rmdirSync(root)

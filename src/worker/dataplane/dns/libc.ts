@@ -24,12 +24,12 @@ function bindTrim(): ((keepBytes: number) => unknown) | undefined {
   try {
     return libc.func('int malloc_trim(size_t)')
   } catch {
-    // Only glibc has it.
+    // Only glibc has `malloc_trim`.
     return undefined
   }
 }
 
 const trim = bindTrim()
 
-/** Gives the free pages of `malloc` back to the kernel. V8's compiler and each flood of queries leave megabytes of them. */
+/** Returns `malloc`'s free pages to the kernel. V8's compiler and bursts of queries leave megabytes of them behind. */
 export const trimMalloc = (): void => void trim?.(0)

@@ -14,14 +14,17 @@ import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.j
 const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
 const processName = 'skep-dns'
 const pingEveryMs = 2000
-/** Pings are counted, not timed, so that a pause of skepd itself does not count against the monitor. */
+/**
+ * The monitor counts as hung after this many unanswered pings. Counting, unlike a timeout, ignores pauses of skepd
+ * itself.
+ */
 const maxOpenPings = 3
 const maxOpenPingsAtStart = 30
 const killAfterMs = 60_000
 
-/** A monitor that this skepd has started. */
+/** A DNS monitor process that this skepd has started. */
 export class MonitorProcess {
-  /** As the monitor reported them last. */
+  /** The problems that the monitor reported last, by sandbox path. */
   problems: MonitorStatus['problems'] = {}
   readonly #env: Env
   readonly #child: ChildProcess
@@ -51,9 +54,9 @@ export class MonitorProcess {
   }
 
   /**
-   * Starts a monitor, lets it take over from all earlier ones, and ends those.
-   * @param onFailure is called once if the monitor later ends or hangs.
-   * @throws if the monitor does not start. The earlier ones keep serving then.
+   * Starts a monitor, lets it take over from all earlier ones, and stops those.
+   * @param onFailure called once if the monitor later exits or hangs.
+   * @throws if the monitor does not start. The earlier ones then keep serving.
    */
   static async start(
     env: Env,
@@ -61,7 +64,7 @@ export class MonitorProcess {
     config: DnsConfig,
     onFailure: (reason: string) => void,
   ): Promise<MonitorProcess> {
-    // Only one monitor at a time may change the rules in the containers.
+    // Puts earlier monitors on standby, because only one at a time may change the rules in the containers.
     const earlier = await findMonitors(configPath)
     for (const pid of earlier) signal(pid, configPath, 'SIGHUP')
     const monitor = new MonitorProcess(env, configPath)
@@ -76,12 +79,12 @@ export class MonitorProcess {
     return this.#failure === undefined
   }
 
-  /** Resolves when the change is in force, or when the monitor has failed. */
+  /** Sends a change to the monitor. Resolves when it is in effect, or when the monitor has failed. */
   change(change: DnsChange): Promise<void> {
     return this.#request({ type: 'change', change })
   }
 
-  /** Lets the monitor run on without this process. */
+  /** Disconnects from the monitor and leaves it running. */
   release(): void {
     this.#failure ??= 'released'
     this.#cancelPing()
@@ -112,24 +115,27 @@ export class MonitorProcess {
   #fail(reason: string): void {
     if (!this.isAlive) return
     this.#failure = /^\w*Error.*/m.exec(this.#stderr)?.[0] ?? reason
-    // It may only be slow, so it serves until its successor retires it. This timer ends one that really hangs.
+    // The monitor may only be slow, so it keeps serving until its successor stops it. This timer kills one that hangs.
     this.#env.after(killAfterMs, () => this.#child.kill('SIGKILL'))
     this.release()
     this.#onFailure?.(this.#failure)
   }
 }
 
-/** Asks a monitor to finish its queries and end, even if it is suspended. */
+/** Asks a monitor to finish its queries and exit, even if it is suspended. */
 export function retireMonitor(pid: number, configPath: string): void {
   signal(pid, configPath, 'SIGTERM')
   signal(pid, configPath, 'SIGCONT')
 }
 
-/** PIDs of the monitors of this file. Unlike a PID file, command lines are still right after a crash at any moment. */
+/**
+ * Returns the PIDs of the monitors for this configuration file. Searches command lines, because a crash can leave a PID
+ * file stale.
+ */
 export async function findMonitors(configPath: string): Promise<readonly number[]> {
   const found: number[] = []
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
-    // The process may have ended meanwhile.
+    // The process may have exited since `/proc` was listed.
     const line = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')
     if (isMonitor(line, configPath)) found.push(pid)
   }
@@ -140,7 +146,9 @@ function isMonitor(commandLine: string, configPath: string): boolean {
   return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
 }
 
-/** The monitor may have ended since it was found, and another process may have its number. */
+/**
+ * Signals a monitor. Checks its command line again first, because it may have exited and its PID may have been reused.
+ */
 function signal(pid: number, configPath: string, name: NodeJS.Signals): void {
   try {
     if (isMonitor(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), configPath)) process.kill(pid, name)

@@ -5,25 +5,28 @@ import type { DnsChange } from './change.js'
  * its own monitor.
  */
 
-/** Keeps both processes small, also under load. */
+/** Node.js flags that keep the memory use of the monitor and the server low, even under load. */
 export const nodeFlags = ['--max-semi-space-size=1', '--v8-pool-size=1']
 
 export type DnsTransport = 'udp' | 'tcp'
 
-/** From skepd. The first `change` starts from an empty configuration. `ping` shows that both processes respond. */
+/**
+ * A request from skepd to the monitor. The first `change` applies to an empty configuration. `ping` checks that both
+ * processes respond.
+ */
 export type MonitorRequest =
   { readonly type: 'change'; readonly change: DnsChange } | { readonly type: 'ping' }
 
 export interface MonitorStatus {
-  /** Why a sandbox has no DNS server, by its path. */
+  /** The error for each sandbox that has no DNS server, by sandbox path. */
   readonly problems: Readonly<Record<string, string>>
 }
 
-/** From the monitor. `listen` comes with the socket. */
+/** A request from the monitor to the server. `listen` carries the socket. */
 export type DnsServerRequest =
   MonitorRequest | { readonly type: 'listen' | 'close'; readonly sandbox: string }
 
-/** From the server: asks for a socket to an upstream server. The monitor chooses the address. */
+/** The server's request for a socket to an upstream server. The monitor chooses the address. */
 export interface DialRequest {
   readonly sandbox: string
   readonly transport: DnsTransport
@@ -31,12 +34,18 @@ export interface DialRequest {
   readonly index: number
 }
 
-/** Comes with the socket, unless the upstream server is unreachable. A TCP socket is connected. */
+/**
+ * The monitor's response to a `DialRequest`. It carries the socket, unless the upstream server is unreachable. A TCP
+ * socket is already connected.
+ */
 export interface DialResponse {
   readonly address: string
   readonly port: number
-  /** The list has no further server. */
+  /** True if this is the last upstream server in the list. */
   readonly isLast: boolean
-  /** The socket may carry all queries until the sandbox changes: nobody can forge responses to it, and its server takes all names. */
+  /**
+   * True if the socket may be reused for all queries until the sandbox changes: responses to it cannot be forged, and
+   * its server accepts all names.
+   */
   readonly isReusable: boolean
 }

@@ -19,7 +19,7 @@ export class DnsSupervisor {
   /** The configuration that the monitor serves. */
   #config: DnsConfig | undefined
   #monitor: MonitorProcess | undefined
-  /** Why no monitor runs. */
+  /** The error that keeps the monitor from running, if any. */
   #failure: string | undefined
   #cancelRetry: () => void = () => undefined
 
@@ -35,19 +35,22 @@ export class DnsSupervisor {
     return problem === undefined ? [] : [`containers cannot look up service names: ${problem}`]
   }
 
-  /** Why the container with this network namespace has no DNS server, if it has none. */
+  /** Returns the reason why the container with this network namespace has no DNS server, or undefined if it has one. */
   problem(sandbox: string): string | undefined {
     const problem = this.#failure ?? this.#monitor?.problems[sandbox]
     return problem && `cannot start the DNS server of the container: ${problem}`
   }
 
-  /** Resolves when the server answers from `input`, or when `problem` says why it does not. Failures are retried. */
+  /**
+   * Updates the DNS configuration. Resolves when the server uses it, or when the update has failed and `problem` has
+   * the reason. Failures are retried.
+   */
   update(input: DnsInput): Promise<void> {
     this.#input = input
     return this.#work.run()
   }
 
-  /** Ends the processes and deletes the file. Call it after an `update` without containers. */
+  /** Stops the DNS processes and deletes the configuration file. Call it after an `update` without containers. */
   remove(): Promise<void> {
     return this.#work.alone(async () => {
       this.#release()
@@ -57,7 +60,7 @@ export class DnsSupervisor {
     })
   }
 
-  /** Leaves the processes running. */
+  /** Saves the configuration and leaves the DNS processes running. */
   close(): Promise<void> {
     return this.#work.alone(async () => {
       this.#release()
@@ -65,7 +68,7 @@ export class DnsSupervisor {
     })
   }
 
-  /** Only the next skepd reads the file, so a full disk must not keep changes from the server. */
+  /** Only logs a failed write. The file is just for the next skepd, so a full disk must not block DNS updates. */
   async #store(written: Promise<void>): Promise<void> {
     await written.catch((error: unknown) => {
       this.#env.log.warn(

@@ -1,19 +1,20 @@
 import { createPrivateKey, createPublicKey } from 'node:crypto'
 import type { Env } from '../../../env/env.js'
 
-/** A WireGuard key pair, base64. The private key goes to the device only: neither to disk nor to other nodes. */
+/** A WireGuard key pair in base64. The private key is passed only to the device, never to disk or to other nodes. */
 export interface KeyPair {
   readonly privateKey: string
   readonly publicKey: string
 }
 
-/** PKCS #8 header of an X25519 key (RFC 8410), which the 32 bytes of the key follow. */
+/** The PKCS #8 header that precedes the 32 bytes of an X25519 key (RFC 8410). */
 const pkcs8Header = Buffer.from('302e020100300506032b656e04220420', 'hex')
 const keyLength = 32
 
 export function newKeyPair(env: Pick<Env, 'randomBytes'>): KeyPair {
   const key = env.randomBytes(keyLength)
-  // X25519 ignores these bits, and WireGuard sets them (RFC 7748, section 5). A device must tell the key that it was given.
+  // Clamps the key as WireGuard does (RFC 7748, section 5), so that the device reports exactly the key that it was
+  // given.
   key.writeUInt8(key.readUInt8(0) & 0xf8, 0)
   key.writeUInt8((key.readUInt8(31) & 0x7f) | 0x40, 31)
   return keyPairOf(key.toString('base64'))

@@ -3,16 +3,22 @@ import type { DataPathNode, NetworkTables } from '../../../model/data-path.js'
 import { tunnelAddress } from '../addresses.js'
 import { deviceOf, portOf, slots, type KeySlot } from './slots.js'
 
-/** Another node at one of this node's WireGuard devices. */
+/** Another node as a peer of one of this node's WireGuard devices. */
 export interface TunnelPeer {
   readonly publicKey: string
-  /** `10.77.0.2:51820` */
+  /** The peer's address and UDP port, such as `10.77.0.2:51820`. */
   readonly endpoint: string
-  /** `243.0.0.2/32`: what it may send from, and what is sent to it. */
+  /**
+   * The peer's tunnel address, such as `243.0.0.2/32`. WireGuard routes it to this peer and accepts only it as the
+   * source.
+   */
   readonly allowedIps: string
 }
 
-/** Real other nodes with which this one shares an encrypted network. All nodes are in the routing mesh. */
+/**
+ * Returns the other non-simulated nodes that share an encrypted network with this one. An encrypted ingress network
+ * includes all nodes.
+ */
 export function peerNodes({ nodeId, nodes, networks }: NetworkTables): readonly DataPathNode[] {
   const encrypted = [...networks.values()].filter(({ network }) => network.encrypted)
   const ids = new Set(
@@ -38,14 +44,14 @@ export function peersOf(nodes: readonly DataPathNode[], slot: KeySlot): readonly
 /** WireGuard renews a session that is in use after two minutes, and drops it after three. */
 const sessionMs = 180_000
 
-/** A handshake in the future was before the clock was set back: nobody knows how old it is. */
+/** Whether the peer's last handshake is recent. One far in the future predates a clock change, so it does not count. */
 export const isConnected = (peer: PeerState | undefined, nowMs: number): boolean =>
   peer !== undefined && Math.abs(nowMs - peer.handshakeMs) < sessionMs
 
 /**
- * Nodes that are reached by the other slot than the preferred one, because they answer only there: a firewall lets one
- * port pass, or the node has not learned our newest key.
- * @param devices by device name.
+ * Returns the nodes that respond only on the non-preferred slot, because a firewall blocks the other port or the node
+ * lacks this node's newest key.
+ * @param devices the WireGuard devices, by name.
  */
 export function strayNodes(
   nodes: readonly DataPathNode[],
@@ -61,15 +67,15 @@ export function strayNodes(
 export interface PeerState {
   readonly endpoint: string
   readonly allowedIps: string
-  /** Unix milliseconds of the latest handshake; 0: none yet. */
+  /** Time of the latest handshake in Unix milliseconds, or 0 if there was none. */
   readonly handshakeMs: number
 }
 
-/** What `wg` tells of a device. */
+/** The state of a WireGuard device, as `wg` reports it. */
 export interface DeviceState {
-  /** `(none)` if it has none yet. */
+  /** The private key in base64, or `(none)` if the device has no key yet. */
   readonly privateKey: string
   readonly port: number
-  /** By public key. */
+  /** The device's peers, by public key. */
   readonly peers: ReadonlyMap<string, PeerState>
 }

@@ -1,22 +1,22 @@
 /**
- * Each node has two WireGuard devices, and all first ones talk to each other, as do all second ones. The nodes' clocks
- * say which pair carries the traffic. Meanwhile each node gives the other one a new key, which its peers learn hours
- * before they need it. So no key ever changes under traffic.
+ * Identifies one of a node's two WireGuard devices. Devices in the same slot on different nodes are peers, and the time
+ * of day selects the slot that carries the traffic. Each node rotates the key of its idle slot hours before that slot
+ * is used, so a key never changes while it carries traffic.
  */
 export type KeySlot = 0 | 1
 
 export const slots: readonly KeySlot[] = [0, 1]
 export const deviceOf = (slot: KeySlot): string => `skwg${slot}`
-/** UDP port on the wire. */
+/** The UDP port on which a slot's WireGuard device listens. */
 export const portOf = (slot: KeySlot): number => 51820 + slot
 
 const hourMs = 3_600_000
-/** How long a slot carries the traffic. */
+/** How long one slot carries the traffic before the nodes switch to the other. */
 export const periodMs = 12 * hourMs
-/** No key changes so soon before or after the traffic moves: clocks may differ by as much. */
+/** Keys do not change within this time of a switch between slots, which allows for clock skew. */
 const quietMs = hourMs
 
-/** The slot that carries the traffic, unless a peer does not answer there. */
+/** Returns the slot that carries the traffic, except to peers that do not respond on it. */
 export const preferredSlot = (nowMs: number): KeySlot => (periodOf(nowMs) % 2 === 0 ? 0 : 1)
 
 /** Number of the current period. */
@@ -24,8 +24,8 @@ export const periodOf = (nowMs: number): number => Math.floor(nowMs / periodMs)
 
 /**
  * Whether the idle slot may get a new key now.
- * @param spread 0 to 1, different on each node: managers tell every change to all peers, so changes should not all come
- * at once.
+ * @param spread a random number from 0 to 1 per node. It staggers key changes, because managers send each one to all
+ * peers.
  */
 export function isRenewalTime(nowMs: number, spread: number): boolean {
   const sinceMs = nowMs % periodMs

@@ -7,13 +7,13 @@ import { deviceOf, slots, type KeySlot } from './slots.js'
 export interface TunnelRouting {
   /** The slot that carries the traffic. */
   readonly preferred: KeySlot
-  /** Nodes that are reached by the other one. */
+  /** Nodes that are reachable only through the non-preferred slot. */
   readonly strays: readonly DataPathNode[]
 }
 
 /**
- * Adds to the host's namespace what leads encrypted networks through the tunnel, and nowhere else.
- * @param index of this node. Undefined while there is no tunnel: then packets are only stopped.
+ * Extends the host's plan so that encrypted networks use the tunnel and can take no other path.
+ * @param index this node's index, or undefined if there is no tunnel yet. Their packets are then only dropped.
  */
 export function withTunnel(
   host: DesiredNamespace,
@@ -21,7 +21,7 @@ export function withTunnel(
   { preferred, strays }: TunnelRouting,
 ): DesiredNamespace {
   const devices = slots.map(deviceOf)
-  // Without the devices, the default route would take the packets, and they would leave the host in plain.
+  // If the WireGuard devices were missing, the packets would follow the default route and leave the host unencrypted.
   const guard = nftChain('sk_plain', [
     'type filter hook output priority 0; policy accept;',
     `oifname != { ${devices.map((device) => `"${device}"`).join(', ')} } ip daddr ${tunnelSubnet} drop`,
@@ -31,7 +31,7 @@ export function withTunnel(
   return {
     ...host,
     nftables,
-    // For a moment, two nodes may prefer different slots.
+    // Uses a loose reverse path filter, because two nodes may briefly prefer different slots.
     sysctls: {
       ...host.sysctls,
       ...Object.fromEntries(devices.map((device) => [`net.ipv4.conf.${device}.rp_filter`, '2'])),

@@ -13,27 +13,27 @@ import { parseDump, peerChanges, peerConfig } from './wireguard.js'
 export interface TunnelOptions {
   readonly env: Env
   readonly programs: Programs
-  /** What runs the devices: the kernel's module, or the program `wireguard-go`. Undefined: the host has neither. */
+  /** The WireGuard implementation: the kernel module or `wireguard-go`. Undefined if the host has neither. */
   readonly kind: 'kernel' | 'userspace' | undefined
 }
 
 export interface TunnelInput {
-  /** Undefined before managers have sent any. */
+  /** Undefined until the managers have sent the first tables. */
   readonly tables: NetworkTables | undefined
   /** Networks that are open on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
-  /** Of the devices. */
+  /** The MTU of the WireGuard devices. */
   readonly mtu: number
 }
 
-/** A slot's key, and the period in which it was made; undefined: before skepd started. */
+/** A slot's key, and the period in which it was created. The period is undefined if an earlier skepd created the key. */
 interface SlotKey extends KeyPair {
   readonly period: number | undefined
 }
 
 /**
- * This node's end of the WireGuard tunnels that carry encrypted networks. The devices and their keys outlive skepd; so
- * the traffic goes on without it, and the next skepd takes them over.
+ * This node's end of the WireGuard tunnels that carry encrypted networks. The devices and their keys outlive skepd, so
+ * traffic continues while it is stopped, and the next skepd adopts them.
  */
 export class Tunnel {
   readonly #env: Env
@@ -41,7 +41,7 @@ export class Tunnel {
   readonly #kind: TunnelOptions['kind']
   readonly #spread: number
   readonly #keys: [SlotKey, SlotKey]
-  /** Devices that there should be. */
+  /** The names of the devices that were created or adopted, and so should exist. */
   readonly #made: Set<string>
   #mtu = 0
   #index: number | undefined
@@ -77,7 +77,9 @@ export class Tunnel {
     }
   }
 
-  /** What other nodes need to know. It changes every 12 hours. Undefined: this host cannot carry encrypted networks. */
+  /**
+   * The public key of each slot, for other nodes. One changes per period. Undefined if this host cannot use WireGuard.
+   */
   get publicKeys(): readonly string[] | undefined {
     return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
   }
@@ -87,22 +89,22 @@ export class Tunnel {
     return this.#isNeeded
   }
 
-  /** Why this node cannot carry encrypted networks, or not at the moment. */
+  /** The reason why this node currently cannot carry encrypted networks, if any. */
   get problem(): string | undefined {
     return this.#kind === undefined
       ? 'encrypted networks need WireGuard: install wireguard-tools, and wireguard-go if the kernel lacks its module'
       : this.#problem
   }
 
-  /** Peers that WireGuard does not take, one sentence each. The others work without them. */
+  /** One message for each peer that WireGuard refused. The other peers are not affected. */
   get refused(): readonly string[] {
     return this.#refused
   }
 
   /**
-   * Makes and repairs the devices, sets their peers, and renews a key when its time has come. To be called every few
-   * seconds and after each change of the tables, and `plan` after it. A failure is logged and told by `problem`: other
-   * networks must not suffer from it.
+   * Creates and repairs the devices, sets their peers, and rotates a key when that is due. Call it every few seconds
+   * and after each change of the tables, followed by `plan`. It logs failures and reports them in `problem` instead of
+   * throwing, so that other networks keep working.
    */
   async update(input: TunnelInput): Promise<void> {
     const { tables, networks } = input
@@ -118,7 +120,7 @@ export class Tunnel {
     }
   }
 
-  /** Adds what the host's namespace needs for the tunnel, or at least what stops plain packets. */
+  /** Adds the tunnel's addresses and routes to the host's plan, or at least the rule that drops unencrypted packets. */
   plan(host: DesiredNamespace): DesiredNamespace {
     const index = this.#kind === undefined ? undefined : this.#index
     return this.#isNeeded ? withTunnel(host, index, this.#routing) : host
@@ -154,7 +156,7 @@ export class Tunnel {
         await this.#programs.run('ip', ['link', 'set', name, 'mtu', String(mtu), 'up'])
       }
       await this.#setKey(slot, device)
-      // Peers that the last skepd left are still right, until tables come.
+      // Until the first tables arrive, keeps the peers that the previous skepd configured.
       if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
       this.#made.add(name)
     }
@@ -164,7 +166,7 @@ export class Tunnel {
     this.#refused = refused
   }
 
-  /** Only the idle slot's key may change, and only while no peer depends on that slot. */
+  /** Rotates the idle slot's key when that is due, unless a peer is reachable only through that slot. */
   #renewKey(nowMs: number): void {
     const { preferred, strays } = this.#routing
     const idle: KeySlot = preferred === 0 ? 1 : 0
@@ -174,7 +176,7 @@ export class Tunnel {
     this.#env.log.info({ device: deviceOf(idle) }, 'encryption: created a new key')
   }
 
-  /** `wireguard-go` goes to the background, and ends when its device is deleted. */
+  /** Creates a WireGuard device. `wireguard-go` daemonizes itself, and exits when its device is deleted. */
   async #makeDevice(name: string): Promise<void> {
     if (this.#kind === 'kernel') await this.#programs.run('ip', ['link', 'add', name, 'type', 'wireguard'])
     else await this.#programs.run('wireguard-go', [name])
@@ -187,7 +189,7 @@ export class Tunnel {
     await this.#configure(privateKey, 'set', deviceOf(slot), 'listen-port', String(port), 'private-key')
   }
 
-  /** @returns a sentence for each peer that was left out. */
+  /** @returns a message for each peer that WireGuard refused. */
   async #setPeers(
     slot: KeySlot,
     device: DeviceState | undefined,
@@ -200,7 +202,7 @@ export class Tunnel {
     const name = deviceOf(slot)
     const add = (peers: typeof set) => this.#configure(peerConfig(peers), 'addconf', name)
     const refused = await refusedOf(set, add)
-    // This throws if the device is at fault, and not the peers.
+    // Adding no peers throws if the device, rather than a peer, caused the refusals.
     if (refused.size > 0) await add([])
     if (remove.length > 0) {
       await this.#programs.run('wg', ['set', name, ...remove.flatMap((key) => ['peer', key, 'remove'])])
@@ -211,15 +213,15 @@ export class Tunnel {
   }
 
   /**
-   * Runs `wg` with a file that holds `input`. Others could read arguments; and `wg` cannot open the socket that Node
-   * gives programs as their stdin, but it can open a pipe.
+   * Runs `wg` with `input` as its file argument, because other users can read command lines. `cat` provides a pipe,
+   * because `wg` cannot open the socket that Node.js uses for stdin.
    */
   async #configure(input: string, ...args: readonly string[]): Promise<void> {
     await this.#programs.run('sh', ['-c', 'cat | wg "$@" /dev/stdin', 'sh', ...args], input)
   }
 }
 
-/** Whether this node has encrypted networks. The routing mesh, which no container opens, may be one. */
+/** Whether this node has encrypted networks. That includes the ingress network, although no container opens it. */
 function hasEncrypted(
   tables: NetworkTables | undefined,
   open: ReadonlyMap<string, DataPathNetwork>,

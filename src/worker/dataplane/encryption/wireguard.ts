@@ -1,12 +1,12 @@
 import type { TunnelPeer, PeerState, DeviceState } from './peers.js'
 
-/** Reads `wg show all dump`. Devices of others are in it too. */
+/** Parses the output of `wg show all dump`, which includes devices of other programs. */
 export function parseDump(dump: string): ReadonlyMap<string, DeviceState> {
   const devices = new Map<string, DeviceState & { readonly peers: Map<string, PeerState> }>()
   for (const line of dump.split('\n')) {
     const fields = line.split('\t')
     const [name = '', key = '', , third = '', fourth = '', fifth = '0'] = fields
-    // A device has 5 fields, a peer 9.
+    // A device's line has 5 fields, and a peer's line has 9.
     if (fields.length === 5) devices.set(name, { privateKey: key, port: Number(third), peers: new Map() })
     if (fields.length === 9) {
       devices
@@ -20,13 +20,13 @@ export function parseDump(dump: string): ReadonlyMap<string, DeviceState> {
 export interface PeerChanges {
   /** Peers to add or to change. */
   readonly set: readonly TunnelPeer[]
-  /** Public keys. */
+  /** The public keys of the peers to remove. */
   readonly remove: readonly string[]
 }
 
 /**
- * Only peers that differ are touched, because setting allowed addresses drops packets for a moment. A peer that is
- * connected from another address stays there: the way may lead through address translation.
+ * Returns only the peers that differ, because setting allowed IPs briefly drops packets. A peer that is connected from
+ * another address keeps it, because the path may go through NAT.
  */
 export function peerChanges(
   desired: readonly TunnelPeer[],
@@ -45,8 +45,8 @@ export function peerChanges(
 }
 
 /**
- * Input for `wg addconf`. Keepalives hold sessions ready in both slots, and keep open the firewalls that remember
- * connections.
+ * Returns the input for `wg addconf`. Keepalives keep the sessions of both slots ready, and keep stateful firewalls
+ * open.
  */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers

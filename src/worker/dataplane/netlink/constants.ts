@@ -1,4 +1,4 @@
-/** Numbers of the kernel's headers that several modules need. */
+/** Constants from the kernel's headers that several modules use. */
 
 export const AF_INET = 2
 export const AF_BRIDGE = 7

@@ -34,18 +34,21 @@ const RTN_UNICAST = 1
 const RTNH_F_ONLINK = 4
 const NTF_SELF = 2
 
-/** Numbers that a request needs, but that only the kernel knows. */
+/** Values that a netlink request needs, but that must first be looked up in the kernel. */
 export interface KernelNumbers {
-  /** The index of `IpCommand.device`. */
+  /** The interface index of `IpCommand.device`. */
   readonly index: number
-  /** A file descriptor of the namespace with this name. */
+  /** Returns a file descriptor for the namespace with this name. */
   readonly namespaceFd: (name: string) => number
 }
 
 export interface IpCommand {
   /** The device whose index the request needs. */
   readonly device?: string | undefined
-  /** @throws {RangeError} if an address is malformed. */
+  /**
+   * Encodes the command.
+   * @throws {RangeError} if an address is malformed.
+   */
   readonly request: (numbers: KernelNumbers) => NetlinkRequest
 }
 
@@ -91,7 +94,9 @@ const forms: readonly (readonly [RegExp, (words: Words, numbers: KernelNumbers) 
   ],
 ]
 
-/** @returns undefined for a command that only the program knows. */
+/**
+ * Parses an `ip` or `bridge` command. Returns undefined if it is not supported, so that the real program must run it.
+ */
 export function parseIpCommand(line: string): IpCommand | undefined {
   for (const [pattern, encode] of forms) {
     const words = pattern.exec(line)?.groups
@@ -109,7 +114,7 @@ export const deleteLink = (name: string): NetlinkRequest => ({ ...getLink(name),
 
 function link({ name = '', up, mtu, mac }: Words, namespaceFd?: number): Buffer {
   const header = Buffer.alloc(ifinfomsgBytes)
-  // The flags, and the mask of those that change.
+  // Sets IFF_UP in both `ifi_flags` and `ifi_change`, the mask of the flags to change.
   if (up !== undefined) for (const at of [8, 12]) header.writeUInt32LE(IFF_UP, at)
   return Buffer.concat([
     header,

@@ -7,12 +7,12 @@ const CLONE_NEWNET = 0x4000_0000
 /** A failed system call, or a request that the kernel refused. */
 export class SystemCallError extends Error {
   override readonly name = 'SystemCallError'
-  /** `ENOBUFS` */
+  /** The name of the `errno` value, such as `ENOBUFS`. */
   readonly code: string
-  /** `file already exists`, with the kernel's explanation if it gave one. */
+  /** The error's text, such as `file already exists`, followed by the kernel's explanation if there is one. */
   readonly reason: string
 
-  /** @param errno positive. */
+  /** @param errno the error number, as a positive value. */
   constructor(call: string, errno: number, detail = '') {
     const code = getSystemErrorName(-errno)
     super(`${call}: ${code}${detail === '' ? '' : `: ${detail}`}`)
@@ -26,7 +26,10 @@ type SystemCall = (...args: readonly (number | Buffer | Int32Array)[]) => number
 
 function bindAll(koffi: typeof Koffi) {
   const libc = koffi.load(null)
-  /** @param expected values of `errno` for which the call returns `-errno`. It throws for all others. */
+  /**
+   * Binds a C library function.
+   * @param expected the `errno` values for which the call returns `-errno`. It throws for all others.
+   */
   const bind = (result: string, name: string, parameters: string, ...expected: number[]): SystemCall => {
     const call = libc.func(`${result} ${name}(${parameters})`)
     return (...args) => {
@@ -48,7 +51,10 @@ function bindAll(koffi: typeof Koffi) {
   }
   return {
     bind,
-    /** Binds a function that runs in a thread of libuv's pool. It resolves with the result, whatever that means. */
+    /**
+     * Binds a C function that runs in libuv's thread pool. The call resolves to the raw return value, even one that
+     * means failure.
+     */
     bindAsync(this: void, result: string, name: string, parameters: string) {
       const call = libc.func(`${result} ${name}(${parameters})`)
       return (...args: readonly unknown[]) =>
@@ -60,14 +66,15 @@ function bindAll(koffi: typeof Koffi) {
     },
     poll: koffi.node.poll,
     /**
-     * Runs `work` with this thread in another network namespace. Sockets and files below `/proc/sys/net` that `work`
-     * opens stay in that namespace. `work` must be synchronous. Meanwhile, `/proc/self/net` shows that namespace to
-     * other threads, so they must read `/proc/thread-self/net`.
-     * @param path undefined: the namespace of this process.
+     * Runs the synchronous function `work` with this thread in another network namespace. Sockets and `/proc/sys/net`
+     * files that it opens stay in that namespace. Meanwhile, `/proc/self/net` shows that namespace to other threads
+     * too, so they must read `/proc/thread-self/net`.
+     * @param path undefined for the namespace of this process.
      */
     inNamespace<T>(path: string | undefined, work: () => T): T {
       if (path === undefined) return work()
-      // Not always the host's: the DNS monitor stays in a container's namespace until Node.js has created a socket.
+      // Saves the current namespace, which is not always the host's: the DNS monitor enters containers' namespaces to
+      // create sockets.
       const previous = openSync('/proc/thread-self/ns/net', 'r')
       try {
         enter(path)
@@ -84,7 +91,7 @@ export type Libc = ReturnType<typeof bindAll>
 
 let loading: Promise<Libc> | undefined
 
-/** Gives access to system calls that Node.js lacks. Rejects on a host where koffi does not load. */
+/** Loads bindings for the system calls that Node.js lacks. Rejects on a host where koffi does not load. */
 export function loadLibc(): Promise<Libc> {
   loading ??= import('koffi').then((koffi) => bindAll(koffi.default))
   return loading

@@ -1,6 +1,9 @@
 import { formatIp } from '../../../model/ip.js'
 
-/** The framing of netlink (`man 7 netlink`). Headers are little-endian, like all processors that Skep runs on. */
+/**
+ * Encodes and decodes netlink messages (`man 7 netlink`). Headers are little-endian, like all processors that Skep runs
+ * on.
+ */
 
 export interface NetlinkMessage {
   readonly type: number
@@ -14,7 +17,7 @@ export type NetlinkRequest = Pick<NetlinkMessage, 'type' | 'flags' | 'payload'>
 
 const headerBytes = 16
 const attributeHeaderBytes = 4
-/** Removes `NLA_F_NESTED` and `NLA_F_NET_BYTEORDER`. */
+/** Masks out the flags `NLA_F_NESTED` and `NLA_F_NET_BYTEORDER`. */
 const attributeTypeMask = 0x3fff
 
 const aligned = (bytes: number) => (bytes + 3) & ~3
@@ -29,7 +32,7 @@ export function encodeMessage({ type, flags, payload }: NetlinkRequest, sequence
   return message
 }
 
-/** Splits a datagram. The payloads share its memory. */
+/** Splits a datagram into messages, whose payloads share the datagram's memory. */
 export function decodeMessages(datagram: Buffer): NetlinkMessage[] {
   const messages: NetlinkMessage[] = []
   for (let at = 0; at + headerBytes <= datagram.length;) {
@@ -45,7 +48,7 @@ export function decodeMessages(datagram: Buffer): NetlinkMessage[] {
   return messages
 }
 
-/** @param value a string gets its final zero; a number takes 32 bits; a list holds nested attributes. */
+/** @param value a string is zero-terminated, a number is encoded in 32 bits, and a list holds nested attributes. */
 export function encodeAttribute(type: number, value: Buffer | string | number | readonly Buffer[]): Buffer {
   const data = bytesOf(value)
   const attribute = Buffer.alloc(attributeHeaderBytes + aligned(data.length))
@@ -62,7 +65,7 @@ function bytesOf(value: Buffer | string | number | readonly Buffer[]): Buffer {
 }
 
 /**
- * Values by type. If a type occurs twice, the last value counts.
+ * Returns attribute values by type. If a type occurs twice, the last value wins.
  * @param offset size in bytes of the fixed header that precedes the attributes, such as `ifinfomsg`.
  */
 export function decodeAttributes(payload: Buffer, offset = 0): ReadonlyMap<number, Buffer> {
@@ -76,10 +79,10 @@ export function decodeAttributes(payload: Buffer, offset = 0): ReadonlyMap<numbe
   return attributes
 }
 
-/** The text of a string attribute; empty if it is absent. */
+/** Decodes a string attribute. Returns an empty string if it is absent. */
 export const attributeText = (value: Buffer | undefined): string => value?.toString().split('\0')[0] ?? ''
 
-/** The text of an IPv4 or IPv6 address; empty if it is absent. */
+/** Formats an IPv4 or IPv6 address attribute. Returns an empty string if it is absent. */
 export function attributeIp(value: Buffer | undefined): string {
   if (value === undefined) return ''
   return value.length === 4

@@ -9,12 +9,13 @@ import { attributeText, decodeAttributes, type NetlinkMessage } from './messages
 import { NetlinkSocket } from './socket.js'
 
 const RTNLGRP_LINK = 1
-/** The responses to so many requests fit into a socket's default buffer. */
+/** Number of requests per batch. All their responses must fit into a socket's default receive buffer. */
 const requestsAtOnce = 32
 
 /**
- * Changes links, addresses, routes and neighbours. The kernel has one lock for these, which the engine often holds for
- * many milliseconds. So threads of libuv's pool send the requests: at most three of its four.
+ * Changes links, addresses, routes and neighbours through netlink. These requests take one global kernel lock, which
+ * the engine often holds for many milliseconds. So they run in libuv's thread pool, on at most three of its four
+ * threads.
  */
 export class RouteChanges {
   readonly #libc: Libc
@@ -23,16 +24,16 @@ export class RouteChanges {
   readonly #deletions = [new SerialQueue(), new SerialQueue()] as const
   #deletionCount = 0
 
-  /** @param pathOf gives the file of the network namespace with a name. */
+  /** @param pathOf returns the path of a named network namespace. */
   constructor(libc: Libc, pathOf: (namespace: string) => string) {
     this.#libc = libc
     this.#pathOf = pathOf
   }
 
   /**
-   * Tries all commands, in order. None may need the index of a device that another one creates.
-   * @param namespace undefined: the host's.
-   * @returns the reasons for those that failed, by position.
+   * Runs all commands in order, even if some fail. No command may need the index of a device that another one creates.
+   * @param namespace undefined for the host's namespace.
+   * @returns the error of each failed command, by its position.
    * @throws if the namespace does not exist.
    */
   run(namespace: string | undefined, commands: readonly IpCommand[]): Promise<ReadonlyMap<number, string>> {
@@ -73,7 +74,8 @@ export class RouteChanges {
   }
 
   /**
-   * Resolves when the device is gone. The kernel then needs 20 ms or more to free it, for which nobody has to wait.
+   * Deletes a link. Resolves as soon as the device is gone, without waiting the 20 ms or more that the kernel needs to
+   * free it.
    * @throws if the kernel refuses, or the namespace does not exist.
    */
   deleteLink(namespace: string | undefined, name: string): Promise<void> {
@@ -108,7 +110,10 @@ export class RouteChanges {
   }
 }
 
-/** By name. `SIOCGIFINDEX` needs no lock, but runs `modprobe` for a device that is missing. */
+/**
+ * Looks up interface indexes by device name. Avoids `SIOCGIFINDEX`, which needs no lock but runs `modprobe` for a
+ * missing device.
+ */
 async function indexesOf(
   socket: NetlinkSocket,
   commands: readonly IpCommand[],

@@ -25,9 +25,9 @@ const NETLINK_EXT_ACK = 11
 const NLM_F_REQUEST_ACK = 1 | 4
 const NLMSG_DONE = 3
 const NLMSGERR_ATTR_MSG = 1
-/** `nlmsgerr`: the error, and the header of the request. */
+/** Size of `struct nlmsgerr`: the error code and the header of the failed request. */
 const errorBytes = 20
-/** `sockaddr_nl` */
+/** Size of `struct sockaddr_nl`. */
 const addressBytes = 12
 
 const protocols = { route: 0, sockets: 4, netfilter: 12 } as const
@@ -38,13 +38,13 @@ export interface NetlinkOptions {
   readonly namespace?: string | undefined
   /** Multicast groups, such as `RTNLGRP_LINK`. A socket with groups must not make requests. */
   readonly groups?: readonly number[]
-  /** The kernel drops messages when so many bytes are unread. Default: `net.core.rmem_default`. */
+  /** Size of the receive buffer. The kernel drops messages when it is full. Default: `net.core.rmem_default`. */
   readonly bufferBytes?: number
 }
 
 export interface NetlinkBatch {
   readonly messages: readonly NetlinkMessage[]
-  /** The kernel has dropped messages, because the socket's buffer was full. */
+  /** True if the kernel has dropped messages because the socket's buffer was full. */
   readonly isOverrun: boolean
 }
 
@@ -54,7 +54,7 @@ const bindCalls = ({ bind }: Libc) => ({
   setsockopt: bind('int', 'setsockopt', 'int, int, int, void *, int', EPERM),
   send: bind('long', 'send', 'int, void *, size_t, int'),
   recv: bind('long', 'recv', 'int, void *, size_t, int', EAGAIN, ENOBUFS),
-  /** Larger than any datagram of the kernel. */
+  /** A receive buffer that is larger than any datagram from the kernel. */
   scratch: Buffer.allocUnsafeSlow(65_536),
 })
 let bound: ReturnType<typeof bindCalls> | undefined
@@ -63,7 +63,7 @@ let bound: ReturnType<typeof bindCalls> | undefined
 export class NetlinkSocket {
   readonly #libc: Libc
   readonly #calls: ReturnType<typeof bindCalls>
-  /** -1 after `close`, because the number may then belong to another file. */
+  /** The file descriptor. Set to -1 on `close`, because the number may then be reused for another file. */
   #fd: number
   #poll: ReturnType<Libc['poll']> | undefined
   #sequence = 0
@@ -81,7 +81,7 @@ export class NetlinkSocket {
       calls.bind(this.#fd, address, addressBytes)
       this.#set(SOL_NETLINK, NETLINK_CAP_ACK, 1)
       this.#set(SOL_NETLINK, NETLINK_EXT_ACK, 1)
-      // Root of a user namespace cannot exceed `net.core.rmem_max`.
+      // Falls back to SO_RCVBUF, because root in a user namespace may not exceed `net.core.rmem_max`.
       if (bufferBytes !== undefined && !this.#trySet(SOL_SOCKET, SO_RCVBUFFORCE, bufferBytes))
         this.#set(SOL_SOCKET, SO_RCVBUF, bufferBytes)
       for (const group of groups) this.#set(SOL_NETLINK, NETLINK_ADD_MEMBERSHIP, group)
@@ -91,12 +91,12 @@ export class NetlinkSocket {
     }
   }
 
-  /** Sends encoded messages. The kernel carries them out within the call, which blocks the thread for that long. */
+  /** Sends encoded messages. The kernel processes them synchronously, which blocks the thread until it is done. */
   send(datagram: Buffer): void {
     this.#calls.send(this.#fd, datagram, datagram.length, 0)
   }
 
-  /** Reads all that has arrived, without waiting. */
+  /** Reads all messages that have arrived, without blocking. */
   receive(): NetlinkBatch {
     const { recv, scratch } = this.#calls
     const messages: NetlinkMessage[] = []
@@ -125,9 +125,9 @@ export class NetlinkSocket {
   }
 
   /**
-   * Sends requests from a thread of libuv's pool, so that the event loop does not wait for the kernel's locks. None may be
-   * a dump. Do not use or close the socket meanwhile.
-   * @returns for each request the refusal, the response, or undefined if it succeeded without one.
+   * Sends requests from libuv's thread pool, so that the event loop does not wait for the kernel's locks. No request
+   * may be a dump. Do not use or close the socket until this resolves.
+   * @returns for each request its error, its response, or undefined if it succeeded without a response.
    */
   async requestInPool(
     requests: readonly NetlinkRequest[],
@@ -148,10 +148,10 @@ export class NetlinkSocket {
   onReadable(listener: () => void): void {
     const wake = () => {
       this.#poll?.stop()
-      // Node.js runs no promise callbacks after a callback of koffi, so the listener needs a turn of its own.
+      // Defers the listener, because Node.js does not run promise callbacks after a koffi callback.
       setImmediate(() => {
         if (this.#poll === undefined) return
-        // This also resumes after an overrun, which makes libuv stop.
+        // Restarting the poll also recovers from a buffer overrun, after which libuv stops polling.
         this.#poll.start(wake)
         listener()
       })

@@ -1,7 +1,7 @@
 /**
- * Tells a dead daemon from a dead host. skepd leaves a rule in its kernel that rejects one particular datagram with an
- * unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the port of the data path, the
- * only one that firewalls must open on workers.
+ * Distinguishes a dead daemon from a dead host. skepd loads an nftables rule that rejects one particular datagram with
+ * an unusual ICMP error. The rule outlives skepd, but not a reboot. The datagram goes to the data path's port, the only
+ * one that firewalls must open on workers.
  */
 import { createHash } from 'node:crypto'
 import { createSocket } from 'node:dgram'
@@ -20,18 +20,21 @@ export interface ProbedNode {
   readonly port: number
 }
 
-/** A separate table, because a node without networks has no other. */
+/** The probe rule has its own table, because a node without networks does not have Skep's main table. */
 const table = 'inet skep_probe'
 const deleteTable = `add table ${table}\ndelete table ${table}\n`
-/** The reload of a firewall may delete the table. Without the kernel's notifications, skepd loads it this often. */
+/** How often the table is reloaded if kernel notifications are unavailable, because a firewall reload may delete it. */
 const reloadMs = 30_000
 
-/** 64 bits that are no valid VXLAN header. They name the node, because another host may get its address. */
+/**
+ * Returns a 64-bit probe payload that is not a valid VXLAN header. It identifies the node, because another host may
+ * take over its address.
+ */
 function payloadOf(nodeId: string): Buffer {
   return Buffer.concat([Buffer.from('skep'), createHash('sha256').update(nodeId).digest()], 8)
 }
 
-/** Resolves with true if the node's rule responds at `addr` before `signal` aborts. Never rejects. */
+/** Probes a node's host. Resolves to true if its kernel responds at `addr` before `signal` aborts. Never rejects. */
 export function probeHost({ nodeId, port }: ProbedNode, addr: string, signal: AbortSignal): Promise<boolean> {
   const [type, expected] = isIpv6(addr) ? (['udp6', 'EACCES'] as const) : (['udp4', 'ENOPROTOOPT'] as const)
   const socket = createSocket(type)
@@ -53,11 +56,11 @@ export class ProbeResponder {
   #script: string | undefined
   readonly #check: Paced
   readonly #watch: TableWatch | undefined
-  /** Since the last check. */
+  /** Number of this object's own nftables transactions since the last check. */
   #transactions = 0
   #cancelReload: () => void = () => undefined
 
-  /** @param libc undefined: there are no notifications. */
+  /** @param libc if undefined, the rule is reloaded periodically instead of on kernel notifications. */
   constructor(env: Env, programs: Programs, libc: Libc | undefined) {
     this.#env = env
     this.#programs = programs
@@ -69,7 +72,7 @@ export class ProbeResponder {
   async respondAs({ nodeId, port }: ProbedNode): Promise<void> {
     const match = `udp dport ${port} @th,64,64 0x${payloadOf(nodeId).toString('hex')}`
     const chain = nftChain('sk_in', [
-      // Before Skep's other rules, which drop datagrams of nodes that share no network with this one.
+      // Runs before Skep's other rules, which drop datagrams from nodes that share no network with this one.
       'type filter hook input priority -10; policy accept;',
       `${match} reject with icmp type prot-unreachable`,
       `${match} reject with icmpv6 type admin-prohibited`,
@@ -78,7 +81,7 @@ export class ProbeResponder {
     if (script !== this.#script) await this.#keepLoaded(script)
   }
 
-  /** Leaves the rule in the kernel. */
+  /** Stops maintaining the rule, but leaves it in the kernel. */
   async close(): Promise<void> {
     this.#cancelReload()
     this.#script = undefined
@@ -87,7 +90,10 @@ export class ProbeResponder {
     this.#watch?.close()
   }
 
-  /** @throws {ProgramError} if `nft` fails. */
+  /**
+   * Removes the rule from the kernel.
+   * @throws {ProgramError} if `nft` fails.
+   */
   async remove(): Promise<void> {
     this.#cancelReload()
     this.#script = undefined

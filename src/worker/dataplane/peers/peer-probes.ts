@@ -3,15 +3,18 @@ import type { NetworkTables } from '../../../model/data-path.js'
 
 export type ProbeState = 'pending' | 'answered' | 'failed'
 
-/** Asks a node on the data path for a sign of life. The caller reads the outcome later, so that an answer wakes nobody. */
+/**
+ * Starts a liveness probe of a node over the data path. The caller polls the result, so that a response causes no
+ * wakeup.
+ */
 export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void }
 
 const intervalMs = 500
-/** Intervals that a probe waits for its answer. */
+/** Number of intervals after which a probe times out. */
 const timeoutTicks = 2
-/** Probes in a row that a peer must leave unanswered. */
+/** Number of consecutive failed probes after which a peer counts as silent. */
 const misses = 3
-/** With more peers, they take turns, so that all together cost little. */
+/** Limits the cost of probing. If there are more peers than this, they take turns. */
 const probesPerTick = 100
 
 interface Peer {
@@ -22,34 +25,36 @@ interface Peer {
 interface OpenProbe {
   readonly peer: Peer
   readonly probe: ReturnType<Probe>
-  /** Ticks are counted, not timed, so that a pause of skepd itself does not count against a peer. */
+  /**
+   * The probe's age in ticks. Counting ticks instead of time ensures that a pause of skepd is not blamed on the peer.
+   */
   ticks: number
 }
 
 /**
- * Finds nodes that cannot be reached on the data path, though managers may reach both. Only nodes whose containers get
- * connections from here are asked.
+ * Finds the nodes that this node cannot reach over the data path, even if the managers can reach both. Probes only
+ * nodes to whose containers this node sends connections.
  */
 export class PeerProbes {
   readonly #env: Env
   readonly #probe: Probe
   readonly #onChange: (silent: ReadonlySet<string>) => void
   #open: OpenProbe[] = []
-  /** Peers that have not had their turn in this round. */
+  /** Peers that have not been probed yet in this round. */
   #waiting: Peer[] = []
-  /** By node ID. */
+  /** The peers to probe, by node ID. */
   #peers = new Map<string, Peer>()
   #silent: ReadonlySet<string> = new Set()
   #cancel: (() => void) | undefined
 
-  /** @param onChange gets the IDs of the nodes that do not answer, whenever they change. */
+  /** @param onChange receives the IDs of the unresponsive nodes whenever that set changes. */
   constructor(env: Env, probe: Probe, onChange: (silent: ReadonlySet<string>) => void) {
     this.#env = env
     this.#probe = probe
     this.#onChange = onChange
   }
 
-  /** Asks the nodes of these tables from now on, or none. */
+  /** Starts probing the nodes in these tables. Undefined stops all probing. */
   update(tables: NetworkTables | undefined): void {
     const before = this.#peers
     this.#peers = new Map()
@@ -65,7 +70,7 @@ export class PeerProbes {
     this.#cancel ??= this.#tickLater()
   }
 
-  /** IDs of the nodes that are asked. */
+  /** The IDs of the nodes that are being probed. */
   get asked(): Iterable<string> {
     return this.#peers.keys()
   }
@@ -90,12 +95,12 @@ export class PeerProbes {
     })
   }
 
-  /** Counts and closes a probe that has ended. */
+  /** Whether a probe is still pending. If it has ended, closes it and records its result. */
   #isPending(open: OpenProbe): boolean {
     const state = open.probe.state()
     if (state === 'pending' && ++open.ticks < timeoutTicks) return true
     open.probe.close()
-    // The fault that stops a probe also keeps containers' packets from arriving.
+    // A local error counts as a miss too, because it would also block the containers' packets.
     open.peer.missed = state === 'answered' ? 0 : open.peer.missed + 1
     return false
   }

@@ -10,16 +10,16 @@ const { EINPROGRESS, EALREADY, ECONNREFUSED } = constants.errno
 const SOCK_STREAM_NONBLOCK_CLOEXEC = 1 | 0x800 | 0x8_0000
 
 /**
- * A probe opens a connection to a port on which the peer's packet filter refuses all: its kernel answers, whether skepd
- * runs there or not, and unlike ICMP errors these answers are not rationed.
- * @param libc undefined: sockets of Node.js do it, at several times the cost.
+ * Returns a probe that connects to a port on which the peer's packet filter resets all connections. The peer's kernel
+ * responds even if skepd is not running there, and TCP resets, unlike ICMP errors, are not rate-limited.
+ * @param libc if undefined, uses Node.js sockets, which cost several times as much.
  */
 export function probeWith(libc: Libc | undefined): Probe {
   if (libc === undefined) return probeWithNode
   const socket = libc.bind('int', 'socket', 'int, int, int')
   const connect = libc.bind('int', 'connect', 'int, void *, int', EINPROGRESS, EALREADY, ECONNREFUSED)
   return (index) => {
-    // `sockaddr_in`
+    // Builds a `struct sockaddr_in` with the peer's address and the probe port.
     const address = Buffer.alloc(16)
     address.set([AF_INET, 0, probePort >> 8, probePort, ...nodeAddress(index).split('.').map(Number)])
     let fd: number | undefined

@@ -3,13 +3,14 @@ import type { DataPathEndpoint, DataPathNode, ServiceNetworkOptions } from '../.
 
 export interface Peers {
   readonly nodes: ReadonlyMap<string, DataPathNode>
-  /** IDs of nodes that do not answer on the data path. */
+  /** IDs of the nodes that do not respond on the data path. */
   readonly silent: ReadonlySet<string>
 }
 
 /**
- * The endpoints of one service that get new connections. Simulated containers never do. Those behind silent peers do
- * only when there is no other: the silence may be this node's own fault. Sorted by ID, so that all nodes agree.
+ * Returns the endpoints of a service that should get new connections, sorted by ID so that all nodes agree. Skips
+ * simulated containers. Uses containers on silent peers only if there are no others, because this node itself may be at
+ * fault.
  */
 export function targetsOf(
   endpoints: readonly DataPathEndpoint[],
@@ -20,7 +21,7 @@ export function targetsOf(
     return node !== undefined && node.simulated !== true
   })
   const serving = real.filter((endpoint) => endpoint.serving)
-  // A container may already listen on some of its ports. Without another container, waiting for the rest helps nobody.
+  // If no container is serving yet, uses the started ones, which may already listen on some of their ports.
   const ready = serving.length > 0 ? serving : real.filter(({ phase }) => phase === 'started')
   const answering = ready.filter(({ nodeId }) => !silent.has(nodeId))
   return (answering.length > 0 ? answering : ready).toSorted(byId)
@@ -28,12 +29,12 @@ export function targetsOf(
 
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1)
 
-/** Fixed, because a kernel that picks one picks another each time the rule is loaded. */
+/** A fixed seed for the source hash. Otherwise the kernel picks a new one each time the rule is loaded. */
 const hashSeed = '0x5b'
 
 /**
- * A rule that sends each new connection to one of `targets`, which are of one family; none for no target. Without a
- * `port`, the port stays as it is.
+ * Returns a rule that balances new connections across `targets`, or no rule if there are none. All targets must have
+ * the same IP family. Without `port`, the destination port is unchanged.
  */
 export function balance(
   balancing: ServiceNetworkOptions['balancing'],

@@ -15,14 +15,15 @@ export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'a
   )
   return (
     nftChain('sk_broadcast', [
-      // Before the kernel reassembles fragments, because it does not fragment a copy again.
+      // Runs before the kernel reassembles fragments, because it would not fragment a copy again.
       'type filter hook prerouting priority -450; policy accept;',
       'meta pkttype != { broadcast, multicast } accept',
       ...copies,
     ]) +
     nftChain('sk_broadcast_ttl', [
       'type filter hook output priority -450; policy accept;',
-      // A copy loses one hop. VRRP accepts only a TTL of 255, which proves that the sender is on the same link.
+      // Restores the TTL that copying decremented, because VRRP accepts only 255 as proof that the sender is on the
+      // same link.
       'ip ttl 254 ip ttl set 255',
     ])
   )

@@ -1,38 +1,45 @@
 /**
- * Our part of one network namespace of the host, as it should be. Pure data: `apply` compares it with the kernel and
- * changes the differences.
+ * The desired state of Skep's objects in one network namespace. It is pure data: `apply` compares it with the kernel
+ * and fixes the differences.
  */
 export interface DesiredNamespace extends DesiredEntries {
-  /** Name below `/run/netns`; undefined: the host's own. */
+  /** The namespace's name in `/run/netns`, or undefined for the host's namespace. */
   readonly name: string | undefined
-  /** No manager has sent tables yet: the kernel keeps what an earlier skepd made by them. */
+  /**
+   * True until the managers send tables. Nothing is removed meanwhile, so the previous skepd's entries stay in effect.
+   */
   readonly isIncomplete?: boolean
-  /** Devices that belong to the network itself. Veth pairs of containers are made when they are attached. */
+  /**
+   * The network's own devices. Containers' veth pairs are not included: they are created when a container is attached.
+   */
   readonly links: readonly DesiredLink[]
   /**
-   * More entries. `apply` skips a group that is the same object as in the last plan. If two groups have an entry for the
-   * same destination, the newer one counts.
+   * Additional entries, in groups. `apply` skips a group that is the same object as in the last plan. If two groups
+   * have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
-  /** Addresses of containers that `nftables` may lead connections to. These connections must end with the container. */
+  /**
+   * Container addresses to which `nftables` may send connections. Their conntrack entries are deleted with the
+   * container.
+   */
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
-  /** Where `nftables` sends UDP flows on to containers. Flows that began before the rules must start again. */
+  /** The UDP destinations that `nftables` translates to containers. Flows that predate these rules must be reset. */
   readonly udpDestinations?: readonly UdpDestination[]
-  /** The same for flows that `nftables` sends through the IPv6 proxy. */
+  /** The ports that `nftables` sends through the IPv6 proxy. UDP flows that predate these rules must be reset. */
   readonly proxied?: readonly ProxiedPort[]
   /** Body of `table ip skep`. Only for overlay networks. */
   readonly broadcast?: string
   /**
-   * Only for the host's namespace, which is shared with engines and firewalls. Where they had not turned on forwarding
-   * (`net.ipv4.ip_forward`, `net.ipv6.conf.all.forwarding`), the chain FORWARD gets the policy DROP before that happens.
+   * iptables rules, only for the host's namespace, which engines and firewalls share. If IP forwarding is still off
+   * there, the FORWARD chain gets the policy DROP before Skep enables it.
    */
   readonly iptables?: readonly DesiredIptablesRule[]
 }
 
 export interface DesiredEntries {
-  /** `net.ipv4.ip_forward` → `1`. Of a device, its name is part of the key. */
+  /** Values by key, such as `net.ipv4.ip_forward` → `1`. The key of a per-device setting contains the device's name. */
   readonly sysctls: Readonly<Record<string, string>>
   readonly addresses: readonly DesiredAddress[]
   readonly routes: readonly DesiredRoute[]
@@ -53,7 +60,7 @@ export const emptyNamespace: DesiredNamespace = {
   nftables: '',
 }
 
-/** The entries of a plan together with those of its groups. */
+/** Merges a plan's own entries with those of its groups. */
 export function allEntries(desired: DesiredNamespace): DesiredEntries {
   const all = [desired, ...(desired.groups ?? [])]
   return {
@@ -68,9 +75,9 @@ export function allEntries(desired: DesiredNamespace): DesiredEntries {
 
 export interface UdpDestination {
   readonly family: 'ipv4' | 'ipv6'
-  /** Absent: every address of the namespace. */
+  /** The destination address. Absent means every local address of the namespace. */
   readonly address?: string
-  /** Absent: every port. */
+  /** The destination port. Absent means every port. */
   readonly port?: number
 }
 
@@ -80,7 +87,7 @@ export interface ProxiedPort {
   /** IPv6 address of the container's gateway endpoint. */
   readonly address: string
   readonly port: number
-  /** Port of `gatewayAddress6` that takes its IPv6 clients. */
+  /** The port on `gatewayAddress6` where the proxy accepts this port's IPv6 clients. */
   readonly proxyPort: number
 }
 
@@ -88,9 +95,12 @@ export interface ProxiedPort {
 export interface DesiredIptablesRule {
   readonly family: 4 | 6
   readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
-  /** `first`: before the rules of others, so that none of them can refuse. `last`: whatever they refuse stays refused. */
+  /**
+   * `first` inserts the rule before other programs' rules, so that they cannot override it. `last` appends it, so that
+   * they can.
+   */
   readonly position: 'first' | 'last'
-  /** `-i skg+ -j ACCEPT`. The rule is left out if the host lacks its chain or its target. */
+  /** The rule's arguments, such as `-i skg+ -j ACCEPT`. It is skipped if the host lacks its chain or its target. */
   readonly rule: string
 }
 
@@ -101,7 +111,7 @@ export type DesiredLink =
       readonly name: string
       readonly vxlanId: number
       readonly port: number
-      /** Address of this node that packets are sent from. */
+      /** The source address of the VXLAN packets that this node sends. */
       readonly local: string
       readonly mac: string
       readonly mtu: number
@@ -109,18 +119,18 @@ export type DesiredLink =
 
 export interface DesiredAddress {
   readonly device: string
-  /** With its prefix: `10.0.2.1/32`. */
+  /** The address with its prefix length, such as `10.0.2.1/32`. */
   readonly address: string
 }
 
 export interface DesiredRoute {
-  /** `10.0.2.12/32`, or `default`. */
+  /** A prefix such as `10.0.2.12/32`, or `default`. */
   readonly destination: string
   readonly family: 4 | 6
   readonly device: string
-  /** Next hop, reached directly on the device. */
+  /** The next hop, which is treated as on-link for the device. */
   readonly via?: string
-  /** Default: the main table. */
+  /** The routing table's number. Defaults to the main table. */
   readonly table?: number
 }
 
@@ -130,7 +140,7 @@ export interface DesiredNeighbour {
   readonly mac: string
 }
 
-/** Where a VXLAN device sends frames for a hardware address. */
+/** A forwarding database entry: the host to which a VXLAN device sends frames for a MAC address. */
 export interface DesiredForwarding {
   readonly device: string
   readonly mac: string

@@ -1,7 +1,7 @@
 import { isIpv6, nodeSubnet, nodeSubnet6, ownSubnets, ownSubnets6 } from '../addresses.js'
 import type { NftName } from './nft.js'
 
-/** How nftables words things of each IP family. */
+/** The nftables keywords and Skep's address ranges for each IP family. */
 export const families = [
   {
     ip: 'ip',
@@ -10,7 +10,7 @@ export const families = [
     ttl: 'ip ttl',
     nodeSubnet,
     ownSubnets,
-    /** Name of the family's own set or map. */
+    /** Returns the name of this family's variant of a set or map. */
     name: (name: NftName): NftName => name,
     is: (element: string) => !isElement6(element),
   },
@@ -27,7 +27,7 @@ export const families = [
 ] as const
 export type Family = (typeof families)[number]
 
-/** Sorts the elements of a set or map that exists for each family. The keys are those of `Family.ip`. */
+/** Splits the elements of an nftables set or map by IP family. The keys are the values of `Family.ip`. */
 export const byFamily = (elements: readonly string[]): Readonly<Record<Family['ip'], readonly string[]>> => ({
   ip: elements.filter((element) => !isElement6(element)),
   ip6: elements.filter(isElement6),

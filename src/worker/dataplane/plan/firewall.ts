@@ -9,10 +9,11 @@ import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
 /**
  * Decides what may enter and leave Skep's interfaces in the host's namespace. Each chain lists what is allowed, and
- * refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` has the resulting table.
+ * refuses the rest. Rules trust interfaces, never source addresses. `docs/security.md` summarizes the result in a
+ * table.
  */
 
-/** A container of this node, and its own ports that published ports lead to. */
+/** A local container, and its ports that are the targets of published ports. */
 export interface PublishedContainer {
   readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly { readonly protocol: PortMapping['protocol']; readonly port: number }[]
@@ -43,8 +44,8 @@ export function firewallRules(
     nftChain('sk_guard-addresses', [
       'type filter hook prerouting priority -310; policy accept;',
       `iifname "skg*" ${dropForgedSource}`,
-      // Docker 20.10 would translate these packets to the ports that its containers publish at 127.0.0.1.
-      // Podman turns on `route_localnet` for its bridges, which opens the host's own services there.
+      // Drops containers' packets to loopback addresses. Docker 20.10 would forward them to ports published on
+      // 127.0.0.1, and Podman enables `route_localnet` on its bridges, which exposes the host's own services.
       `iifname { "skg*", "podman*", "cni-podman*" } ip daddr ${loopbackSubnet} drop`,
       'iifname { "skg*", "skmesh", "skwg*", "lo" } accept',
       ...families.flatMap(({ ip, ownSubnets }) =>
@@ -78,14 +79,15 @@ export function firewallRules(
       'iifname "skg*" iifname != @sk_internal accept',
       'drop',
     ]),
-    // This hook knows the interface from before the translation, so clients of published ports pass the first rule.
+    // The output hook sees the interface chosen before DNAT, so the host's connections to published ports pass the
+    // first rule.
     nftChain('sk_guard-out', [
       'type filter hook output priority 0; policy accept;',
       `oifname != ${toContainers} accept`,
       'ct state established,related accept',
       `${neighbourDiscovery} accept`,
       ...families.map(({ ip, nodeSubnet }) => `${ip} daddr ${nodeSubnet} accept`),
-      // For the IPv6 proxy, and for the sockets that forward clients of ::1.
+      // Lets the IPv6 proxy, and the sockets that forward clients of ::1, reach the containers' published ports.
       ...acceptTargets,
       'reject',
     ]),
@@ -100,12 +102,12 @@ const targetsOf = remember(({ gatewayEndpoint, ports }: PublishedContainer) =>
   ),
 )
 
-/** Each container has a route of its own, so the reverse path shows whether it uses its own address. */
+/** Drops packets with a forged source. Each container has its own route, so a reverse path check detects them. */
 export const dropForgedSource = 'fib saddr . iif oif missing drop'
 
 /**
- * Keeps containers out of Docker's bridge networks, with the chain by which Docker separates its own. The rule is in two
- * chains: Docker 20.10 puts each new network above our rule in FORWARD, and empties its own chain when it starts.
+ * Keeps containers out of Docker's bridge networks by reusing Docker's isolation chain. The rule is added to two
+ * chains, because Docker 20.10 inserts each new network above it in FORWARD, and flushes its own chain when it starts.
  */
 export const firewallIptables = (family: 4 | 6): readonly DesiredIptablesRule[] =>
   (['FORWARD', 'DOCKER-ISOLATION-STAGE-1'] as const).map((chain) => ({

@@ -4,23 +4,24 @@ import type { DataPathNetwork } from '../../../model/data-path.js'
 import { groupBy } from '../../../env/group-by.js'
 import { remember } from './remember.js'
 
-/** The second interface of a container, which ends in the host's namespace. */
+/** A container's interface to the host's namespace, through which it reaches the outside and serves published ports. */
 export interface GatewayEndpoint {
   readonly device: string
   /** The container's network namespace. */
   readonly sandbox: string
   readonly mac: string
   readonly addresses: readonly string[]
-  /** Absent: no task of the swarm, or not yet known. */
+  /** Undefined if the container is not a swarm task, or if its task is not known yet. */
   readonly taskId: string | undefined
-  /** The container is in internal networks only: it reaches nothing through this interface. */
+  /** True if the container is only in internal networks, so that it may not open connections through this interface. */
   readonly isolated: boolean
   readonly hostPorts: readonly PortMapping[]
 }
 
 /**
- * @param endpoints all of this node: the others say which networks a leg's container is in.
- * @param networks those that are open on this node.
+ * Returns the gateway endpoints of this node's containers.
+ * @param endpoints all local endpoints. The overlay ones show which networks each container is in.
+ * @param networks the networks that are open on this node.
  */
 export function gatewayEndpointsOf(
   endpoints: readonly LocalEndpoint[],

@@ -1,8 +1,8 @@
 import type { NetworkTable, NetworkTables } from '../../../model/data-path.js'
 
 /**
- * Whether new tables may change the plan of the host's namespace, or the tunnel. Of an overlay network, these use only its
- * properties and which nodes have containers in it.
+ * Whether new tables can change the plan of the host's namespace or the tunnel. For an ordinary overlay network, only
+ * its properties and the set of nodes with containers in it matter.
  */
 export function concernsHost(before: NetworkTables | undefined, after: NetworkTables): boolean {
   if (!haveSameNodes(before, after) || before?.networks.size !== after.networks.size) return true
@@ -13,11 +13,11 @@ export function concernsHost(before: NetworkTables | undefined, after: NetworkTa
   })
 }
 
-/** Whether the parts are the same that the plans of all networks depend on. */
+/** Whether the nodes, the port and this node's ID are unchanged. The plans of all networks depend on these. */
 export const haveSameNodes = (before: NetworkTables | undefined, after: NetworkTables): boolean =>
   before?.nodes === after.nodes && before.port === after.port && before.nodeId === after.nodeId
 
-/** IDs of the nodes that have containers in these networks, as one text that is easy to compare. */
+/** Returns the sorted IDs of the nodes that have containers in these networks, joined into one string for comparison. */
 export function nodesOf(...tables: readonly NetworkTable[]): string {
   const ids = new Set<string>()
   for (const { endpoints } of tables) for (const { nodeId } of endpoints.values()) ids.add(nodeId)

@@ -1,21 +1,24 @@
 import { isIpv6 } from '../addresses.js'
 import { nftTimeout, type NftName } from './nft.js'
 
-/** An object of nftables that says how long the kernel remembers a silent connection. */
+/** An nftables `ct timeout` object, which sets how long the kernel tracks an idle connection. */
 export interface IdleTimeout {
   readonly name: string
   readonly object: string
-  /** Statement for a rule that sees the first packet of a connection, before the kernel confirms it. */
+  /**
+   * The statement that assigns the timeout. Its rule must see a connection's first packet, before the kernel confirms
+   * it.
+   */
   readonly statement: string
 }
 
-/** States in which a connection may stay silent for long. nftables has none for SCTP. */
+/** The conntrack states in which a connection can be idle for a long time. nftables supports no timeouts for SCTP. */
 const silentStates = new Map([
   ['tcp', ['established']],
   ['udp', ['unreplied', 'replied']],
 ])
 
-/** Undefined: as long as the host remembers others. */
+/** Returns the timeout object for a protocol, or undefined if the host's default timeout applies. */
 export function idleTimeout(
   idleMs: number | undefined,
   protocol: string,
@@ -34,8 +37,8 @@ export function idleTimeout(
 }
 
 /**
- * Rules for connections to some addresses, each with the object that it names.
- * @param condition of the packets: `iifname "skmesh"`. Absent: all.
+ * Returns the rules that set an idle timeout on connections to `addresses`, each with the timeout object that it uses.
+ * @param condition limits the rules to some packets, for example `iifname "skmesh"`.
  */
 export function idleRules(
   idleMs: number | undefined,

@@ -4,22 +4,26 @@ import { nftChain } from './nft.js'
 /**
  * Lets the host reach published ports at 127.0.0.1.
  *
- * The kernel does not route packets with a loopback address, unless `route_localnet` is on. That setting would open the
- * host's own services to containers whenever the rules are missing. So these packets carry the gateway's address while
- * the kernel routes them. Connection tracking still knows the real one.
+ * The kernel routes packets with a loopback address only if `route_localnet` is on, but that would expose the host's
+ * own services to containers whenever the rules are missing. So these packets temporarily use the gateway's address
+ * while the kernel routes them. Connection tracking keeps the real one.
  */
 
 const borrowAddress = `ip saddr set ${gatewayAddress}`
 
-/** For the first packet of a connection, right before its destination is translated. */
+/** Replaces the loopback source address of a connection's first packet. It must come right before the DNAT rule. */
 export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
 
 const isTranslated = 'ct status dnat'
 const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopbackSubnet}`
 
-/** For all later packets, and for packets from elsewhere. */
+/**
+ * The chains that swap the loopback address in a connection's later packets, and guard against such packets from
+ * outside.
+ */
 export const loopbackRules: readonly string[] = [
-  // Leaves these packets untranslated. The kernel refuses them when it routes them, unless the address is gone by then.
+  // Skips DNAT for incoming packets with a loopback address, so that they keep it and the kernel drops them when
+  // routing.
   nftChain(
     'sk_guard-loopback',
     ['daddr', 'saddr'].map((field) => `ip ${field} ${loopbackSubnet} accept`),

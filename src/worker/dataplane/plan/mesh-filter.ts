@@ -32,7 +32,7 @@ export interface MeshRulesInput {
 
 const largestHeaders = 60
 
-/** The rules that lead connections to published ports, and from containers to the outside. */
+/** Returns the nftables rules for connections to published ports, and from containers to the outside. */
 export function meshRules(input: MeshRulesInput): string {
   const { mesh, ports, held, proxied } = input
   const tasks = mesh?.tasks ?? []
@@ -64,14 +64,14 @@ export function meshRules(input: MeshRulesInput): string {
     entriesMap(serves && mesh !== undefined ? mesh.peers : []),
     nftChain('sk_raw', [
       'type filter hook prerouting priority -300; policy accept;',
-      // One client port may come through two entry nodes. The zone, the last two bytes of the entry node's hardware
-      // address, keeps the connections apart.
+      // Gives each entry node its own conntrack zone (the last two bytes of its MAC address), because the same client
+      // port may arrive through two entry nodes.
       'iifname "skmesh" ct original zone set @ll,80,16',
     ]),
     nftChain('sk_entry', [
       'type filter hook prerouting priority -150; policy accept;',
       'iifname "skmesh" ct state new ct mark set ether saddr map @sk_entries',
-      // For the reverse path check of firewalld, which comes next.
+      // Marks the packet so that it passes firewalld's reverse path check, which runs next.
       `iifname "skmesh" ct mark ${isEntryMark} meta mark set ct mark`,
     ]),
     nftChain('sk_answer', [
@@ -81,7 +81,7 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_tunnel', [
       'type filter hook postrouting priority 110; policy accept;',
-      // The VXLAN packet inherits the mark, which would lead it back into the device.
+      // Clears the mark, because the outer VXLAN packet would inherit it and be routed back into the device.
       `oifname "skmesh" meta mark ${isEntryMark} meta mark set 0`,
     ]),
     nftChain('sk_pre', [
@@ -96,7 +96,8 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_out', [
       'type nat hook output priority -105; policy accept;',
-      // No IPv6 packet leaves the loopback device with this source: skepd's socket on the port forwards.
+      // Skips ::1, because IPv6 packets from that address cannot leave the loopback device. A socket in skepd forwards
+      // them instead.
       'ip6 daddr ::1 return',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
@@ -125,7 +126,7 @@ export function meshRules(input: MeshRulesInput): string {
   ].join('')
 }
 
-/** Containers reach the host, and its published ports, at the address that it usually has in Docker's swarm. */
+/** Lets containers reach the host and its published ports at the gateway address that Docker's swarm usually has. */
 const dockerGatewayRules = ['meta l4proto . th dport vmap @sk_published', `dnat ip to ${gatewayAddress}`].map(
   (action) => `iifname "skg*" ip daddr ${dockerGateway} ${action}`,
 )
@@ -140,7 +141,7 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 
 const hex = (value: number) => `0x${value.toString(16)}`
 
-/** Translates the addresses that a container has between the nodes to its own. */
+/** Returns the map elements that translate a task's mesh addresses to those of its gateway endpoint. */
 const toOwnGatewayEndpoint = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {
@@ -150,7 +151,10 @@ const toOwnGatewayEndpoint = remember(({ addresses, gatewayEndpoint }: MeshTask)
   ),
 )
 
-/** A client that is a node and meets a container of its own would get the answer past the entry node. */
+/**
+ * Pairs a task's mesh addresses with its node's addresses. If that node is the client, replies would bypass the entry
+ * node, so such connections need SNAT.
+ */
 const meetsItself = remember(({ addresses, node }: MeshTask) =>
   byFamily(
     [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
@@ -161,7 +165,9 @@ const meetsItself = remember(({ addresses, node }: MeshTask) =>
   ),
 )
 
-/** Which connections to published ports get this node as source: those whose answer would not find back. */
+/**
+ * Returns the SNAT rules for connections to published ports whose replies would otherwise not return through this node.
+ */
 function sourceRules(self: DataPathNode | undefined): readonly string[] {
   const own = self === undefined ? gatewayAddress : nodeAddress(self.index)
   const own6 = self === undefined ? gatewayAddress6 : nodeAddress6(self.index)
@@ -177,7 +183,9 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
   ]
 }
 
-/** On the node of the container; the entry node has its own in the chains of the ports. */
+/**
+ * Returns the idle timeout rules for local tasks. An entry node sets its timeouts in the chains of the published ports.
+ */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
     .filter(({ gatewayEndpoint, idleMs }) => gatewayEndpoint !== undefined && idleMs !== undefined)

@@ -24,33 +24,37 @@ import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 /** The VXLAN device between the hosts, which carries connections to published ports. */
 export const meshDevice = 'skmesh'
 
-/** Published tasks and the nodes that they are reached through. */
+/**
+ * This node's view of the routing mesh: the tasks with published ports, and the nodes through which they are reached.
+ */
 export interface Mesh {
   readonly self: DataPathNode
   /** The ingress network. */
   readonly network: DataPathNetwork
   readonly link: Extract<DesiredLink, { kind: 'vxlan' }>
-  /** Real other nodes that this one exchanges packets with. */
+  /** The other non-simulated nodes with which this one exchanges mesh packets. */
   readonly peers: readonly MeshPeer[]
   readonly tasks: readonly MeshTask[]
 }
 
 export interface MeshPeer {
   readonly index: number
-  /** Where VXLAN packets for it are sent. */
+  /** The address to which VXLAN packets for this peer are sent. */
   readonly destination: string
 }
 
 export interface MeshTask {
-  /** Between the nodes, IPv4 first. */
+  /** The task's addresses in the routing mesh, IPv4 first. */
   readonly addresses: readonly string[]
   readonly node: DataPathNode
-  /** Absent for a container of another node. */
+  /** The container's gateway endpoint. Absent if the container is on another node. */
   readonly gatewayEndpoint?: GatewayEndpoint
   readonly idleMs?: number
 }
 
-/** @returns undefined without an ingress network, and for a node that the tables do not have. */
+/**
+ * Returns this node's view of the routing mesh. Undefined if there is no ingress network, or the tables lack this node.
+ */
 export function meshOf(
   tables: NetworkTables,
   ingress: NetworkTable | undefined,
@@ -63,7 +67,7 @@ export function meshOf(
   const { network } = ingress
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
-  // A client may enter at any node, but only nodes with published containers have to answer it.
+  // A node with published containers needs all nodes as peers, because a client may enter at any of them.
   const serves = tasks.some(({ gatewayEndpoint }) => gatewayEndpoint !== undefined)
   return {
     self,
@@ -88,7 +92,7 @@ export function meshOf(
   }
 }
 
-/** @param contacts from `nodesOf`; undefined: all nodes. */
+/** @param contacts the IDs of the nodes to include, as `nodesOf` returns them, or undefined for all nodes. */
 const peersOf = remember(
   (
     nodes: NetworkTables['nodes'],
@@ -102,13 +106,15 @@ const peersOf = remember(
       [...nodes.values()]
         .filter(({ id, simulated }) => id !== self.id && simulated !== true && ids.has(id))
         .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
-        // A VXLAN device sends over the family of its own address only.
+        // A VXLAN device can reach only peers in the IP family of its own address.
         .filter(({ destination }) => isIpv6(destination) === isOverIpv6)
     )
   },
 )
 
-/** Published containers of real nodes. Those of this node count from when their leg is there. */
+/**
+ * Returns the published containers of non-simulated nodes. Local ones are included once they have a gateway endpoint.
+ */
 function tasksOf(
   { nodes, nodeId }: NetworkTables,
   { network, endpoints, services }: NetworkTable,
@@ -143,7 +149,7 @@ const taskOf = remember(
   }),
 )
 
-/** Routes to other nodes and their published containers, as `DesiredNamespace.groups`. */
+/** Returns the routes to other nodes and their published containers, in the form of `DesiredNamespace.groups`. */
 export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readonly Partial<DesiredEntries>[] {
   return [
     {

@@ -4,22 +4,22 @@ import { remember } from './remember.js'
 import type { DesiredEntries, DesiredRule } from './desired.js'
 
 /**
- * How containers' answers find the node by which the client entered: the connection's mark names it, and a routing
- * table of the same number leads there.
+ * Routes containers' replies back to the node at which the client entered. The connection mark identifies that node,
+ * and the routing table with the same number leads to it.
  *
- * The kernel compares a packet with one rule after the other, which takes about 20 ns each. So the rules form a tree of
- * sixteen branches, which only marked packets enter. It stands behind the rules of all others, so that none is skipped.
+ * The kernel checks routing rules one by one, at about 20 ns each. So the rules form a 16-way tree that only marked
+ * packets enter. The tree comes after all other programs' rules, so that jumping past it skips none of theirs.
  */
 export const entryMark = (index: number): number => entryPrefix + index
 const entryPrefix = 0x5b000000
 const prefixMask = 0xff000000
-/** As text of nftables: the condition that a mark names an entry node. */
+/** The nftables condition that matches a mark that identifies an entry node. */
 export const isEntryMark = '& 0xff000000 == 0x5b000000'
 
-/** Priority of the rule that leads marked packets to the tree: before `main`, after `local`. */
+/** Priority of the routing rule that sends marked packets into the rule tree: after `local`, before `main`. */
 const entrance = 500
 const beforeTree = 39_999
-/** By the number of last bits in which the indexes of a group's nodes differ: priority of the first such group. */
+/** The base rule priority of each tree level, keyed by the number of low bits in which a group's node indexes differ. */
 const groups = new Map([
   [16, 40_000],
   [12, 40_100],
@@ -27,10 +27,10 @@ const groups = new Map([
   [4, 42_000],
 ])
 const afterTree = 50_000
-/** Bits that one level of the tree decides. */
+/** Number of node index bits that one level of the rule tree resolves. */
 const levelBits = 4
 
-/** For a node that has published containers. */
+/** Returns the routes and rules that send replies to each entry node. Only nodes with published containers need them. */
 export const replyRoutes = remember((peers: readonly MeshPeer[], ipv6: boolean): Partial<DesiredEntries> => {
   const families = ipv6 ? ([4, 6] as const) : ([4] as const)
   const indexes = peers.map(({ index }) => index)
@@ -54,7 +54,7 @@ type Rule = Omit<DesiredRule, 'family'>
 function ruleTree(indexes: readonly number[]): readonly Rule[] {
   const marked = { mark: entryPrefix, mask: prefixMask }
   return [
-    // First, because the kernel ignores a jump to a rule that does not exist yet.
+    // The jump target comes first, because the kernel ignores a jump to a rule that does not exist yet.
     { priority: afterTree, mark: 0, mask: 0, action: 'nop' },
     ...indexes.map((index) => ({
       priority: groupPriority(index, levelBits),
@@ -70,7 +70,7 @@ function ruleTree(indexes: readonly number[]): readonly Rule[] {
         action: { goto: groupPriority(first, bits) },
       })),
     ),
-    // Packets that no other rule had a route for.
+    // Unmarked packets that no earlier rule has routed skip the tree.
     { priority: beforeTree, ...marked, not: true, action: { goto: afterTree } },
     { priority: entrance, ...marked, action: { goto: groupPriority(0, 16) } },
   ]

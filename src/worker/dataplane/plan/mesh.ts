@@ -20,27 +20,27 @@ import type { Underlay } from './underlay.js'
 import { vxlanReceiverRules, vxlanSenderRules } from './vxlan-senders.js'
 import type { ProxiedPort, DesiredEntries, DesiredIptablesRule, DesiredNamespace } from './desired.js'
 
-/** Holds the gateway address, also while no container has a leg. */
+/** The bridge that holds the gateway address, even while no container has a gateway endpoint. */
 const gatewayDevice = 'skhost'
 
 export interface MeshInput {
-  /** Absent before managers have sent any. */
+  /** Undefined until the managers have sent the first tables. */
   readonly tables: NetworkTables | undefined
   /** Networks that are open on this node, by ID. */
   readonly networks: ReadonlyMap<string, DataPathNetwork>
-  /** All of this node, not only legs. */
+  /** All local endpoints, both overlay and gateway endpoints. */
   readonly endpoints: readonly LocalEndpoint[]
-  /** IDs of nodes that do not answer on the data path. */
+  /** IDs of the nodes that do not respond on the data path. */
   readonly silent: ReadonlySet<string>
   readonly underlay: Underlay
   readonly ipv6: boolean
-  /** Whether the kernel has timeouts for single connections. */
+  /** Whether the kernel supports per-connection idle timeouts. */
   readonly idleTimeouts: boolean
-  /** No network of the host has the address `dockerGateway`. */
+  /** True if none of the host's networks contains the address `dockerGateway`. */
   readonly isDockerGatewayFree?: boolean
 }
 
-/** The steps of one plan share these. */
+/** Computes and caches the intermediate results that `portsOf`, `proxyCandidates` and `planMesh` share. */
 const basisOf = remember((input: MeshInput) => {
   const { tables, silent, ipv6 } = input
   const gatewayEndpoints = gatewayEndpointsOf(input.endpoints, input.networks, ipv6)
@@ -57,12 +57,12 @@ const basisOf = remember((input: MeshInput) => {
   return { gatewayEndpoints, ingress, ports, published: publishedContainers(ingress, gatewayEndpoints) }
 })
 
-/** Ports that this node should hold, before it plans with those that it got. */
+/** Returns the host ports that this node should reserve. `planMesh` then uses those that could be reserved. */
 export function portsOf(input: MeshInput): readonly PublishedPort[] {
   return basisOf(input).ports
 }
 
-/** Containers of this node that published ports lead to, also those that take no connections yet. */
+/** Returns the local containers that have published ports, including those that do not accept connections yet. */
 function publishedContainers(
   ingress: NetworkTable | undefined,
   gatewayEndpoints: readonly GatewayEndpoint[],
@@ -88,7 +88,7 @@ const publishedOf = remember(
   },
 )
 
-/** A published container, with the ports for which the IPv6 proxy can stand in. */
+/** A container with published ports, and those of its ports that the IPv6 proxy could serve. */
 export interface ProxyCandidate {
   readonly gatewayEndpoint: GatewayEndpoint
   readonly ports: readonly Pick<ProxiedPort, 'protocol' | 'port'>[]
@@ -103,7 +103,7 @@ const candidateOf = remember(({ gatewayEndpoint, ports: all }: PublishedContaine
   return ports.length > 0 && gatewayEndpoint.addresses.some(isIpv6) ? { gatewayEndpoint, ports } : []
 })
 
-/** What the host's own namespace holds: legs of containers, published ports, and the way between the nodes. */
+/** Returns the desired state of the host's namespace: gateway endpoints, published ports, and the routing mesh. */
 export function planMesh(
   input: MeshInput,
   held: HeldPorts,
@@ -162,14 +162,15 @@ const gatewayEndpointEntries = remember(
     hasTables: boolean,
   ): Partial<DesiredEntries> => ({
     sysctls: deviceSysctls(device, ipv6, hasTables),
-    // On each leg too: a host with arp_ignore=1 answers only for addresses of the device that was asked.
+    // Each veth gets the gateway address too, because with arp_ignore=1 a device responds to ARP only for its own
+    // addresses.
     addresses: gatewayAddresses(device, ipv6),
     routes: addresses.map((address) => routeTo(address, device)),
     neighbours: addresses.map((address) => ({ device, address, mac })),
   }),
 )
 
-/** The table of the ingress network, as far as this kernel can do what it says. */
+/** Returns the ingress network's table, without idle timeouts if this kernel does not support them. */
 function ingressOf({ tables, idleTimeouts }: MeshInput): NetworkTable | undefined {
   const table = [...(tables?.networks.values() ?? [])].find(({ network }) => network.ingress)
   if (table === undefined || idleTimeouts) return table
@@ -188,16 +189,19 @@ const withoutIdleTimeout = remember((service: DataPathService): DataPathService 
 
 function deviceSysctls(device: string, ipv6: boolean, hasTables: boolean): DesiredEntries['sysctls'] {
   return {
-    // Clients' packets arrive where no route leads back.
+    // Uses a loose reverse path filter, because clients' packets arrive on a device that has no route back to them.
     [`net.ipv4.conf.${device}.rp_filter`]: '2',
-    // Earlier versions turned it on. Their rules need it until tables arrive and ours replace them.
+    // Earlier versions enabled `route_localnet`, and their rules need it until the first tables replace them.
     ...(hasTables && { [`net.ipv4.conf.${device}.route_localnet`]: '0' }),
-    // Otherwise a container with NET_RAW could become the host's router.
+    // Ignores router advertisements, with which a container that has NET_RAW could become the host's router.
     ...(ipv6 && { [`net.ipv6.conf.${device}.accept_ra`]: '0' }),
   }
 }
 
-/** Engines and firewalls drop what their own chains do not accept. What they refuse expressly stays refused. */
+/**
+ * Returns the iptables rules that accept Skep's traffic, which engines and firewalls would drop by default. Their
+ * explicit deny rules still apply.
+ */
 function iptablesRules(ipv6: boolean): readonly DesiredIptablesRule[] {
   const forward = [`skg+`, meshDevice].flatMap((device) => [
     `-i ${device} -j ACCEPT`,

@@ -1,11 +1,11 @@
 /**
- * Objects of `table inet skep` as text. Each one starts at the beginning of a line, and `elements` fill one line:
- * `apply` compares and replaces object by object.
+ * Formats nftables objects as text. Each object starts at the beginning of a line and has its `elements` on one line,
+ * because `apply` compares and replaces objects individually.
  */
 
 /**
- * Name of an object. `nft` refuses a name that is one of its keywords, has no way to quote it, and gains keywords with
- * most releases. The prefix keeps our names apart from all of them. Names of interfaces are always quoted.
+ * The name of an nftables object. The prefix avoids clashes with keywords: `nft` cannot quote these names, and most
+ * releases add keywords. Interface names need no prefix, because they are always quoted.
  */
 export type NftName = `sk_${string}`
 
@@ -13,7 +13,7 @@ export function nftChain(name: NftName, lines: readonly string[]): string {
   return nftObject(`chain ${name}`, lines)
 }
 
-/** A map with the values in `elements`, as `10.0.2.2 : goto sk_svc-web`. */
+/** Formats a map. Each element has a form such as `10.0.2.2 : goto sk_svc-web`. */
 export function nftMap(name: NftName, type: string, elements: readonly string[]): string {
   return nftObject(`map ${name}`, [`type ${type}`, ...elementsLine(elements)])
 }

@@ -7,24 +7,24 @@ import type {
 import type { LocalEndpoint } from '../local-endpoint.js'
 import type { Underlay } from './underlay.js'
 
-/** What the plan of one overlay network follows from. */
+/** The input from which the plan of one overlay network is computed. */
 export interface OverlayInput {
   readonly network: DataPathNetwork
-  /** By ID. Empty before the first table has come. */
+  /** The network's containers on all nodes, by ID. Empty until the first table arrives. */
   readonly endpoints: ReadonlyMap<string, DataPathEndpoint>
   readonly services: ReadonlyMap<string, DataPathService>
   readonly nodes: ReadonlyMap<string, DataPathNode>
   readonly nodeId: string
-  /** UDP port of VXLAN. */
+  /** The UDP port for VXLAN. */
   readonly port: number
-  /** Containers of this node in this network. */
+  /** This node's containers in this network. */
   readonly local: readonly LocalEndpoint[]
-  /** IDs of nodes that do not answer on the data path. */
+  /** IDs of the nodes that do not respond on the data path. */
   readonly silent: ReadonlySet<string>
   readonly underlay: Underlay
   readonly ipv6: boolean
-  /** Whether the kernel can forget silent connections of single services earlier. */
+  /** Whether the kernel supports per-service idle timeouts for connections. */
   readonly idleTimeouts: boolean
-  /** Whether the kernel can copy packets. */
+  /** Whether the kernel can copy broadcast and multicast packets. */
   readonly broadcast?: boolean
 }

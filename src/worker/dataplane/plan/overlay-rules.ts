@@ -8,9 +8,10 @@ import type { OverlayInput } from './overlay-input.js'
 import type { DesiredNamespace } from './desired.js'
 
 /**
- * Sends new connections to a service's virtual IPs to its containers. A service without any has an empty chain: its
- * addresses belong to this namespace, where nothing listens, so that the kernel refuses at once.
- * @param usable whether this host can use an address of its family.
+ * Returns the rules that balance connections to each service's virtual IPs across its containers. A service without
+ * containers gets an empty chain, so its connections reach this namespace, where nothing listens, and are refused at
+ * once.
+ * @param usable whether this host supports the address's IP family.
  */
 export function overlayRules(
   input: OverlayInput,
@@ -18,7 +19,8 @@ export function overlayRules(
   usable: (address: string) => boolean,
 ): Required<Pick<DesiredNamespace, 'nftables' | 'udpDestinations' | 'targets'>> {
   const here = new Set(input.local.flatMap(({ addresses }) => addresses).filter(usable))
-  // A container that the managers list for this node may not have started, or have ended.
+  // Skips local containers that the managers list but that are not attached, because they have not started or have
+  // exited.
   const reachable = [...input.endpoints.values()].filter(
     ({ nodeId, addresses }) => nodeId !== input.nodeId || addresses.some((address) => here.has(address)),
   )
@@ -82,7 +84,7 @@ export function overlayRules(
     ]),
     nftChain('sk_post', [
       'type nat hook postrouting priority 100; policy accept;',
-      // A container that reaches itself by a virtual IP must see another address than its own.
+      // Hairpin NAT: a container that reaches itself through a virtual IP must see a source address other than its own.
       ...families.flatMap(({ ip, name, is }) =>
         gateways
           .filter(is)

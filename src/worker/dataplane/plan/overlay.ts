@@ -11,10 +11,10 @@ import { mtuOf, underlayOf } from './underlay.js'
 import { overlayDevice, vxlanReceiverRules } from './vxlan-senders.js'
 import type { DesiredNamespace } from './desired.js'
 
-/** Holds the gateway's and the services' addresses. */
+/** The bridge that holds the network's gateway addresses and the services' virtual IPs. */
 const gatewayDevice = 'gw0'
 
-/** What the namespace of an overlay network holds on this node. */
+/** Returns the desired state of an overlay network's namespace on this node. */
 export function planOverlay(input: OverlayInput): DesiredNamespace {
   const { network, services, ipv6 } = input
   const usable = (address: string) => ipv6 || !isIpv6(address)
@@ -34,8 +34,8 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
         device: gatewayDevice,
         address: hostPrefix(address),
       })),
-      // A container asks its own interface for the gateway. IPv6, and IPv4 on some hosts, answers only for addresses of
-      // the device that was asked.
+      // Each veth gets the gateway addresses too. With IPv6, and with IPv4 on some hosts, a device responds to
+      // neighbour lookups only for its own addresses.
       ...input.local.flatMap(({ device }) =>
         gateways.map((address) => ({ device, address: hostPrefix(address) })),
       ),
@@ -52,7 +52,7 @@ export function planOverlay(input: OverlayInput): DesiredNamespace {
 }
 
 const sourceGuard = nftChain('sk_guard-addresses', [
-  // Before `broadcastRules` copies the packet.
+  // Runs before `broadcastRules` copies the packet.
   'type filter hook prerouting priority -460; policy accept;',
   `iifname != "${overlayDevice}" ${dropForgedSource}`,
 ])
@@ -71,7 +71,7 @@ const routing6 = {
   'net.ipv6.conf.default.accept_dad': '0',
 }
 
-/** The VXLAN device, and what leads by it to containers of other nodes. */
+/** Returns the VXLAN device, and the entries that route through it to containers on other nodes. */
 function betweenNodes(
   input: OverlayInput,
   usable: (address: string) => boolean,
@@ -80,13 +80,13 @@ function betweenNodes(
 } {
   const { network, nodes, nodeId, port, underlay } = input
   const self = nodes.get(nodeId)
-  // Its hardware address follows from the node's index, which only managers know.
+  // The VXLAN device must wait for the tables, because its MAC address derives from the node's index.
   if (self === undefined) return { peers: [], links: [], routes: [], neighbours: [], forwarding: [] }
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const remote = remoteEndpoints(input)
   const peers = [...new Set(remote.map(({ node }) => node))]
     .map((node) => ({ index: node.index, destination: underlayOf(network, node) }))
-    // A VXLAN device sends over the family of its own address only.
+    // A VXLAN device can reach only peers in the IP family of its own address.
     .filter(({ destination }) => isIpv6(destination) === isIpv6(local))
   return {
     peers,
@@ -126,7 +126,10 @@ interface RemoteEndpoint {
   readonly node: DataPathNode
 }
 
-/** Containers of real other nodes. An address that a local container has is not theirs, whatever the table says. */
+/**
+ * Returns the containers on other non-simulated nodes. Skips any whose address a local container has, because the table
+ * is then out of date.
+ */
 function remoteEndpoints({ endpoints, nodes, nodeId, local }: OverlayInput): readonly RemoteEndpoint[] {
   const here = new Set(local.flatMap(({ addresses }) => addresses))
   return [...endpoints.values()].flatMap((endpoint) => {

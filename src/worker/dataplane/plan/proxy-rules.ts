@@ -4,7 +4,7 @@ import type { Mesh } from './mesh-nodes.js'
 import { nftChain } from './nft.js'
 import type { ProxiedPort, DesiredIptablesRule } from './desired.js'
 
-/** Leads IPv6 clients that entered at other nodes to the proxy, and its responses back. */
+/** Returns the rules that send IPv6 clients from other entry nodes to the IPv6 proxy, and route its responses back. */
 export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefined): readonly string[] {
   if (proxied.length === 0) return []
   const tasks = new Map(
@@ -17,11 +17,12 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
       : `iifname "skmesh" ip6 daddr ${task} ${protocol} dport ${port} dnat ip6 to [${gatewayAddress6}]:${proxyPort}`
   })
   return [
-    // Before `sk_pre`, which would choose the container itself.
+    // Runs before `sk_pre`, which would send the connection directly to the container.
     nftChain('sk_proxy-pre', ['type nat hook prerouting priority -106; policy accept;', ...fromMesh]),
     nftChain('sk_proxy-in', [
       'type nat hook input priority 95; policy accept;',
-      // A socket responds only to a source that has a route, and this host may have none to the client. No node has index 0.
+      // Replaces the client's address with that of the unused node index 0, because the proxy can respond only to an
+      // address with a route.
       `iifname "skmesh" ip6 daddr ${gatewayAddress6} snat ip6 to ${nodeAddress6(0)}`,
     ]),
     nftChain('sk_proxy-out', [
@@ -31,7 +32,7 @@ export function proxyRules(proxied: readonly ProxiedPort[], mesh: Mesh | undefin
   ]
 }
 
-/** Rules for the input hook. The proxy takes only clients of published ports. */
+/** Returns the input rules that let only clients of published ports reach the IPv6 proxy. */
 export function proxyFilter(proxied: readonly ProxiedPort[]): readonly string[] {
   if (proxied.length === 0) return []
   const ports = proxied.map(({ protocol, proxyPort }) => `${protocol} . ${proxyPort}`)
@@ -39,7 +40,10 @@ export function proxyFilter(proxied: readonly ProxiedPort[]): readonly string[] 
   return [`${toProxy} ct status dnat iifname != @sk_internal accept`, `${toProxy} drop`]
 }
 
-/** As other clients of published ports, the proxy's pass DOCKER-USER instead of INPUT. The last rule ends up on top. */
+/**
+ * Sends the IPv6 proxy's clients through DOCKER-USER instead of INPUT, like other clients of published ports. Each rule
+ * is inserted at the top, so the last one runs first.
+ */
 export const proxyIptables: readonly DesiredIptablesRule[] = ['ACCEPT', 'DOCKER-USER'].map((target) => ({
   family: 6,
   chain: 'INPUT',

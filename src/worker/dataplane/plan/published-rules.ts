@@ -10,12 +10,13 @@ import { claimKey, type HeldAddresses, type HeldPorts, type PublishedPort } from
 import { remember } from './remember.js'
 import type { ProxiedPort, UdpDestination } from './desired.js'
 
-/** Mark of connections whose client the containers must not see. */
+/** The mark of connections whose client address must be hidden from the containers. */
 export const hiddenClientMark = '0x5c000000'
 
 /**
- * Maps `sk_published`, which translates connections to a container, and `sk_refused`, which answers where there is none.
- * @param held ports that are missing here are left alone.
+ * Returns two maps and their chains: `sk_published` translates connections to a container, and `sk_refused` rejects
+ * them if the port has no container.
+ * @param held the reserved ports. Other ports get no rules.
  */
 export function publishedRules(
   ports: readonly PublishedPort[],
@@ -51,7 +52,7 @@ const rulesOf = remember((port: PublishedPort, held: HeldAddresses, ...proxied: 
 
 type PortRules = ReturnType<typeof rulesOf>
 
-/** The chains of one port number, which several containers can have at different addresses. */
+/** Returns the chains for one port number, which several containers can publish on different host addresses. */
 const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) => {
   const chainOf = (prefix: string, kind: 'translate' | 'refuse') => {
     const name = `sk_${prefix}-${first.name}` as const
@@ -62,7 +63,9 @@ const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) =>
   return { translate: chainOf('to', 'translate'), refuse: chainOf('no', 'refuse') }
 })
 
-/** Condition for packets to the held addresses; undefined where there is none of the family. */
+/**
+ * Returns the nftables condition that matches a port's reserved addresses, or undefined if it has none in this family.
+ */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
   if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = held.filter(is)
@@ -98,8 +101,8 @@ function translations(
 }
 
 /**
- * Linux accepts an interface's addresses on all other interfaces too. A port that is published only at interfaces must
- * not, because users name a VPN's interface to keep the LAN out. The host and its containers still get through.
+ * Returns a rule that restricts a port to the interfaces on which it is published, for example a VPN's. Linux would
+ * otherwise accept their addresses on every interface. The host and its containers can still connect.
  */
 function onlyThrough(places: readonly string[]): readonly string[] {
   if (places.length === 0 || !places.every(isInterfaceName)) return []
@@ -107,7 +110,10 @@ function onlyThrough(places: readonly string[]): readonly string[] {
   return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
 }
 
-/** The socket that holds the port would accept connections that no container can take. */
+/**
+ * Returns rules that reject connections to a port without containers. The socket that reserves the port would otherwise
+ * accept them.
+ */
 function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
   return families.flatMap((family) => {
     const condition = reaches(family, held)
@@ -116,7 +122,7 @@ function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): re
   })
 }
 
-/** Objects that the chains name. Some may occur twice. */
+/** Returns the timeout objects that the ports' chains refer to, possibly with duplicates. */
 export function publishedTimeouts(ports: readonly PublishedPort[]): readonly string[] {
   return ports
     .filter(({ idleMs }) => idleMs !== undefined)

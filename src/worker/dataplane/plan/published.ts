@@ -14,31 +14,31 @@ import { groupBy } from '../../../env/group-by.js'
 import type { GatewayEndpoint } from './gateway-endpoints.js'
 import { remember } from './remember.js'
 
-/** A port of the host that Skep wants for containers. */
+/** A host port that Skep wants to reserve for containers. */
 export interface HostPortClaim {
   readonly protocol: PortMapping['protocol']
   readonly port: number
-  /** Addresses, subnets and interfaces of the host. Empty: all. */
+  /** The host's addresses, subnets and interfaces on which to publish the port. Empty means all. */
   readonly at: readonly string[]
-  /** Present if one container has the port at one address, as with `--publish 127.0.0.1:80:80`. */
+  /** Set if the port belongs to one container on one address, as with `--publish 127.0.0.1:80:80`. */
   readonly container?: { readonly host: string; readonly port: number }
 }
 
-/** Where connections to a port of the host go. */
+/** A host port, and the containers to which its connections are sent. */
 export interface PublishedPort extends HostPortClaim {
   readonly targetPort: number
-  /** Of the containers that take new connections, of both families. Empty: connections are refused. */
+  /** The IPv4 and IPv6 addresses of the containers that accept new connections. If empty, connections are refused. */
   readonly targets: readonly string[]
   readonly balancing: ServiceNetworkOptions['balancing']
   readonly idleMs?: number
-  /** Containers see this node instead of the client. */
+  /** True if containers see this node's address instead of the client's. */
   readonly hidesClient: boolean
 }
 
-/** The addresses at which a claimed port is held: no other program of the host has it there. They can be wildcards. */
+/** The addresses on which Skep has reserved a port, so that no other program uses it there. They can be wildcards. */
 export type HeldAddresses = 'all' | readonly string[]
 
-/** By `claimKey`. A port that is missing belongs to another program. */
+/** The reserved ports, by `claimKey`. A claimed port that is missing here is in use by another program. */
 export type HeldPorts = ReadonlyMap<string, HeldAddresses>
 
 export const claimKey = ({ protocol, port, at }: HostPortClaim): string =>
@@ -46,13 +46,13 @@ export const claimKey = ({ protocol, port, at }: HostPortClaim): string =>
 
 export interface PublishedInput extends Peers {
   readonly nodeId: string
-  /** Of the ingress network. Absent: the swarm has none, or no manager has sent it yet. */
+  /** The ingress network's table. Undefined if the swarm has none, or the managers have not sent it yet. */
   readonly ingress: NetworkTable | undefined
   readonly gatewayEndpoints: readonly GatewayEndpoint[]
   readonly ipv6: boolean
 }
 
-/** Ports that containers of this node have for themselves, then those that all nodes publish. */
+/** Returns the host-mode ports of local containers, followed by the ingress ports that all nodes publish. */
 export function publishedPorts(input: PublishedInput): readonly PublishedPort[] {
   return [
     ...input.gatewayEndpoints.flatMap((gatewayEndpoint) => hostModePorts(gatewayEndpoint)),
@@ -66,10 +66,10 @@ export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPort
   at: hostAddr === undefined ? [] : [hostAddr],
 })
 
-/** The host's side of a mapping. */
+/** The host's side of a port mapping. */
 export type HostSocket = Omit<PortMapping, 'containerPort'>
 
-/** Whether two ports cannot belong to different containers. */
+/** Whether two host ports conflict, so that different containers cannot have them. */
 export function collide(a: HostSocket, b: HostSocket): boolean {
   return a.protocol === b.protocol && a.hostPort === b.hostPort && overlap(a.hostAddr, b.hostAddr)
 }
@@ -111,7 +111,7 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   })
 }
 
-/** @param joined the targets as one text, which `remember` can compare. */
+/** @param joined the target addresses, joined by spaces so that `remember` can compare them. */
 const servicePorts = remember((service: DataPathService, joined: string): readonly PublishedPort[] => {
   const targets = joined === '' ? [] : joined.split(' ')
   const { balancing, idleMs, publishAddr, ingress: mode } = service.options
@@ -129,12 +129,15 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
         ...(idleMs !== undefined && { idleMs }),
         hidesClient: mode === 'snat',
       }))
-      // One that nftables refuses would keep all others out.
+      // Drops invalid ports, because a single one would make nftables refuse all rules.
       .filter(({ port, targetPort }) => isPort(port) && isPort(targetPort))
   )
 })
 
-/** Containers of this node at their legs, those of other nodes at their addresses between the nodes. */
+/**
+ * Returns a service's target addresses: gateway endpoint addresses for local containers, mesh addresses for remote
+ * ones.
+ */
 function serviceTargets(
   input: PublishedInput,
   gatewayEndpointsByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,
@@ -153,7 +156,7 @@ function serviceTargets(
   )
 }
 
-/** Addresses of a published task between the nodes, IPv4 first. Empty for one that has none in this network. */
+/** Returns a task's addresses in the routing mesh, IPv4 first. Empty if the task has no address in this network. */
 export function meshAddresses(
   network: DataPathNetwork,
   endpoint: DataPathEndpoint,

@@ -1,6 +1,6 @@
 /**
- * Makes a pure function return its last result for an object, as long as the other arguments are the same too. Tables and
- * endpoints are immutable, and keep their identity while they do not change. So a plan reuses what it has made of them.
+ * Memoizes a pure function: caches the last result per first argument, and reuses it if the other arguments are
+ * identical too. This works because tables and endpoints are immutable and remain the same object until they change.
  */
 export function remember<Key extends object, Rest extends readonly unknown[], Result>(
   compute: (key: Key, ...rest: Rest) => Result,

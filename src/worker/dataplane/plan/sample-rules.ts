@@ -7,8 +7,8 @@ import { planOverlay } from './overlay.js'
 import { claimKey } from './published.js'
 
 /**
- * The nftables rules of a small imaginary swarm, from the real planners. A host that loads them has an `nft` and a kernel
- * that understand ours.
+ * Returns the nftables rules that the real planners produce for a small sample swarm. Loading them tests whether the
+ * host's `nft` and kernel support Skep's rules.
  */
 export function sampleRules(features: Pick<MeshInput, 'ipv6' | 'idleTimeouts'>): readonly string[] {
   const swarm = {

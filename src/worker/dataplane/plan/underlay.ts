@@ -1,22 +1,25 @@
 import { isIpv6, tunnelAddress } from '../addresses.js'
 import type { DataPathNetwork, DataPathNode } from '../../../model/data-path.js'
 
-/** How this node's packets reach others. */
+/** The host's network path over which this node's VXLAN packets reach other nodes. */
 export interface Underlay {
-  /** Address of this node that packets are sent from. */
+  /** The source address of this node's packets. */
   readonly address: string
-  /** Name of the interface that has it. Absent: none, or the loopback device. */
+  /** The interface that has this address. Absent if there is none, or if it is the loopback device. */
   readonly device?: string
-  /** The MTU of that interface. */
+  /** The MTU of the outgoing interface. */
   readonly mtu: number
 }
 
-/** Headers that VXLAN adds: outer IP, UDP, VXLAN, inner Ethernet. */
+/** Bytes that VXLAN adds, by IP version: outer IP, UDP, VXLAN and inner Ethernet headers. */
 const vxlanOverhead = { 4: 50, 6: 70 }
-/** What WireGuard adds over IPv6, the larger case, as `wg-quick` reckons. */
+/** Bytes that WireGuard adds over IPv6, the worst case. `wg-quick` uses the same value. */
 const tunnelOverhead = 80
 
-/** Where VXLAN packets for a node are sent. Encrypted networks go through the WireGuard tunnel. */
+/**
+ * Returns the address to which VXLAN packets for a node are sent: its WireGuard tunnel address if the network is
+ * encrypted.
+ */
 export function underlayOf(network: DataPathNetwork, node: DataPathNode): string {
   return network.encrypted ? tunnelAddress(node.index) : node.addr
 }

@@ -8,30 +8,37 @@ import { remember } from './remember.js'
 import type { Underlay } from './underlay.js'
 
 /**
- * Makes sure that only the VXLAN devices of nodes can send overlay traffic.
+ * Ensures that only nodes' VXLAN devices can send overlay traffic.
  *
- * The VXLAN ID cannot decide this. With UDP segmentation offload, any user can send many datagrams as one packet, and
- * nftables sees only the first ID. All datagrams share the IP header and the packet's metadata, so the rules use those:
+ * Filtering by VXLAN ID is not enough. With UDP segmentation offload, any user can send many datagrams as one packet,
+ * and nftables sees only the first ID. All these datagrams share the IP header and the packet's metadata, so the rules
+ * use those:
  *
- * 1. The sending host lowers the TTL of every packet to the VXLAN port that does not come from one of our devices.
- * 2. The receiving host tags each packet with its sender: a node, a node inside the tunnel, or a stranger. The tag is the
- *    packet's priority, because the kernel clears marks when a packet changes its network namespace.
- * 3. Behind the VXLAN device, each network accepts only the tags of its own nodes.
+ * 1. The sending host lowers the TTL of every packet to the VXLAN port that does not come from one of Skep's devices.
+ * 2. The receiving host tags each packet with its sender: a node, a node inside the tunnel, or an unknown host. The tag
+ * is stored as the packet's priority, because the kernel clears marks when a packet moves to another namespace.
+ * 3. Behind its VXLAN device, each network accepts only the tags of its own nodes.
  */
 
 /** The VXLAN device in the namespace of an overlay network. */
 export const overlayDevice = 'vx0'
 
-/** Half of the kernel's default TTL. Nodes, and other users of the port, can be this many routers apart. */
+/**
+ * The TTL limit for packets that are not from Skep's devices: half the kernel's default. So nodes, and other users of
+ * the port, can be up to this many routers apart.
+ */
 const foreignTtl = 32
 
 const tagOf = (index: number, isInTunnel: boolean) => `${isInTunnel ? '5b02' : '5b01'}:${index.toString(16)}`
 const strangerTag = '5b00:1'
 
-/** In the postrouting hook, a VXLAN packet has its device as input interface, and a socket's packet has none. */
+/**
+ * Matches packets that Skep's VXLAN devices did not send. In the postrouting hook, their packets have the device as
+ * input interface, and a socket's packets have none.
+ */
 const isNotOurDevice = `iifname != { "${overlayDevice}", "${meshDevice}" }`
 
-/** Steps 1 and 2, for the host's namespace. */
+/** Returns the host's rules that lower the TTL of foreign VXLAN packets and tag incoming ones (steps 1 and 2 above). */
 export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): readonly string[] {
   const { port, nodes, nodeId } = tables
   const networks = [...tables.networks.values()].map(({ network }) => network)
@@ -50,7 +57,8 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       'type filter hook postrouting priority 105; policy accept;',
       `${isNotOurDevice} oifname "skwg*" drop`,
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
-      // If a container's flow left the host from this port, the kernel would hand it the peers' packets as responses.
+      // Drops containers' flows that leave the host from the VXLAN port, because peers' packets would then reach them
+      // as replies.
       `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
@@ -60,11 +68,12 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     ]),
     nftChain('sk_vxlan', [
       `meta priority set ${strangerTag}`,
-      // Containers and users of this host can forge a node's address, but not the interface.
+      // Checks the input interface, because local containers and users can forge a node's address but not the
+      // interface.
       'iifname "skwg*" jump sk_tag',
       ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
       'iifname != "lo" fib saddr . iif oif exists jump sk_tag',
-      // Other users of the port on this host take IDs from below.
+      // Drops untrusted packets only for Skep's VXLAN IDs, because other programs on this port use lower ones.
       `@th,96,24 { ${[`${firstVxlanId}-${2 ** 24 - 1}`, ...lowIds].join(', ')} } drop`,
     ]),
     nftChain(
@@ -80,7 +89,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
 const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunnel: boolean) => {
   const peers = [...nodes.values()].filter(({ id, simulated }) => id !== nodeId && simulated !== true)
   const inTunnel = hasTunnel ? peers : []
-  // A map, because `nft` refuses two tags for one address.
+  // Removes duplicate addresses, because `nft` refuses two tags for one address.
   const tags = new Map([
     ...peers.filter(({ addr }) => addr !== '').map(({ addr, index }) => [addr, tagOf(index, false)] as const),
     ...inTunnel.map(({ index }) => [tunnelAddress(index), tagOf(index, true)] as const),
@@ -92,8 +101,8 @@ const tagMaps = remember((nodes: NetworkTables['nodes'], nodeId: string, hasTunn
 })
 
 /**
- * Step 3. Packets have no tag while the host's rules are missing. Then a plain network stays up, and an encrypted one
- * stays closed.
+ * Returns a network's rules that accept only its own nodes' tags (step 3 above). While the host's rules are missing,
+ * packets have no tag: an unencrypted network then accepts them, and an encrypted one drops them.
  * @param peers the other nodes that may send to the network.
  */
 export function vxlanReceiverRules(

@@ -10,37 +10,37 @@ import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 export interface PortHolderOptions {
   readonly env: Env
-  /** For tests. */
+  /** Lists the host's network interfaces. Tests replace it. */
   readonly interfaces?: () => Interfaces
 }
 
-/** A port of the host and the sockets that hold it. */
+/** A host port and the sockets that reserve it. */
 interface Holding {
   readonly claim: HostPortClaim
-  /** By address; `::` or `0.0.0.0` for all. */
+  /** The sockets by bound address, which may be the wildcard `::` or `0.0.0.0`. */
   readonly sockets: Map<string, ForwardingSocket>
-  /** Why it is not held at an address. */
+  /** The error for each address on which the port could not be reserved. */
   problems: ReadonlyMap<string, string>
 }
 
 /**
- * A program that another thread is starting has copies of all sockets until its `exec`. So a port that skepd has just
- * released may stay in use for a moment.
+ * Retry timing for binding a port that skepd has just released. It may stay in use briefly, because a program that
+ * another thread is starting holds copies of all sockets until its `exec`.
  */
 const release = { waitMs: 1000, pauseMs: 5 }
 
 const portOf = ({ protocol, port }: HostPortClaim) => `${port}/${protocol}`
 
 /**
- * Holds the ports of this host that lead to containers, so that no other program can take them, and finds those that
- * another program has: `--publish 22:22` must not cut off ssh.
+ * Reserves published ports by binding sockets to them, so that no other program can take them. Also detects ports that
+ * another program already uses: `--publish 22:22` must not cut off ssh.
  */
 export class PortHolder {
   readonly #env: Env
   readonly #interfaces: () => Interfaces
   readonly #holdings = new Map<string, Holding>()
   readonly #calls = new SerialQueue()
-  /** Until when a port that the current call has released may still be in use, by `portOf`. */
+  /** The monotonic time until which each just-released port may still appear to be in use, keyed by `portOf`. */
   readonly #releasedUntilMs = new Map<string, number>()
 
   constructor({ env, interfaces = networkInterfaces }: PortHolderOptions) {
@@ -49,15 +49,15 @@ export class PortHolder {
   }
 
   /**
-   * Holds exactly these ports, and tries again those that were taken.
-   * @returns the addresses at which each port could be held.
+   * Reserves exactly these ports and releases all others. Retries ports that were in use before.
+   * @returns the addresses on which each port is reserved.
    */
   hold(claims: readonly HostPortClaim[]): Promise<HeldPorts> {
-    // One call after the other: two at once would find each other's sockets.
+    // Serializes calls, because concurrent ones would collide with each other's sockets.
     return this.#calls.run(() => this.#holdAll(claims))
   }
 
-  /** Why a port that was asked for last is not held anywhere; undefined if it is. */
+  /** Returns the reason why a claimed port could not be reserved on any address, or undefined if it is reserved. */
   problem(claim: HostPortClaim): string | undefined {
     const holding = this.#holdings.get(claimKey(claim))
     return holding === undefined || holding.sockets.size > 0 ? undefined : [...holding.problems.values()][0]
@@ -72,7 +72,7 @@ export class PortHolder {
       if (sockets.size > 0) this.#releasedUntilMs.set(portOf(claim), this.#env.monotonicMs() + release.waitMs)
       this.#holdings.delete(key)
     }
-    // With hundreds of containers, the list takes many milliseconds. Most calls do not need it.
+    // Lists the interfaces lazily, because that takes many milliseconds with hundreds of containers.
     let listed: Interfaces | undefined
     const interfaces = () => (listed ??= this.#interfaces())
     const held = new Map<string, HeldAddresses>()
@@ -86,7 +86,7 @@ export class PortHolder {
     return held
   }
 
-  /** Ports that are not published on this node, or not everywhere, one sentence each. */
+  /** One message for each port that could not be published on some or all of this node's addresses. */
   get warnings(): readonly string[] {
     return [...this.#holdings.values()].flatMap(({ claim: { protocol, port }, sockets, problems }) => {
       const reasons = [...new Set(problems.values())]
@@ -113,7 +113,8 @@ export class PortHolder {
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
-    // A program that has the port at one address, as DNS servers often do, leaves the others to us.
+    // Binds each address separately. If another program has the port on one address, as DNS servers often do, Skep gets
+    // the others.
     const addresses = addressesOf(claim, interfaces)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
@@ -132,11 +133,11 @@ export class PortHolder {
   }
 
   /**
-   * nftables translates connections before they reach the socket, except those to `::1`. The socket forwards these to
-   * the claim's container, or else to `target`, another address of this host, where nftables sees them. Other clients
-   * arrive only while the rules are missing. They are refused, because a forwarded connection would return to the
-   * same socket.
-   * @returns why it failed.
+   * Reserves a port on one address. nftables translates connections before they reach the socket, except those to
+   * `::1`. The socket forwards these to the claim's container, or else to `target`, another host address that nftables
+   * does translate. Other clients arrive only while the rules are missing. They are refused, because forwarding would
+   * loop back to this socket.
+   * @returns the reason if it fails.
    */
   async #open(holding: Holding, address: string, target: string): Promise<string | undefined> {
     const { claim, sockets } = holding
@@ -165,11 +166,16 @@ export class PortHolder {
 const any6 = '::'
 const any4 = '0.0.0.0'
 
-/** Only the kernel knows whether a container's address is valid: `interfaces` lacks 127.0.0.2, and an idle `docker0`. */
+/**
+ * Returns the addresses to bind. A container's own address is not checked against `interfaces`, which omits 127.0.0.2
+ * and an idle `docker0`.
+ */
 const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
   container === undefined ? localAddresses(interfaces(), at) : at
 
-/** Node.js has no SCTP sockets, so another program's port is not seen. */
+/**
+ * Returns the addresses for an SCTP port without reserving it. Node.js has no SCTP sockets, so conflicts go undetected.
+ */
 function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {

@@ -1,7 +1,9 @@
-// The IPv6 proxy: a program that forwards IPv6 clients to containers that listen only for IPv4. It outlives skepd.
-// Its argument names a control socket in its working directory. A request there lists all targets, as
-// `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The response lists the proxy's port for each, or is an error text. Later versions
-// of skepd must keep this format. After an empty request, the proxy ends with its last connection.
+// The IPv6 proxy: a program that forwards IPv6 clients to containers that listen only on IPv4. It outlives skepd.
+//
+// Its argument is the name of a control socket in its working directory. A request on that socket lists all targets,
+// such as `tcp/242.0.0.2/80 udp/242.0.0.3/53`. The response lists the proxy's port for each target, or is an error
+// text. Later versions of skepd must keep this format. After an empty request, the proxy exits when its last connection
+// closes.
 import { once } from 'node:events'
 import { fstatSync, openSync } from 'node:fs'
 import { createServer, isIPv4 } from 'node:net'
@@ -14,7 +16,7 @@ import { openForwarding, type ForwardingSocket } from './sockets.js'
 
 const nobody = 65534
 const checkIntervalMs = 1000
-/** Enough for all ports of TCP and UDP. */
+/** Maximum request size. It is enough to list every TCP and UDP port. */
 const maxRequestLength = 4 * 1024 * 1024
 
 const env = systemEnv(silentLog)
@@ -55,7 +57,7 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
     if (request.length > maxRequestLength) skepd.destroy()
   })
   skepd.on('end', () => {
-    // skepd died before it had sent the whole line.
+    // Ignores an incomplete request, which means that skepd died while sending it.
     if (!request.endsWith('\n')) {
       skepd.destroy()
       return
@@ -67,7 +69,7 @@ const control = createServer({ allowHalfOpen: true }, (skepd) => {
   })
 })
 
-/** Once its folder is deleted, no skepd can reach this process. */
+/** Exits once the working directory is deleted, because no skepd can reach the control socket after that. */
 function exitWithFolder(folderFd: number): void {
   if (fstatSync(folderFd).nlink === 0) process.exit(0)
   if (control.listening) env.after(checkIntervalMs, () => exitWithFolder(folderFd))

@@ -10,7 +10,7 @@ import { firstError } from '../apply/programs.js'
 import type { ProxyCandidate } from '../plan/mesh.js'
 import type { ProxiedPort } from '../plan/desired.js'
 
-/** Beside this file, and beside the bundled program. */
+/** The proxy's script, which is in the same folder as this file in both the compiled and the bundled layout. */
 const program = fileURLToPath(new URL('./ipv6-proxy-main.js', import.meta.url))
 const controlSocket = 'ipv6-proxy.sock'
 const timeoutMs = 2000
@@ -18,28 +18,28 @@ const timeoutMs = 2000
 const keyOf = ({ protocol, address, port, proxyPort }: ProxiedPort) =>
   `${protocol} ${address} ${port} ${proxyPort}`
 
-/** Controls the process of `ipv6-proxy-main.ts`, which runs only while a container needs it. Calls must not overlap. */
+/** Starts and controls the IPv6 proxy process, which runs only while a container needs it. Calls must not overlap. */
 export class Ipv6Proxy {
   readonly #env: Env
   readonly #folder: string
-  /** Undefined: an earlier skepd may have left a proxy. */
+  /** The ports that the proxy serves. Undefined before the first update, when an earlier skepd's proxy may still run. */
   #proxied: readonly ProxiedPort[] | undefined
   #problem: string | undefined
 
-  /** @param folder that only root can enter. */
+  /** @param folder the folder for the control socket. Only root may have access to it. */
   constructor(env: Env, folder: string) {
     this.#env = env
     this.#folder = folder
   }
 
-  /** Why the last `update` failed. */
+  /** The error of the last `update`, if it failed. */
   get problem(): string | undefined {
     return this.#problem
   }
 
   /**
-   * Proxies exactly these ports, and replaces a proxy that has died. A failure only sets `problem`, because other
-   * traffic must not suffer from it.
+   * Makes the proxy serve exactly these ports, and restarts it if it has died. A failure sets `problem` instead of
+   * throwing, so that other traffic keeps working.
    */
   async update(containers: readonly ProxyCandidate[]): Promise<readonly ProxiedPort[]> {
     const targets = new Map(
@@ -56,7 +56,7 @@ export class Ipv6Proxy {
     if (targets.size === 0 && this.#proxied?.length === 0 && this.#problem === undefined) return []
     try {
       const ports = await this.#setTargets([...targets.keys()])
-      // Plans reuse the rules of a port only if it is the same object.
+      // Keeps unchanged objects, because plans reuse a port's rules only if it is the same object.
       const known = new Map(this.#proxied?.map((one) => [keyOf(one), one]))
       this.#proxied = [...targets.values()]
         .map((target, at) => ({ ...target, proxyPort: Number(ports[at]) }))
@@ -69,7 +69,9 @@ export class Ipv6Proxy {
     return this.#proxied ?? []
   }
 
-  /** False if an `update` is needed, because the last one failed or the proxy has died. It may overlap other calls. */
+  /**
+   * Returns false if an `update` is needed, because the last one failed or the proxy has died. May overlap other calls.
+   */
   async isIntact(): Promise<boolean> {
     if (this.#problem !== undefined) return false
     return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))

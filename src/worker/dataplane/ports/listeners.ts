@@ -7,13 +7,13 @@ import { ProgramError } from '../apply/programs.js'
 import type { ProxyCandidate } from '../plan/mesh.js'
 import type { ListeningSocket } from './listening-sockets.js'
 
-/** The pause between two checks of a container grows with its age, within these limits. */
+/** The interval between checks of a container grows with its age, within these limits. */
 const minPauseMs = 500
 const maxPauseMs = 30_000
-/** Containers that are checked in one turn of the event loop. */
+/** Number of containers that are checked per event loop turn. */
 const batchSize = 8
 
-/** As `listeningSockets`. */
+/** Lists the listening sockets in a container's namespace: see `listeningSockets`. */
 type ListSockets = (sandbox: string, withUdp: boolean) => Promise<readonly ListeningSocket[]>
 
 interface Watched {
@@ -22,34 +22,40 @@ interface Watched {
   readonly hasUdp: boolean
   readonly sinceMs: number
   dueMs: number
-  /** `tcp/80` */
+  /** The ports on which the container listens only on IPv4, such as `tcp/80`. */
   ipv4Only: ReadonlySet<string>
 }
 
-/** Finds the published ports on which containers listen only for IPv4. A server may open its ports at any time. */
+/**
+ * Finds the published ports on which containers listen only on IPv4. It checks periodically, because a server may open
+ * ports at any time.
+ */
 export class ContainerListeners {
   readonly #env: Env
   readonly #list: ListSockets
   readonly #onChange: () => void
-  /** By the device of the gateway endpoint. */
+  /** The watched containers, by the device name of their gateway endpoint. */
   readonly #watched = new Map<string, Watched>()
   #cancelTimer: () => void = () => undefined
 
-  /** @param onChange is called when `ipv4Only` would return something else. */
+  /** @param onChange called when the result of `ipv4Only` has changed. */
   constructor(env: Env, list: ListSockets, onChange: () => void) {
     this.#env = env
     this.#list = list
     this.#onChange = onChange
   }
 
-  /** Makes the next call of `ipv4Only` check this task's container. @returns whether it has published ports. */
+  /**
+   * Makes the next call of `ipv4Only` check this task's container again.
+   * @returns whether the container has published ports.
+   */
   doubt(taskId: string): boolean {
     const found = [...this.#watched.values()].find((one) => one.gatewayEndpoint.taskId === taskId)
     if (found !== undefined) found.dueMs = -Infinity
     return found !== undefined
   }
 
-  /** The containers, each with only those of its ports. Checks the containers that are due. */
+  /** Returns the containers with only their IPv4-only ports. First checks the containers that are due. */
   async ipv4Only(containers: readonly ProxyCandidate[]): Promise<readonly ProxyCandidate[]> {
     const devices = new Set(containers.map(({ gatewayEndpoint }) => gatewayEndpoint.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
@@ -83,7 +89,7 @@ export class ContainerListeners {
     this.#watched.clear()
   }
 
-  /** @returns whether a container's ports have changed. */
+  /** Checks the containers that are due, and returns whether any container's ports have changed. */
   async #checkDue(): Promise<boolean> {
     const nowMs = this.#env.monotonicMs()
     const due = [...this.#watched.values()].filter(({ dueMs }) => dueMs <= nowMs)
@@ -116,7 +122,7 @@ export class ContainerListeners {
       watched.ipv4Only = ipv4OnlyPorts(sockets, watched.gatewayEndpoint.addresses, before)
       return !isDeepStrictEqual(before, watched.ipv4Only)
     } catch (error) {
-      // The engine has not made the namespace yet, or has just removed it.
+      // `ss` fails if the engine has not created the namespace yet, or has just removed it.
       if (!(error instanceof ProgramError)) throw error
       this.#env.log.debug({ error: error.message }, "ports: cannot list a container's sockets; retrying")
       return false
@@ -124,7 +130,7 @@ export class ContainerListeners {
   }
 }
 
-/** @param before a port stays in the set while its server restarts. */
+/** @param before the previous result. Its ports stay in the set, so that a restarting server keeps its proxy. */
 function ipv4OnlyPorts(
   sockets: readonly ListeningSocket[],
   [own4, own6]: readonly string[],

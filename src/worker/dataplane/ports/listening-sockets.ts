@@ -5,21 +5,21 @@ import { attributeIp } from '../netlink/messages.js'
 import { NetlinkSocket } from '../netlink/socket.js'
 
 export interface ListeningSocket {
-  /** `tcp/80` */
+  /** Protocol and port number, such as `tcp/80`. */
   readonly port: string
-  /** As `ss` writes it: `0.0.0.0`, `[::1]`, or `*` for the addresses of both families. */
+  /** The bound address in the notation of `ss`: `0.0.0.0`, `[::1]`, or `*` for all addresses of both families. */
   readonly address: string
 }
 
-/** Whether only the namespace itself can reach the socket, such as the one of the engine's DNS server. */
+/** Whether the socket is reachable only from inside its namespace, like that of the engine's DNS server. */
 export const isOnLoopback = ({ address }: ListeningSocket): boolean =>
   /^(127\.|\[::1\]|\[::ffff:127\.)/.test(address)
 
 /**
- * Lists the TCP and UDP sockets that wait for clients in a network namespace. The kernel searches only its listening
- * sockets for this. For `/proc/net/tcp`, it would search the connections of the whole host.
- * @param libc undefined: `ss` does it.
- * @param withUdp false: the list may lack UDP sockets. To find them, the kernel searches a table of the whole host.
+ * Lists the listening TCP and UDP sockets in a network namespace. Avoids `/proc/net/tcp`, for which the kernel scans
+ * all connections of the host.
+ * @param libc if undefined, runs `ss` instead of using netlink.
+ * @param withUdp if false, UDP sockets may be omitted, which saves the kernel a scan of a host-wide table.
  * @throws {ProgramError} if `ss` fails.
  */
 export async function listeningSockets(
@@ -31,10 +31,10 @@ export async function listeningSockets(
   try {
     if (libc !== undefined) return askKernel(libc, namespace, withUdp ? [tcp, udp] : [tcp])
   } catch (error) {
-    // The engine has not made the namespace yet, or has just removed it.
+    // ENOENT means that the engine has not created the namespace yet, or has just removed it.
     const { code, syscall } = error as NodeJS.ErrnoException
     if (code === 'ENOENT' && syscall === 'open') return []
-    // `ss` also works on kernels without `udp_diag`.
+    // Falls back to `ss`, which also works on kernels without `udp_diag`.
     if (!(error instanceof SystemCallError)) throw error
   }
   const listed = await programs.run('nsenter', [`--net=${namespace}`, 'ss', '-Hlntu'])
@@ -44,11 +44,11 @@ export async function listeningSockets(
 }
 
 const SOCK_DIAG_BY_FAMILY = 20
-/** The states are `TCP_LISTEN`, and `TCP_CLOSE` for UDP sockets without a peer. */
+/** The states to list are `TCP_LISTEN` (10) and, for unconnected UDP sockets, `TCP_CLOSE` (7). */
 const tcp = { name: 'tcp', number: 6, state: 10 }
 const udp = { name: 'udp', number: 17, state: 7 }
 
-/** See `man 7 sock_diag`. */
+/** Lists sockets through netlink: see `man 7 sock_diag`. */
 function askKernel(
   libc: Libc,
   namespace: string,
@@ -58,11 +58,11 @@ function askKernel(
   try {
     return protocols.flatMap(({ name, number, state }) =>
       [AF_INET, AF_INET6].flatMap((family) => {
-        // `inet_diag_req_v2`
+        // The request is a `struct inet_diag_req_v2`.
         const request = Buffer.alloc(56)
         request.set([family, number])
         request.writeUInt32LE(1 << state, 4)
-        // `inet_diag_msg`
+        // Each response is a `struct inet_diag_msg`.
         return socket
           .request({ type: SOCK_DIAG_BY_FAMILY, flags: NLM_F_DUMP, payload: request })
           .map(({ payload }) => ({

@@ -6,8 +6,8 @@ import { hostPrefix } from '../addresses.js'
 export type Interfaces = ReturnType<typeof networkInterfaces>
 
 /**
- * Addresses of this host, without those that need the name of an interface (`fe80::…`) and those that Skep made.
- * @param places addresses, subnets and names of interfaces that they must belong to. Empty: all.
+ * Returns this host's addresses, except IPv6 link-local ones (`fe80::…`) and Skep's own.
+ * @param places limits the result to these addresses, subnets and interface names. Empty means no limit.
  */
 export function localAddresses(interfaces: Interfaces, places: readonly string[]): readonly string[] {
   const desired = places.flatMap((place) => subnetIn(place) ?? [])
@@ -21,13 +21,13 @@ export function localAddresses(interfaces: Interfaces, places: readonly string[]
   const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
     infos.map(({ address }) => address).filter((address) => isDesired(device, address)),
   )
-  // The host has all of 127.0.0.0/8, but lists only one address of it.
+  // Adds requested loopback addresses, because the host owns all of 127.0.0.0/8 but lists only one address in it.
   return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]
 }
 
-/** Undefined for the name of an interface. */
+/** Parses an address or a subnet. Returns undefined for an interface name. */
 function subnetIn(place: string): IpSubnet | undefined {
-  // As in Docker, the unspecified address stands for all of its family.
+  // As in Docker, `0.0.0.0` and `::` stand for all addresses of their family.
   if (parseIp(place)?.value === 0n) return parseIpSubnet(`${place}/0`)
   return parseIpSubnet(place.includes('/') ? place : hostPrefix(place))
 }

@@ -8,28 +8,31 @@ import { isIpv6 } from '../addresses.js'
 export interface Forwarding {
   readonly protocol: 'tcp' | 'udp'
   readonly address: string
-  /** 0: any free one. */
+  /** The port to listen on, or 0 for any free port. */
   readonly port: number
   readonly to: { readonly host: string; readonly port: number }
-  /** Clients with another address are refused. Absent: all are forwarded. */
+  /** If set, only clients with this address are forwarded, and all others are refused. */
   readonly onlyFrom?: string
-  /** A socket at `::` leaves the port free for IPv4. */
+  /** If true, a socket bound to `::` leaves the port free for IPv4. */
   readonly ipv6Only?: boolean
 }
 
 export interface ForwardingSocket {
   readonly port: number
-  /** Frees the port at once. TCP connections go on. */
+  /** Frees the port at once. Open TCP connections continue. */
   close(): void
 }
 
-/** Clients of one socket, so that a flood at one port leaves memory and file descriptors for the others. */
+/** Maximum clients per socket, so that a flood on one port leaves memory and file descriptors for the others. */
 const maxClients = 8192
-/** After this silence, a UDP client is forgotten, and a TCP peer is probed. */
+/** After this idle time, a UDP client's state is dropped, and a TCP peer gets keepalive probes. */
 const idleMs = 60_000
 const tcpOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: idleMs }
 
-/** @throws the system's error, `EADDRINUSE` for instance. */
+/**
+ * Opens a socket that forwards its clients.
+ * @throws the system's error, such as `EADDRINUSE`.
+ */
 export function openForwarding(env: Env, forwarding: Forwarding): Promise<ForwardingSocket> {
   return forwarding.protocol === 'udp' ? forwardUdp(env, forwarding) : forwardTcp(env, forwarding)
 }
@@ -56,7 +59,7 @@ async function forwardTcp(
 
 function join(from: Socket, to: Socket): void {
   from.pipe(to)
-  // A reset on one side is a reset on the other one.
+  // Passes a connection reset on to the other side.
   from.on('error', () => to.resetAndDestroy())
   from.on('close', () => to.destroySoon())
 }
@@ -99,7 +102,7 @@ async function forwardUdp(
   }
 }
 
-/** Datagrams of one client. */
+/** Forwards the datagrams of one UDP client, and the responses to them. */
 class Forwarded {
   readonly #env: Env
   readonly #socket: UdpSocket
@@ -116,7 +119,7 @@ class Forwarded {
       this.#stay()
       onResponse(response)
     })
-    // No container takes datagrams now.
+    // An error means that the container is not accepting datagrams, so the client's state is dropped.
     this.#socket.on('error', () => this.end())
     this.#connected = once(this.#socket, 'connect')
     this.#socket.connect(to.port, to.host)

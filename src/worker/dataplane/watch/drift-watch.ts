@@ -12,37 +12,43 @@ import { LegacyIptables } from './legacy-iptables.js'
 import { NamespaceWatch, type ChangeTopic } from './namespace-watch.js'
 import { Paced, type Pace } from './paced.js'
 
-/** Time between two checks of what the kernel does not report, and between two retries. */
+/** Interval of the sweep, which checks the state that the kernel does not report and retries failed changes. */
 const sweepMs = 5_000
 const legacyIptablesMs = 400
-/** One part is compared in full each time, in case a change has escaped the notifications. */
+/** Interval at which one part (namespace) is compared in full, in case a notification was missed. */
 const fullComparisonMs = 300_000
-/** Parts that one sweep compares because they have failed, or lack notifications or tables. More take turns. */
+/**
+ * Maximum number of namespaces that one sweep polls because they have failed, or lack notifications or tables. If there
+ * are more, they take turns.
+ */
 const partsAtOnce = 20
 
-/** Costs no program, and only as much as has changed. */
+/** The pace for evaluating notifications. It is fast, because that runs no program and reads only what has changed. */
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
-/** A fight with another program ends up at one round for each sweep. */
+/** The pace for repairs. If another program keeps undoing them, they slow down to one per sweep. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
-/** Costs no program. On some hosts, udev changes the sysctls of each new container's interface. */
+/**
+ * The pace for restoring sysctls, which runs no program. On some hosts, udev changes them for each new container
+ * interface.
+ */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const lookingAtHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 
-/** The work that `DriftWatch` asks for. It logs failures. */
+/** The operations that `DriftWatch` triggers. `DriftWatch` logs their failures. */
 export interface DriftTarget {
   parts(): Pick<Parts, 'apply' | 'between' | 'noteRepairs' | 'repair' | 'failures' | 'refused'>
   /** IDs of the parts that should exist. */
   partIds(): readonly string[]
   /** Reads the host's addresses and firewalls again, and applies the plans that depend on them. */
   refreshHost(): Promise<void>
-  /** Does what the data plane must do regularly besides repairs. */
+  /** Runs the data plane's periodic work other than repairs. */
   tend(): Promise<void>
 }
 
 /**
- * Rules and sysctls have repairs of their own, because a comparison of a large host takes longer than they may be wrong.
- * Each kind has its own pace, so that a fight over one does not delay the others.
+ * The kind of drift to repair. Rules and sysctls have their own quick repairs, because a full comparison of a large
+ * host takes too long. Each kind is rate-limited separately, so that a conflict over one does not delay the others.
  */
 type Damage = 'nftables' | 'iptables' | 'sysctls' | 'anything'
 
@@ -62,7 +68,7 @@ export class DriftWatch implements PartObserver {
   readonly #iptables: Iptables
   readonly #legacy: LegacyIptables | undefined
   readonly #watched = new Map<string, WatchedPart>()
-  /** Parts for which the log has said why they have no notifications. */
+  /** IDs of the parts whose missing notifications have already been logged. */
   readonly #unwatchable = new Set<string>()
   readonly #iptablesCheck: Paced
   readonly #hostLook: Paced
@@ -71,7 +77,7 @@ export class DriftWatch implements PartObserver {
   #comparedTurn = 0
   #isClosed = false
 
-  /** @param libc undefined: there are no notifications, and each sweep compares the parts. */
+  /** @param libc if undefined, there are no kernel notifications, so each sweep compares the parts. */
   constructor(env: Env, programs: Programs, libc: Libc | undefined, target: DriftTarget) {
     this.#env = env
     this.#libc = libc
@@ -87,7 +93,7 @@ export class DriftWatch implements PartObserver {
     this.#repeat('comparison', fullComparisonMs, fullComparisonMs, () => this.#compareNext())
   }
 
-  /** Something that the host's addresses depend on has changed. */
+  /** Schedules a new read of the host's addresses, because they may have changed. */
   doubtHost(): void {
     this.#hostLook.request()
   }
@@ -109,7 +115,8 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // Also without notifications: a transaction of ours that changed nothing must not hide a later foreign one.
+    // Evaluates even without notifications, so that one of skepd's transactions that changed nothing cannot mask a
+    // later foreign one.
     part.judge.request()
   }
 
@@ -155,7 +162,10 @@ export class DriftWatch implements PartObserver {
     else this.doubtHost()
   }
 
-  /** @param changes `silent`: also those that the kernel does not report. */
+  /**
+   * Checks a part for drift, and requests the necessary repairs.
+   * @param changes `silent` also checks for changes that the kernel does not report.
+   */
   async #judge(id: string, changes: 'notified' | 'silent'): Promise<void> {
     await this.#target.parts().between(id, ({ applied }) => {
       const watch = this.#watched.get(id)?.watch
@@ -187,23 +197,23 @@ export class DriftWatch implements PartObserver {
     parts.noteRepairs(id, ['changed nftables rules'])
   }
 
-  /** @param work returns what it has repaired. */
+  /** @param work performs the repair and returns the differences that it fixed. */
   async #restore(id: string, work: (namespace: Namespace) => Promise<readonly string[]>): Promise<void> {
     const parts = this.#target.parts()
     try {
       parts.noteRepairs(id, (await parts.between(id, work)) ?? [])
     } catch (error) {
-      // The comparison reports the failure, and the sweeps retry it.
+      // Falls back to a full comparison, which reports the failure and is retried by the sweeps.
       this.#doubt(id, 'anything', errorText(error))
     }
   }
 
   async #restoreIptables(id: string): Promise<readonly string[]> {
-    // The part may have been removed while this waited for its turn.
+    // The part may have been removed while this repair was queued.
     const desired = this.#watched.get(id)?.desired.iptables
     if (desired === undefined) return []
     const found = await this.#iptables.repair(desired)
-    // The same damage again would look like no change.
+    // Resets the fingerprint, because the same change made again would otherwise go unnoticed.
     this.#legacy?.doubt()
     return found
   }
@@ -217,7 +227,7 @@ export class DriftWatch implements PartObserver {
   async #checkIptables(): Promise<void> {
     const host = this.#watched.get(hostPart)
     if (host?.desired.iptables === undefined) return
-    // If iptables fails, the repair reports that and is retried.
+    // Treats an iptables failure as a difference, so that the repair reports it and is retried.
     const differences = await this.#iptables
       .differences(host.desired.iptables)
       .catch((error: unknown) => [error])
@@ -237,7 +247,7 @@ export class DriftWatch implements PartObserver {
     const parts = this.#target.parts()
     const ids = this.#target.partIds()
     const refusing = new Set(parts.refused.map(({ networkId }) => networkId))
-    // A part whose removal has failed is no longer among the IDs.
+    // Includes all failed parts, because one whose removal has failed is no longer in `ids`.
     const polled = [...new Set([...ids, ...parts.failures.keys()])].filter(
       (id) =>
         this.#watched.get(id)?.desired.isIncomplete !== false || parts.failures.has(id) || refusing.has(id),
@@ -252,7 +262,7 @@ export class DriftWatch implements PartObserver {
     await Promise.all([parts.repair(due), this.#target.tend()])
   }
 
-  /** The host's part has every second turn. */
+  /** Compares the next part in full. Every second comparison is of the host's namespace. */
   async #compareNext(): Promise<void> {
     const ids = this.#target.partIds()
     if (ids.length === 0) return

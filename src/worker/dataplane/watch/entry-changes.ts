@@ -7,14 +7,15 @@ type Kind = Exclude<keyof Entries, 'sysctls'>
 interface Change {
   readonly kind: Kind
   readonly key: string
-  /** Undefined: the kernel has no such entry of ours. */
+  /** The entry's new value, or undefined if Skep's entry is no longer in the kernel. */
   readonly value: string | undefined
   readonly device: string
 }
 
 /**
- * The latest state of each entry that the kernel has reported as changed. A change is harmless if its state equals the
- * one that skepd has applied. The check reads only these states, so its cost does not grow with the namespace.
+ * Collects the latest state of each entry that the kernel has reported as changed. A change is harmless if that state
+ * equals the one that skepd has applied. Checking only these entries keeps the cost independent of the namespace's
+ * size.
  */
 export class EntryChanges {
   readonly #isHost: boolean
@@ -22,7 +23,7 @@ export class EntryChanges {
   /** Devices whose IPv4 routes the kernel may have dropped. It sends no notification for those. */
   readonly #flushed = new Set<string>()
 
-  /** @param isHost the namespace is the host's, which also has entries of other programs. */
+  /** @param isHost true for the host's namespace, which also contains other programs' entries. */
   constructor(isHost: boolean) {
     this.#isHost = isHost
   }
@@ -31,7 +32,7 @@ export class EntryChanges {
     return this.#changes.size + this.#flushed.size === 0
   }
 
-  /** @param before the previous event of the same link. */
+  /** @param before the previous event for the same link. */
   addLink(link: LinkEvent, before: LinkEvent | undefined): void {
     if (before !== undefined && before.name !== link.name)
       this.addLink({ ...before, isDeleted: true, isUp: false }, before)
@@ -53,11 +54,11 @@ export class EntryChanges {
     }
     const isCompared = origin === 'own' || (kind === 'routes' && origin === 'foreign' && !this.#isHost)
     if (isCompared) this.#set(event)
-    // A route of another program may have replaced ours.
+    // Another program's route may have replaced Skep's route to the same destination.
     else if (kind === 'routes' && origin === 'foreign') this.#set({ ...event, value: undefined })
   }
 
-  /** Names an entry that differs from `applied`, if there is one. */
+  /** Returns the ID of the first entry that differs from `applied`, if any. */
   firstDifference(applied: Entries): string | undefined {
     for (const [id, { kind, key, value }] of this.#changes) if (applied[kind].get(key) !== value) return id
     if (this.#flushed.size === 0) return undefined

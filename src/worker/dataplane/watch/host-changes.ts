@@ -4,13 +4,16 @@ import type { EntryEvent, LinkEvent } from './route-events.js'
 
 /** Finds changes that other programs make to their own objects on the host, but that Skep's plans depend on. */
 
-/** Ends of containers' interfaces, which come and go with each container. */
+/** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
 const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
 
-/** A new link matters only when it gets an address or a route. */
+/**
+ * Whether a link event can affect how the host reaches other nodes. A new link cannot, until it gets an address or a
+ * route.
+ */
 export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
   if (before === undefined || isOfContainer(link.name)) return false
-  // Node.js lists the addresses of a link only while it has a carrier.
+  // Gaining a carrier matters, because Node.js lists a link's addresses only while it has one.
   if (link.isRunning && !before.isRunning) return true
   return link.name !== before.name || link.mtu !== before.mtu || link.isUp !== before.isUp
 }
@@ -26,7 +29,7 @@ export class HostRouting {
       this.#addresses.delete(key)
       return true
     }
-    // Each router advertisement renews the addresses that it has announced before.
+    // Ignores known addresses, because each router advertisement renews them and causes another event.
     const isNew = !this.#addresses.has(key)
     this.#addresses.add(key)
     return isNew
@@ -39,7 +42,10 @@ export function changesIptables(event: NftEvent): boolean {
   return event.kind === 'table' || /^(INPUT$|FORWARD$|DOCKER-ISOLATION-)/.test(event.chain)
 }
 
-/** Whether a change may alter the result of `foreignFirewalls`. The chains of iptables have names in capitals. */
+/**
+ * Whether a change may alter the result of `foreignFirewalls`. Ignores iptables' chains, recognized by their upper-case
+ * names.
+ */
 export function changesFirewall(event: NftEvent): boolean {
   if (event.kind === 'commit' || event.kind === 'other' || / skep(_probe)?$/.test(event.table)) return false
   return !(/^ip6? (filter|nat|raw|mangle)$/.test(event.table) && /^[A-Z]/.test(event.chain))

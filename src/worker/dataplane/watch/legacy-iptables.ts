@@ -7,15 +7,15 @@ const SOCK_RAW_CLOEXEC = 3 | 0x8_0000
 const IPPROTO_RAW = 255
 const SO_GET_INFO = 64
 const SO_GET_ENTRIES = 65
-/** `ipt_getinfo`, whose last field is the size of the rules. */
+/** Size of `struct ipt_getinfo`, whose last field is the size of the rules. */
 const infoBytes = 84
-/** `ipt_get_entries`: the table's name, then the size, then the rules. */
+/** Offsets in `struct ipt_get_entries`, which holds the table's name, the size, and the rules. */
 const entries = { sizeAt: 32, rulesAt: 40 }
 const counterBytes = 16
-/** To copy more for each check would cost too much. Then only a change of the table's layout is noticed. */
+/** Larger tables are too expensive to copy on every check, so only changes to their layout are noticed. */
 const maxRuleBytes = 131_072
 
-/** The offsets are those of `next_offset` and `counters` in `ipt_entry` and `ip6t_entry`. */
+/** `nextAt` and `countersAt` are the offsets of `next_offset` and `counters` in `ipt_entry` and `ip6t_entry`. */
 const families = [
   { names: 'ip_tables_names', domain: 2, level: 0, nextAt: 90, countersAt: 96 },
   { names: 'ip6_tables_names', domain: 10, level: 41, nextAt: 142, countersAt: 152 },
@@ -34,12 +34,15 @@ export class LegacyIptables {
     this.#getsockopt = bind('int', 'getsockopt', 'int, int, int, void *, void *', constants.errno.EAGAIN)
   }
 
-  /** Whether the last `findTables` found any. */
+  /** Whether the last `findTables` found a legacy `filter` table. */
   get isUsed(): boolean {
     return this.#used.length > 0
   }
 
-  /** Only tables that exist may be read: a read creates the table, and iptables-nft then prints warnings. */
+  /**
+   * Finds the legacy tables that exist. Reading a missing one would create it, and iptables-nft would then print
+   * warnings.
+   */
   findTables(): void {
     this.#used = families.filter(({ names }) => {
       const path = `/proc/thread-self/net/${names}`
@@ -52,7 +55,7 @@ export class LegacyIptables {
     this.#fingerprint = ''
   }
 
-  /** Whether the rules differ from those of the last call. */
+  /** Whether the rules have changed since the last call. */
   hasChanged(): boolean {
     const before = this.#fingerprint
     const hash = createHash('sha256')
@@ -74,7 +77,7 @@ export class LegacyIptables {
       if (size > maxRuleBytes) return info
       const table = Buffer.alloc(entries.rulesAt + size)
       table.writeUInt32LE(size, entries.sizeAt)
-      // This fails if the size has changed since the first call.
+      // Reading the entries fails if the table's size has changed since it was queried above.
       if (!get(SO_GET_ENTRIES, table)) return info
       for (let at = entries.rulesAt; at < table.length; at += table.readUInt16LE(at + nextAt))
         table.fill(0, at + countersAt, at + countersAt + counterBytes)

@@ -10,7 +10,10 @@ import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './
 import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/** `own`: Skep's objects, which the methods judge. The others occur only on the host, and belong to other programs. */
+/**
+ * The subject of a notification. `own` means Skep's objects. The others are other programs' objects, and occur only on
+ * the host.
+ */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
 
 /**
@@ -23,7 +26,7 @@ export class NamespaceWatch {
   readonly #inode: number | undefined
   readonly #onChange: (topic: ChangeTopic) => void
   readonly #sockets = new Map<NetlinkSocket, (message: NetlinkMessage) => void>()
-  /** By index. */
+  /** The latest event of each link, by interface index. */
   readonly #links = new Map<number, LinkEvent>()
   readonly #routing = new HostRouting()
   readonly #transactions = new TransactionCounter(['inet skep', 'ip skep'])
@@ -35,8 +38,8 @@ export class NamespaceWatch {
   #isOverrun = false
 
   /**
-   * @param path undefined: the host's namespace.
-   * @param ownTransactions as in `Applied`, at this moment.
+   * @param path undefined for the host's namespace.
+   * @param ownTransactions the current value of `Applied.transactions`.
    */
   constructor(
     libc: Libc,
@@ -61,7 +64,7 @@ export class NamespaceWatch {
     }
   }
 
-  /** False if the name is gone, or leads to another namespace now. */
+  /** False if the namespace's file was deleted, or now refers to another namespace. */
   get isCurrent(): boolean {
     return inodeOf(this.#path) === this.#inode
   }
@@ -74,7 +77,10 @@ export class NamespaceWatch {
     return this.#transactions.take() > own
   }
 
-  /** Judges the changes of links and entries since the last call. @returns the reason to compare the namespace, if any. */
+  /**
+   * Checks the link and entry changes since the last call against the applied state.
+   * @returns the reason why the namespace needs a full comparison, if it does.
+   */
   findDrift({ entries: applied }: Applied): string | undefined {
     this.#readAll()
     const [entries, isOverrun] = [this.#entries, this.#isOverrun]
@@ -89,8 +95,8 @@ export class NamespaceWatch {
   }
 
   /**
-   * Judges the sysctls that the kernel has reported since the last call. Call it after `findDrift`.
-   * @param changes `silent`: also reads those that the kernel never reports.
+   * Whether another program has changed a sysctl since the last call. Call it after `findDrift`.
+   * @param changes `silent` also reads the sysctls for which the kernel sends no notifications.
    */
   hasForeignSysctls({ entries }: Applied, changes: 'notified' | 'silent'): boolean {
     const settings = this.#settings
@@ -101,7 +107,7 @@ export class NamespaceWatch {
     return this.#sysctls.differences(entries.sysctls, isChecked).length > 0
   }
 
-  /** The applied sysctls that have another value now, as `net.ipv4.ip_forward=1`. */
+  /** Returns the settings that restore all changed sysctls, such as `net.ipv4.ip_forward=1`. */
   changedSysctls({ entries }: Applied): readonly string[] {
     return entries === undefined ? [] : this.#sysctls.differences(entries.sysctls, () => true)
   }

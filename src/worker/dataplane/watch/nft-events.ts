@@ -1,25 +1,25 @@
 import { attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
 
-/** Translates notifications of nftables, which also cover iptables-nft. */
+/** Decodes nftables notifications, which also cover iptables-nft. */
 
-/** `NFNLGRP_NFTABLES` */
+/** The netlink multicast group for nftables changes, `NFNLGRP_NFTABLES`. */
 export const nftGroups = [7]
-/** A socket's buffer for several thousand changes. The kernel allocates only what is unread. */
+/** Receive buffer size that holds several thousand notifications. The kernel allocates memory only for unread ones. */
 export const notificationBytes = 4 << 20
 
 export type NftEvent =
-  /** Follows the changes of each transaction. */
+  /** Marks the end of a transaction, after the events for its changes. */
   | { readonly kind: 'commit' }
   | {
       readonly kind: 'table' | 'chain' | 'rule' | 'other'
-      /** `inet skep` */
+      /** The table's family and name, such as `inet skep`. */
       readonly table: string
-      /** Empty unless the change is one of a chain or a rule. */
+      /** The chain's name. Empty unless the event is about a chain or a rule. */
       readonly chain: string
     }
 
 const NFT_MSG_NEWGEN = 15
-/** By `NFT_MSG_NEW…`, `NFT_MSG_DEL…` and `NFT_MSG_DESTROY…`. */
+/** The kind of object for each message type `NFT_MSG_NEW…`, `NFT_MSG_DEL…` and `NFT_MSG_DESTROY…`. */
 const kinds: Readonly<Record<number, 'table' | 'chain' | 'rule'>> = {
   0: 'table',
   2: 'table',
@@ -33,7 +33,7 @@ const kinds: Readonly<Record<number, 'table' | 'chain' | 'rule'>> = {
 }
 const families: Readonly<Record<number, string>> = { 1: 'inet', 2: 'ip', 10: 'ip6' }
 const nfgenmsgBytes = 4
-/** All kinds of objects name their table in this attribute. */
+/** The attribute that holds the table's name. It is the same for all kinds of objects. */
 const tableAttribute = 1
 const chainAttributes = { table: 0, chain: 3, rule: 2, other: 0 }
 
@@ -54,7 +54,7 @@ export class TransactionCounter {
   #isTouched = false
   #count = 0
 
-  /** @param tables such as `inet skep`. */
+  /** @param tables the family and name of each table, such as `inet skep`. */
   constructor(tables: readonly string[]) {
     this.#tables = tables
   }
@@ -72,7 +72,7 @@ export class TransactionCounter {
     this.#isTouched = false
   }
 
-  /** Returns the count, and starts again from 0. */
+  /** Returns the count and resets it to 0. */
   take(): number {
     const count = this.#count
     this.#count = 0

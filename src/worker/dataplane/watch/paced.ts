@@ -2,14 +2,14 @@ import { Budget } from '../../../env/budget.js'
 import type { Env } from '../../../env/env.js'
 
 export interface Pace {
-  /** Requests within this time share one run. */
+  /** Delay before a run. Requests within this time share the run. */
   readonly delayMs: number
-  /** After `burst` runs in a row, only `perSecond` follow. */
+  /** Number of runs allowed in quick succession. After that, the rate is limited to `perSecond`. */
   readonly burst: number
   readonly perSecond: number
 }
 
-/** Runs work on request, one run at a time, and slows down if requests never end. */
+/** Runs work on request, one run at a time, with a rate limit. */
 export class Paced {
   readonly #env: Env
   readonly #delayMs: number

@@ -17,9 +17,12 @@ import {
 } from '../netlink/constants.js'
 import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } from '../netlink/messages.js'
 
-/** Translates notifications of rtnetlink (`man 7 rtnetlink`) into the words of `Entries`. */
+/** Decodes rtnetlink notifications (`man 7 rtnetlink`) into the key and value format of `Entries`. */
 
-/** `RTNLGRP_…`: links and neighbours, then addresses, routes, rules and settings of IPv4 and of IPv6. */
+/**
+ * The `RTNLGRP_…` multicast groups for links and neighbours, and for IPv4 and IPv6 addresses, routes, rules and
+ * settings.
+ */
 export const routeGroups = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25]
 
 export interface LinkEvent {
@@ -28,25 +31,25 @@ export interface LinkEvent {
   readonly name: string
   readonly isDeleted: boolean
   readonly isUp: boolean
-  /** It is up and has a carrier. */
+  /** True if the link is up and has a carrier. */
   readonly isRunning: boolean
   readonly mtu: string
-  /** As `linkWords`. Undefined for kinds of links that no plan has. */
+  /** The link's settings in the format of `linkWords`. Undefined unless it is a bridge or a VXLAN device. */
   readonly words: string | undefined
 }
 
 export interface EntryEvent {
   readonly kind: 'addresses' | 'routes' | 'neighbours' | 'forwarding' | 'rules4' | 'rules6'
   readonly key: string
-  /** Undefined: the entry is gone. */
+  /** The entry's new value, or undefined if it was deleted. */
   readonly value: string | undefined
   /** Empty for rules, and for routes without a device. */
   readonly device: string
-  /** Only for routes and rules: `own` has Skep's protocol, and the kernel adds `automatic` ones by itself. */
+  /** The creator of a route or rule: `own` if it has Skep's protocol number, `automatic` if the kernel added it. */
   readonly origin?: 'own' | 'automatic' | 'foreign'
 }
 
-/** A sysctl of a device, of `all` or of `default` has changed. */
+/** Reports that a sysctl has changed. `device` is a device's name, `all` or `default`. */
 export interface SettingEvent {
   readonly kind: 'setting'
   readonly device: string
@@ -57,7 +60,7 @@ export type RouteEvent = LinkEvent | EntryEvent | SettingEvent
 type NameOf = (index: number) => string
 type Decoder = (payload: Buffer, isDeleted: boolean, nameOf: NameOf) => RouteEvent | undefined
 
-/** By `RTM_NEW…`. The type of the matching `RTM_DEL…` is one higher. */
+/** Decoders by `RTM_NEW…` message type. Each also handles the matching `RTM_DEL…`, whose type is one higher. */
 const decoders: Readonly<Record<number, Decoder>> = {
   [RTM_NEWLINK]: linkOf,
   20: addressOf,
@@ -67,7 +70,7 @@ const decoders: Readonly<Record<number, Decoder>> = {
   80: settingOf,
 }
 
-/** @returns undefined if the notification cannot matter to a plan. */
+/** Decodes a notification. Returns undefined if it cannot affect any plan. */
 export function routeEventOf({ type, payload }: NetlinkMessage, nameOf: NameOf): RouteEvent | undefined {
   return decoders[type & ~1]?.(payload, type % 2 === 1, nameOf)
 }
@@ -84,7 +87,7 @@ function familyOf(payload: Buffer): 4 | 6 | undefined {
 const IFF_RUNNING = 0x40
 
 function linkOf(payload: Buffer, isDeleted: boolean): LinkEvent | undefined {
-  // Bridges report their ports with the same types.
+  // Ignores the events for bridge ports, which use the same message types as links.
   if (payload[0] === AF_BRIDGE) return undefined
   const attributes = decodeAttributes(payload, ifinfomsgBytes)
   const name = attributeText(attributes.get(IFLA.IFNAME))
@@ -118,7 +121,7 @@ function wordsOf(name: string, attributes: ReadonlyMap<number, Buffer>): string 
   return data.get(IFLA_VXLAN.LEARNING)?.[0] === 0 ? words : `${words} learning`
 }
 
-/** `ifaddrmsg`: family, prefix length, flags, scope, index. */
+/** Decodes an address event. Its header `ifaddrmsg` holds family, prefix length, flags, scope and index. */
 function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   if (familyOf(payload) === undefined || payload[3] === RT_SCOPE.LINK) return undefined
   const attributes = decodeAttributes(payload, 8)
@@ -128,17 +131,20 @@ function addressOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEv
 }
 
 const RT_TABLE_LOCAL = 255
-/** `RTPROT_KERNEL` and `RTPROT_RA`. */
+/** The protocols of routes that the kernel adds itself: `RTPROT_KERNEL` and `RTPROT_RA`. */
 const automaticProtocols = [2, 9]
 
-/** `rtmsg`: family, prefix length, source length, TOS, table, protocol, scope, type, flags. */
+/**
+ * Decodes a route event. Its header `rtmsg` holds family, prefix length, source length, TOS, table, protocol, scope,
+ * type and flags.
+ */
 function routeOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   const family = familyOf(payload)
   const attributes = decodeAttributes(payload, 12)
   const table = u32(attributes.get(RTA.TABLE))
   const destination = attributeIp(attributes.get(RTA.DST))
   const origin = originOf(payload.readUInt8(5))
-  // Each new device and each address brings such routes.
+  // Ignores the local and link-local routes that the kernel adds for every new device and address.
   const isByProduct = origin === 'automatic' && (table === RT_TABLE_LOCAL || destination === 'fe80::')
   if (family === undefined || isByProduct) return undefined
   const device = nameOf(u32(attributes.get(RTA.OIF)))
@@ -157,7 +163,7 @@ function originOf(number: number): NonNullable<EntryEvent['origin']> {
   return automaticProtocols.includes(number) ? 'automatic' : 'foreign'
 }
 
-/** `ndmsg`: family, padding, index, state, flags, type. */
+/** Decodes a neighbour or fdb event. Its header `ndmsg` holds family, padding, index, state, flags and type. */
 function neighbourOf(payload: Buffer, isDeleted: boolean, nameOf: NameOf): EntryEvent | undefined {
   const attributes = decodeAttributes(payload, 12)
   const destination = attributeIp(attributes.get(NDA.DST))
@@ -177,7 +183,9 @@ const FRA = { goto: 4, priority: 6, mark: 10, table: 15, mask: 16, protocol: 21 
 const FR_ACT = { table: 1, goto: 2 }
 const FIB_RULE_INVERT = 2
 
-/** `fib_rule_hdr`: family, six bytes that plans do not use, action, flags. */
+/**
+ * Decodes a routing rule event. Its header `fib_rule_hdr` holds family, six bytes that Skep ignores, action and flags.
+ */
 function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
   const family = familyOf(payload)
   if (family === undefined) return undefined

@@ -1,15 +1,17 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import type { KernelEntry } from '../apply/entries.js'
 
-/** The kernel sends a notification when one of these changes. */
+/** Whether the kernel sends a notification when this sysctl changes. */
 export const isNotified = (key: string): boolean => /\.(ip_forward|forwarding|rp_filter)$/.test(key)
 
-/** The device of a sysctl, or `all` or `default`. */
+/** Returns the device that a sysctl applies to, or `all` or `default`. */
 export const deviceOfSysctl = (key: string): string => key.split('.')[3] ?? 'all'
 
 const buffer = Buffer.alloc(64)
 
-/** Reads the sysctls of one network namespace. The files stay open, because to open one costs far more than to read it. */
+/**
+ * Reads the sysctls of one network namespace. Keeps the files open, because opening one costs far more than reading it.
+ */
 export class Sysctls {
   readonly #inNamespace: (open: () => number) => number
   readonly #files = new Map<string, number>()
@@ -20,14 +22,14 @@ export class Sysctls {
   }
 
   /**
-   * The sysctls of `applied` that have another value now, as `net.ipv4.ip_forward=1`.
+   * Returns the settings that restore the sysctls that differ from `applied`, such as `net.ipv4.ip_forward=1`.
    * @param isChecked selects the keys to read.
    */
   differences(applied: KernelEntry, isChecked: (key: string) => boolean): readonly string[] {
     for (const key of this.#files.keys()) if (!applied.has(key)) this.#close(key)
     const settings: string[] = []
     for (const [key, value] of applied) {
-      // An open file is dead if its device was made again.
+      // Reads again after a failure, because the cached file becomes invalid when its device is recreated.
       if (isChecked(key) && (this.#read(key) ?? this.#read(key)) !== value) settings.push(`${key}=${value}`)
     }
     return settings
@@ -37,7 +39,7 @@ export class Sysctls {
     for (const key of this.#files.keys()) this.#close(key)
   }
 
-  /** Undefined if the device is gone. */
+  /** Reads a sysctl. Returns undefined if its device no longer exists. */
   #read(key: string): string | undefined {
     try {
       const fd =

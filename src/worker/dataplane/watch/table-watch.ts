@@ -9,8 +9,8 @@ export class TableWatch {
   #isOverrun = false
 
   /**
-   * @param onChange is called after each change, also after the caller's own.
-   * @throws {SystemCallError}
+   * @param onChange called after each change to the table, including the caller's own.
+   * @throws {SystemCallError} if the netlink socket cannot be opened.
    */
   constructor(libc: Libc, table: string, onChange: () => void) {
     this.#transactions = new TransactionCounter([table])
@@ -25,7 +25,10 @@ export class TableWatch {
     })
   }
 
-  /** @param ownTransactions the number that the caller has made since the last call. */
+  /**
+   * Whether another program may have changed the table since the last call.
+   * @param ownTransactions the number of transactions that the caller has made in that time.
+   */
   mayHaveForeignChanges(ownTransactions: number): boolean {
     this.#read()
     const result = this.#transactions.take() > ownTransactions || this.#isOverrun

@@ -2,16 +2,19 @@ import { errorText } from '../../../model/errors.js'
 import type { Facts } from '../facts.js'
 import { fail, type Finding, type Verdict } from '../finding.js'
 
-/** Facts that are still being measured. */
+/** A promise for each fact, which resolves when the fact has been measured. */
 export type Measurements = { readonly [K in keyof Facts]: Promise<Facts[K]> }
 
 export interface Check {
   readonly name: string
-  /** Never rejects. Empty where there is nothing to check. */
+  /** Runs the check. Returns an empty list if it does not apply to this node. Never rejects. */
   readonly examine: (measurements: Measurements) => Promise<readonly Finding[]>
 }
 
-/** @param judge a pure function. Where several objects can be at fault, it returns a verdict for each. */
+/**
+ * Defines a check of one fact.
+ * @param judge a pure function. If several objects can be at fault, it returns a verdict for each.
+ */
 export function check<K extends keyof Facts>(
   name: string,
   fact: K,

@@ -3,7 +3,7 @@ import type { EngineState } from '../facts.js'
 import { fail, ok, warn, type Verdict } from '../finding.js'
 import { check } from './check.js'
 
-/** Checks that need an engine that answers. */
+/** Wraps a check so that it is skipped if the engine does not respond. */
 const ofInfo =
   (judge: (info: EngineInfo, engine: EngineState) => Verdict) =>
   (engine: EngineState): Verdict | readonly Verdict[] =>

@@ -1,9 +1,9 @@
 import { fail, ok, warn } from '../finding.js'
 import { check } from './check.js'
 
-/** Every change of the swarm waits for the disks of most managers. */
+/** Disk latency that causes a warning. Every change to the swarm waits for the disks of a majority of managers. */
 const syncWarnMs = 100
-/** As long as followers wait for a sign of their leader. */
+/** Disk latency that fails the check. It equals the time that Raft followers wait for their leader. */
 const syncFailMs = 1000
 const megabyte = 2 ** 20
 const spaceWarnBytes = 1024 * megabyte

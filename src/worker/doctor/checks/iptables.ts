@@ -27,9 +27,9 @@ export const iptablesCheck = check('rules for Docker', 'iptables', (state) =>
 
 interface FilterRule {
   readonly chain: string
-  /** In its chain, from 1. */
+  /** The rule's position in its chain, starting at 1. */
   readonly number: number
-  /** `-p tcp -m tcp --dport 8000 -j DROP` */
+  /** The rule's arguments, such as `-p tcp -m tcp --dport 8000 -j DROP`. */
   readonly text: string
 }
 
@@ -37,7 +37,10 @@ interface Mistake {
   readonly effect: string
   /** A rule that does what the user meant. */
   readonly corrected: string
-  /** Whether it replaces the user's rule. Otherwise that rule stays, because it may apply to other containers too. */
+  /**
+   * Set if the corrected rule replaces the user's. Otherwise the user's rule stays, because it may apply to other
+   * containers too.
+   */
   readonly replaces?: true
 }
 
@@ -50,7 +53,7 @@ function parseRules(listing: string): readonly FilterRule[] {
   })
 }
 
-/** The chain, and all chains that its rules lead to. */
+/** Returns the given chain and all chains that are reachable from it. */
 function chainsBelow(first: string, rules: readonly FilterRule[]): ReadonlySet<string> {
   const chains = new Set([first])
   for (const name of chains) {
@@ -60,7 +63,10 @@ function chainsBelow(first: string, rules: readonly FilterRule[]): ReadonlySet<s
   return chains
 }
 
-/** In DOCKER-USER, Docker's routing mesh shows the published port. Skep shows the container's, as `docker run -p` does. */
+/**
+ * Finds DOCKER-USER rules that match a published port. With Docker's routing mesh, that chain sees the published port.
+ * With Skep it sees the container's port, as with `docker run -p`.
+ */
 function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): readonly Mistake[] {
   const [match, not, list] = /(?:-m multiport )?(! )?--dports? (\S+) ?/.exec(text) ?? []
   if (match === undefined || list === undefined || text.includes('--ctorigdstport')) return []
@@ -93,7 +99,10 @@ function portMistakes({ text }: FilterRule, ports: IptablesState['ports']): read
   }))
 }
 
-/** @param isFree whether no other network of the host has the addresses of Docker's `docker_gwbridge`. */
+/**
+ * Finds rules that refer to Docker's `docker_gwbridge`.
+ * @param isFree true if no other network of the host uses that bridge's usual addresses.
+ */
 function gatewayMistakes({ text }: FilterRule, isFree: boolean): readonly Mistake[] {
   const hasBridge = text.includes(' docker_gwbridge')
   if (!isFree && !hasBridge) return []

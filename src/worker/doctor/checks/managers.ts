@@ -5,15 +5,20 @@ import { check } from './check.js'
 
 const second = 1000
 const day = 24 * 3600 * second
-/** Beyond this, logs and events of several nodes are visibly out of order. Measured to about a second. */
+/**
+ * Clock offset above which logs and events from different nodes appear out of order. The measurement is accurate to
+ * about 1 s.
+ */
 const clockWarnMs = 5 * second
-/** Managers date certificates back by an hour. Beyond this, a new one is not valid yet on a node that is behind. */
+/**
+ * Managers backdate certificates by an hour. A node whose clock is further behind rejects a new one as not yet valid.
+ */
 const clockFailMs = 3600 * second
-/** Nodes renew theirs before 80 % of the lifetime. */
+/** Fraction of a certificate's lifetime after which its renewal is overdue. Nodes normally renew before 80 %. */
 const lateRenewal = 0.85
 const lagWarnEntries = 1000
 
-/** Checks of managers that answer. */
+/** Wraps a check so that it sees only the reachable managers, and is skipped if there are none. */
 const ofAnswers =
   (judge: (links: readonly ManagerLink[]) => Verdict | readonly Verdict[]) =>
   (links: readonly ManagerLink[]): Verdict | readonly Verdict[] => {

@@ -9,10 +9,10 @@ export async function freeSpace(path: string): Promise<Facts['space']> {
 }
 
 const writes = 20
-/** As much as a small change of the swarm takes in the log. */
+/** Size of each test write, about that of a small entry in the Raft log. */
 const writeBytes = 4096
 
-/** How long writes to the disk take, as the raft log makes them. */
+/** Measures the median latency of a synced write, like those of the Raft log. */
 export async function syncTime(env: Env, path: string): Promise<Facts['sync']> {
   const file = join(path, 'doctor.tmp')
   const durations: number[] = []

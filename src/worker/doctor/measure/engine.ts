@@ -20,7 +20,7 @@ async function infoOf(engine: HostEngine): Promise<EngineState['answer']> {
 
 const nodeIdLabel = 'com.docker.swarm.node.id'
 
-/** Containers of swarm tasks that are not this node's, by the ID of their node. */
+/** Counts the task containers that belong to other nodes, by node ID. */
 export async function leftovers(engine: HostEngine, nodeId: string): Promise<ReadonlyMap<string, number>> {
   const filters = encodeURIComponent(JSON.stringify({ label: [nodeIdLabel] }))
   const { status, body } = await engine.call({

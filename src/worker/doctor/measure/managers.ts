@@ -14,8 +14,8 @@ export interface Address {
 const timeoutMs = 2000
 
 /**
- * Finds out whether a manager's cluster port answers, which packets get there, and what time it is there. In this order:
- * where large packets are lost, TLS does not get through.
+ * Checks a manager's reachability, then the path MTU, then its clock. The order matters, because the clock check uses
+ * TLS, which fails if large packets are lost.
  */
 export async function managerLink(env: Env, addr: string, address: Address): Promise<ManagerLink> {
   const nowhere = { addr, largestPacket: 0, mtu: 0, device: '' }
@@ -34,7 +34,7 @@ export async function managerLink(env: Env, addr: string, address: Address): Pro
   }
 }
 
-/** This host's address on the way to the manager. */
+/** Connects to the manager, and returns the local address of that connection. */
 function localAddress(env: Env, { host, port }: Address): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port })
@@ -49,8 +49,8 @@ function localAddress(env: Env, { host, port }: Address): Promise<string> {
 }
 
 /**
- * How far the manager's clock is ahead, by the header of an answer. Its certificate does not matter: with a wrong clock,
- * this node would refuse it.
+ * Measures how far the manager's clock is ahead, from the `Date` header of a response. Does not verify the certificate,
+ * because a node with a wrong clock would reject it.
  */
 function askTime(env: Env, { host, port }: Address): Promise<number> {
   return new Promise((resolve, reject) => {
@@ -59,7 +59,7 @@ function askTime(env: Env, { host, port }: Address): Promise<number> {
       { host, port, path: '/', agent: false, rejectUnauthorized: false },
       (incoming) => {
         incoming.resume()
-        // The header has whole seconds: on average, half a second has passed since.
+        // Adds half a second, because the header is rounded down to whole seconds.
         const theirMs = parseHttpDate(incoming.headers.date ?? '') + 500
         resolve(theirMs - (sentMs + env.nowMs()) / 2)
       },
@@ -75,14 +75,14 @@ const timedOut = () => Object.assign(new Error('no answer'), { code: 'ETIMEDOUT'
 const codeOf = (error: unknown) =>
   error instanceof Error && 'code' in error ? String(error.code) : String(error)
 
-/** Tried where packets of full size are lost. IPv6 guarantees the last. */
+/** Packet sizes to try if full-size packets are lost. 1280 is the minimum that IPv6 guarantees. */
 const smallerSizes = [1450, 1400, 1350, 1280]
-/** IP and TCP headers with timestamps. */
+/** Size of the IP and TCP headers, including the TCP timestamp option. */
 const headerBytes = { IPv4: 52, IPv6: 72 }
 
 /**
- * Whether one packet of that size reaches the manager. The packet is no TLS, so the manager closes the connection, but
- * only after it has received the packet.
+ * Whether a packet of this size reaches the manager. The data is not valid TLS, so the manager closes the connection,
+ * which proves that the packet arrived.
  */
 function arrives(env: Env, { host, port }: Address, size: number): Promise<boolean> {
   return new Promise((resolve) => {
@@ -108,7 +108,7 @@ function deviceOf(address: string): string {
   return found?.[0] ?? 'lo'
 }
 
-/** The loopback device's own is larger than an IP packet. */
+/** The MTU to assume for the loopback device, whose real MTU exceeds the maximum size of an IP packet. */
 const usualMtu = 1500
 
 async function mtuOf(device: string): Promise<number> {

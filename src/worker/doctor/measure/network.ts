@@ -9,8 +9,8 @@ import type { Address } from './managers.js'
 const wildcards = ['0.0.0.0', '*', '[::]']
 
 /**
- * The program that has a port of this host, unless it is skepd itself or the kernel.
- * @param host the address at which the port is needed.
+ * Returns the program that is using a port on this host, unless that is skepd itself or the kernel.
+ * @param host the address on which the port is needed.
  */
 export async function portHolder(
   programs: Programs,
@@ -48,10 +48,13 @@ interface Route {
   readonly dev?: string
 }
 
-/** Names of our own devices. */
+/** Matches the names of Skep's own network devices. */
 const ownDevice = /^sk/
 
-/** Networks whose containers cannot reach a part of what this host reaches. */
+/**
+ * Finds the networks whose subnets overlap with the host's routes, so that their containers cannot reach those
+ * addresses.
+ */
 export async function findClashes(
   programs: Programs,
   networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],

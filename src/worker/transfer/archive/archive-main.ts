@@ -6,8 +6,9 @@ import { pack } from './pack.js'
 import { unpack } from './unpack.js'
 import { measure } from './walk.js'
 
-// The process that reads and writes trees of files for skepd: `pack DIR`, `unpack DIR` or `measure`. See `process.ts`.
-// It avoids `process.stdin` and `process.stdout`, which would make the descriptors non-blocking.
+// The child process that packs, unpacks and measures directory trees for skepd. Its arguments are `pack DIR`, `unpack
+// DIR` or `measure`: see `process.ts`. It avoids `process.stdin` and `process.stdout`, which would make the descriptors
+// non-blocking.
 
 const [stdin, stdout] = [0, 1]
 const [command, directory = ''] = process.argv.slice(2)
@@ -25,7 +26,7 @@ function printSizes(): void {
   }
 }
 
-// Without a handler, SIGUSR1 opens the debugger of Node.js.
+// Ignores SIGUSR1, which would otherwise start the Node.js debugger.
 process.on('SIGUSR1', () => undefined)
 try {
   if (command === 'pack') pack(root, stdout)

@@ -4,36 +4,40 @@ import { SwarmError } from '../../../model/errors.js'
 import { Shape } from '../../../model/shape.js'
 
 /**
- * An archive is a sequence of records. A record is its length in four bytes, and then JSON. Entries come depth first,
- * starting with the root. An archive contains no paths, so it cannot name anything outside its root.
+ * The format of volume archives. An archive is a sequence of records, each a four-byte length followed by JSON. Entries
+ * come depth first, starting with the root. An archive contains names but no paths, so it cannot refer to anything
+ * outside its root.
  */
 
-/** Upper limit of a record, and of the bytes after a `data` record. */
+/** Maximum size of a record, and of the file content that follows a `data` record. */
 export const blockBytes = 1024 * 1024
 
 const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER })
 const position = {
-  /** 0 for the root. The parent is the latest directory with the next lower depth. */
+  /** The entry's depth in the tree, 0 for the root. Its parent is the most recent directory one level up. */
   depth: Count,
-  /** Latin-1 without `/` and NUL, and neither `.` nor `..`. A wider character would be cut to a byte, perhaps to `/`. */
+  /**
+   * The file name: Latin-1 without `/` and NUL, and neither `.` nor `..`. A wider character could be truncated to a
+   * `/`.
+   */
   name: Type.String({ pattern: String.raw`^(?!\.\.?$)[\x01-\x2e\x30-\xff]+$` }),
 }
 
 const EntrySchema = Type.Object({
   type: Type.Literal('entry'),
   ...position,
-  /** Includes the type of the file, as in `stat`. */
+  /** The permissions and the file type, as in `stat`. */
   mode: Type.Integer({ minimum: 0, maximum: 0xffff }),
   uid: Count,
   gid: Count,
   mtimeNs: Type.String({ pattern: String.raw`^-?\d{1,28}$` }),
   attributes: Type.Array(Type.Tuple([Type.String(), Type.String()])),
-  /** 0 unless this is a regular file. */
+  /** The file's size in bytes. 0 unless it is a regular file. */
   size: Count,
   device: Count,
-  /** The content of a symbolic link. */
+  /** The target of a symbolic link. */
   target: Type.String(),
-  /** Present if hard links can follow. */
+  /** The ID by which later `link` records refer to this file. Present if it has several hard links. */
   linkId: Type.Optional(Count),
 })
 export type ArchiveEntry = Static<typeof EntrySchema>
@@ -42,7 +46,7 @@ const recordShape = new Shape(
   Type.Union([
     EntrySchema,
     Type.Object({ type: Type.Literal('link'), ...position, linkId: Count }),
-    // `length` bytes of the latest entry follow.
+    // A `data` record is followed by `length` bytes of the most recent entry's content.
     Type.Object({
       type: Type.Literal('data'),
       offset: Count,
@@ -61,14 +65,17 @@ export function writeRecord(fd: number, record: ArchiveRecord, data?: Buffer): v
   if (data !== undefined) writeFully(fd, data)
 }
 
-/** @param offset in the file. Default: its current position. */
+/**
+ * Writes all bytes, even if that takes several calls.
+ * @param offset the position in the file. Defaults to the current position.
+ */
 export function writeFully(fd: number, bytes: Buffer, offset?: number): void {
   for (let done = 0; done < bytes.length;) {
     done += writeSync(fd, bytes, done, bytes.length - done, offset === undefined ? null : offset + done)
   }
 }
 
-/** Its methods throw a `SwarmError` with the code Unavailable if the input ends early. */
+/** Reads an archive from a file descriptor. Its methods throw `SwarmError` Unavailable if the input ends early. */
 export class ArchiveReader {
   readonly #fd: number
   readonly #buffer = Buffer.alloc(blockBytes)
@@ -85,7 +92,7 @@ export class ArchiveReader {
     return record
   }
 
-  /** The result is valid until the next read. */
+  /** Reads exactly `length` bytes. The returned buffer is valid only until the next read. */
   bytes(length: number): Buffer {
     for (let done = 0; done < length;) {
       const count = readSync(this.#fd, this.#buffer, done, length - done, null)

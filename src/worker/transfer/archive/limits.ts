@@ -1,4 +1,4 @@
-/** A copy leaves this much of the target's disk free for skepd and the containers. */
+/** Disk space that a volume copy must leave free on the target, for skepd and the containers. */
 export const reservedBytes = 256 * 1024 * 1024
 
 /** Exit code of the archive process if a retry may help. Source: `EX_TEMPFAIL` in sysexits.h. */

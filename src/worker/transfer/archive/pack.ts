@@ -5,10 +5,13 @@ import { blockBytes, writeRecord, type ArchiveRecord, type ArchiveEntry } from '
 import { bytesOf, dataRanges, readAttributes } from './syscalls.js'
 import { sharedInode, walk, type Visit } from './walk.js'
 
-/** `data` is valid only during the call. */
+/** Receives one archive record. `data` is valid only during the call. */
 type Emit = (record: ArchiveRecord, data?: Buffer) => void
 
-/** Writes the archive of a tree. If the tree is unreadable or changes meanwhile, the archive ends with an error. */
+/**
+ * Writes the archive of a directory tree. If the tree is unreadable or changes meanwhile, the archive ends with an
+ * error record.
+ */
 export function pack(root: string, fd: number): void {
   try {
     const before = changeTimes(root)
@@ -62,7 +65,7 @@ function entryOf({ path, name, depth, stats }: Visit): ArchiveEntry {
     uid: Number(stats.uid),
     gid: Number(stats.gid),
     mtimeNs: String(stats.mtimeNs),
-    // Each host labels its own files.
+    // Omits SELinux labels, because each host assigns its own.
     attributes: readAttributes(path).filter(([attribute]) => attribute !== 'security.selinux'),
     size: stats.isFile() ? Number(stats.size) : 0,
     device: Number(stats.rdev),
@@ -73,7 +76,10 @@ function entryOf({ path, name, depth, stats }: Visit): ArchiveEntry {
 const buffer = Buffer.alloc(blockBytes)
 const zeros = Buffer.alloc(blockBytes)
 
-/** File systems place holes differently. So the checksum covers aligned blocks, and skips those with only zeros. */
+/**
+ * Emits a file's content and adds it to the checksum. The checksum uses aligned blocks and skips all-zero ones, because
+ * file systems place holes differently.
+ */
 function scanContent(path: string, checksum: Checksum, emit: Emit): void {
   const fd = openSync(bytesOf(path), constants.O_RDONLY | constants.O_NOFOLLOW)
   try {
@@ -104,8 +110,8 @@ function readBlock(fd: number, offset: number): Buffer {
 }
 
 /**
- * GMAC with a fixed key: a 128-bit checksum that is several times faster than SHA-256. It only has to detect
- * accidents, because TLS protects the transfer, and the source decides on the content anyway.
+ * A 128-bit checksum that uses GMAC with a fixed key, which is several times faster than SHA-256. It only needs to
+ * detect accidental damage, because TLS protects the transfer and the source controls the content anyway.
  */
 class Checksum {
   readonly #gmac = createCipheriv('aes-128-gcm', Buffer.alloc(16), Buffer.alloc(12))

@@ -8,13 +8,13 @@ import { temporaryFailure } from './limits.js'
 
 const program = fileURLToPath(new URL('./archive-main.js', import.meta.url))
 
-/** Starts the archive process. `failure` resolves when it has ended: with undefined after a success. */
+/** Starts the archive process. When it exits, `failure` resolves to its error, or to undefined on success. */
 function start(args: readonly string[], signal: AbortSignal) {
   const child = spawn(process.execPath, [program, ...args], { argv0: 'skep-archive', env: {}, signal })
   let message = ''
   child.on('error', (error) => (message += error.message))
   child.stderr.on('data', (chunk: Buffer) => (message += chunk.toString()))
-  // A process that stops reading has failed, and reports why.
+  // Ignores write errors: a process that stops reading has failed, and reports the reason on stderr.
   child.stdin.on('error', () => undefined)
   const failure = new Promise<SwarmError | undefined>((resolve) => {
     child.once('close', (code, killedBy) => {
@@ -26,13 +26,13 @@ function start(args: readonly string[], signal: AbortSignal) {
   return { child, failure }
 }
 
-/** The archive of a directory. A failure shows in the archive, which has an error or no end then. */
+/** Streams the archive of a directory. On failure, the archive ends with an error record or is cut off. */
 export function packDirectory(path: string, signal: AbortSignal): Readable {
   return start(['pack', path], signal).child.stdout
 }
 
 /**
- * Replaces a directory with the content of an archive. Resolves when it is verified and on disk.
+ * Replaces a directory with the content of an archive. Resolves when the copy is verified and on disk.
  * @throws {SwarmError} Unavailable after an interruption; FailedPrecondition otherwise.
  */
 export async function unpackDirectory(archive: Readable, path: string, signal: AbortSignal): Promise<void> {
@@ -42,7 +42,7 @@ export async function unpackDirectory(archive: Readable, path: string, signal: A
   if (error !== undefined) throw error
 }
 
-/** Sizes in bytes. A size is undefined if the directory is unreadable, or if `signal` aborts before it is known. */
+/** Returns each directory's size in bytes, or undefined if it is unreadable or `signal` aborts before it is measured. */
 export async function measureDirectories(
   paths: readonly string[],
   signal: AbortSignal,

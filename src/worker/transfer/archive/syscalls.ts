@@ -15,8 +15,8 @@ const SYNC_FILE_RANGE_WRITE = 2
 const XATTR_SIZE_MAX = 65_536
 
 /**
- * Binds on first use, because glibc before 2.33 has no `mknod`, and few volumes need it.
- * @param expectedErrno makes the call return -1. Any other error is thrown.
+ * Binds a C function on first use, because glibc before 2.33 has no `mknod`, and few volumes need it.
+ * @param expectedErrno the error for which the call returns -1. All other errors are thrown.
  */
 function bind(result: string, name: string, parameters: string, expectedErrno?: number) {
   let call: ((...args: unknown[]) => unknown) | undefined
@@ -38,13 +38,19 @@ const syncFileRange = bind('int', 'sync_file_range', 'int, long, long, uint32_t'
 
 export const syncFileSystem: (fd: number) => void = bind('int', 'syncfs', 'int')
 
-/** File names need not be UTF-8, so every path in this folder is a Latin-1 string: one character for each byte. */
+/**
+ * Converts a path to its bytes. Paths in this folder are Latin-1 strings, one character per byte, because file names
+ * need not be UTF-8.
+ */
 export const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
 
 const cString = (text: string) => bytesOf(`${text}\0`)
 const scratch = Buffer.alloc(XATTR_SIZE_MAX)
 
-/** Extended attributes, which include ACLs and capabilities: sorted names, with values in base64. */
+/**
+ * Returns a file's extended attributes, which include ACLs and capabilities. They are sorted by name, with values in
+ * base64.
+ */
 export function readAttributes(path: string): [name: string, value: string][] {
   const file = cString(path)
   const length = llistxattr(file, scratch, scratch.length)
@@ -63,7 +69,7 @@ export function writeAttribute(path: string, name: string, base64: string): void
   lsetxattr(cString(path), cString(name), value, value.length, 0)
 }
 
-/** The ranges of a file that are not holes. */
+/** Yields the byte ranges of a file that contain data, skipping holes. */
 export function* dataRanges(fd: number): Generator<readonly [start: number, end: number]> {
   for (let start = lseek(fd, 0, SEEK_DATA); start !== -1;) {
     const end = lseek(fd, start, SEEK_HOLE)
@@ -77,7 +83,7 @@ export function makeSpecialFile(path: string, mode: number, device: number): voi
   mknod(cString(path), mode, device)
 }
 
-/** Sets the access and modification time. Node.js itself drops the nanoseconds. */
+/** Sets a file's access and modification time with nanosecond precision, which Node.js's own functions lose. */
 export function setTimes(path: string, unixNs: bigint): void {
   const second = 1_000_000_000n
   const nanos = ((unixNs % second) + second) % second

@@ -27,19 +27,23 @@ import {
 
 const { S_IFMT, S_IFDIR, S_IFREG, S_IFLNK } = constants
 
-/** Gigabytes of unwritten pages would delay every fsync on the disk, including those of the Raft log. */
+/**
+ * Writeback starts after this many bytes. Gigabytes of dirty pages would delay every fsync on the disk, including the
+ * Raft log's.
+ */
 const writebackBytes = 8 * 1024 * 1024
-/** The least space that an entry or a write is assumed to take. */
+/** The minimum disk space that an entry or a write is assumed to use. */
 const pageBytes = 4096
 
 /**
- * Replaces the directory `root` with an untrusted archive, verifies it by reading it again, and flushes it to disk.
+ * Replaces the directory `root` with the content of an untrusted archive, verifies the copy by reading it back, and
+ * flushes it to disk.
  * @throws {SwarmError} Unavailable if the archive ends early.
  * @throws {Error} for any other failure. The caller must delete the incomplete tree.
  */
 export function unpack(fd: number, root: string): void {
   rmSync(bytesOf(root), { recursive: true, force: true })
-  // `syncfs` reports the write errors that happened after its descriptor was opened.
+  // Opens the descriptor first, because `syncfs` reports only the write errors that happen after that.
   const parent = openSync(bytesOf(dirname(root)), 'r')
   try {
     if (extract(new ArchiveReader(fd), root) !== scan(root)) {
@@ -51,7 +55,7 @@ export function unpack(fd: number, root: string): void {
   }
 }
 
-/** Returns the source's checksum. */
+/** Extracts the archive into `root`, and returns the checksum that the source computed. */
 function extract(reader: ArchiveReader, root: string): string {
   const tree = new TreeWriter(root)
   for (;;) {
@@ -78,12 +82,12 @@ function extract(reader: ArchiveReader, root: string): string {
 type Position = Pick<ArchiveEntry, 'depth' | 'name'>
 
 /**
- * Cannot write outside its root. Every parent is a directory that it has created itself. Creating an entry fails if
- * the name exists, so nothing can turn into a symbolic link later.
+ * Creates the files of an archive, and cannot write outside its root. It has created every parent directory itself, and
+ * it refuses existing names, so no parent can be replaced by a symbolic link.
  */
 class TreeWriter {
   readonly #root: string
-  /** The latest entry and its ancestors, by depth. */
+  /** The most recent entry and its ancestors, indexed by depth. */
   readonly #open: { readonly path: string; readonly entry: ArchiveEntry; readonly fd: number | undefined }[] =
     []
   readonly #linkPaths = new Map<number, string>()
@@ -118,7 +122,10 @@ class TreeWriter {
     if (this.#account(data.length)) startWriteback(fd)
   }
 
-  /** Metadata comes last, because writes change times and clear capabilities, and children inherit default ACLs. */
+  /**
+   * Finishes the open entries at `depth` and deeper. Sets their metadata only now, because writes change times and
+   * clear capabilities, and children would inherit default ACLs.
+   */
   closeFrom(depth: number): void {
     for (const { path, entry, fd } of this.#open.splice(depth).toReversed()) {
       if (fd !== undefined) {
@@ -140,7 +147,7 @@ class TreeWriter {
     return `${parent.path}/${name}`
   }
 
-  /** Checks the free space after every `writebackBytes`, and returns true then. */
+  /** Counts written bytes. After every `writebackBytes`, checks the free space and returns true. */
   #account(bytes: number): boolean {
     this.#uncheckedBytes += Math.max(bytes, pageBytes)
     if (this.#uncheckedBytes < writebackBytes) return false
@@ -153,7 +160,7 @@ class TreeWriter {
 
 function setMetadata(path: string, { uid, gid, mode, attributes, mtimeNs }: ArchiveEntry): void {
   try {
-    // The owner comes first, because changing it clears the setuid bit and capabilities.
+    // Sets the owner first, because changing it clears the setuid bit and capabilities.
     lchownSync(bytesOf(path), uid, gid)
     for (const [name, value] of attributes) writeAttribute(path, name, value)
     if ((mode & S_IFMT) !== S_IFLNK) chmodSync(bytesOf(path), mode & ~S_IFMT)

@@ -8,7 +8,10 @@ export interface Visit {
   readonly stats: BigIntStats
 }
 
-/** Visits a tree depth first, in the order of names. It follows no symbolic links, and skips files that vanish. */
+/**
+ * Visits a directory tree depth first, sorted by name. Does not follow symbolic links, and skips files that are deleted
+ * meanwhile.
+ */
 export function* walk(path: string, name = 'root', depth = 0): Generator<Visit> {
   const stats = lstatSync(bytesOf(path), { bigint: true, throwIfNoEntry: depth === 0 })
   if (stats === undefined) return
@@ -28,12 +31,12 @@ function namesIn(directory: string): readonly string[] {
   }
 }
 
-/** Identifies a file that has several names. Undefined for any other file. */
+/** Returns an ID for a file that has several hard links, or undefined for any other file. */
 export function sharedInode(stats: BigIntStats): string | undefined {
   return stats.nlink > 1n && !stats.isDirectory() ? `${stats.dev}:${stats.ino}` : undefined
 }
 
-/** The bytes in a tree's regular files, without holes. Hard links count once. */
+/** Returns the total size of a tree's regular files in bytes, without holes. Hard links count once. */
 export function measure(root: string): number {
   const seen = new Set<string>()
   let total = 0

@@ -7,7 +7,10 @@ import { readTar, tarFile, type TarFile } from '../../engine/tar.js'
 import { collectBuffers } from '../../../env/buffer-garbage.js'
 import { Shape } from '../../../model/shape.js'
 
-/** The archives of `docker save`. Each engine has its own layout, but all contain the config and the layers as files. */
+/**
+ * Reads the archives of `docker save`. Each engine has its own layout, but all store the config and the layers as
+ * files.
+ */
 
 const maxJsonBytes = 4 * 1024 * 1024
 const maxFiles = 10_000
@@ -15,7 +18,7 @@ const gzipMagic = '1f8b08'
 const zstdMagic = '28b52ffd'
 
 type Decompressor = (options: { chunkSize: number }) => Transform
-/** Absent before Node.js 22.15. */
+/** Undefined before Node.js 22.15, which added zstd. */
 const createZstdDecompress = Reflect.get(zlib, 'createZstdDecompress') as Decompressor | undefined
 
 const configShape = new Shape(
@@ -26,10 +29,10 @@ const configShape = new Shape(
 const manifestShape = new Shape(Type.Array(Type.Object({ Config: Type.String() })))
 
 /**
- * Turns an untrusted archive into one that contains exactly the image `digest`, under `tags`.
+ * Turns an untrusted archive into one that contains exactly the image `digest`, tagged with `tags`.
  *
- * The files pass through under numbers as names, so the engine finds none of the sender's manifests, tags or links. Our
- * own manifest comes last, and only if the config has the digest and all its layers have arrived. An engine loads nothing
+ * All files are renamed to numbers, so the engine finds none of the sender's manifests, tags or links. Skep adds its
+ * own manifest last, and only if the config matches the digest and all its layers have arrived. An engine loads nothing
  * without a manifest.
  * @throws {Error} if the archive is malformed, or lacks a part of the image.
  */
@@ -38,7 +41,7 @@ export async function* verifiedImage(
   digest: string,
   tags: readonly string[],
 ): AsyncGenerator<TarFile> {
-  /** Our names of the files, by the digest of their uncompressed content. */
+  /** The new name of each file, by the digest of its uncompressed content. */
   const names = new Map<string, string>()
   let config: { readonly name: string; readonly json: string } | undefined
   let hasZstd = false
@@ -70,8 +73,8 @@ export async function* verifiedImage(
 }
 
 /**
- * The digest of the config in an archive of this node's own engine.
- * @throws {Error} if the archive names none.
+ * Returns the digest of the image config in an archive that this node's own engine exported.
+ * @throws {Error} if the archive's manifest lists no config.
  */
 export async function configDigestIn(archive: AsyncIterable<Buffer>): Promise<string> {
   let manifest: unknown
@@ -87,9 +90,12 @@ export async function configDigestIn(archive: AsyncIterable<Buffer>): Promise<st
   return `sha256:${hex}`
 }
 
-/** Computes the digest of a file as it passes. The config names layers by their uncompressed content. */
+/**
+ * Hashes a file while it is streamed. Decompresses it first, because an image config identifies layers by their
+ * uncompressed digest.
+ */
 class HashedFile {
-  /** Set when the file has passed. */
+  /** The file's digest. Empty until the whole file has been streamed. */
   digest = ''
   readonly #keepsContent: boolean
   readonly #kept: Buffer[] = []
@@ -138,7 +144,7 @@ function plainHasher(): Hasher {
   return { update: (chunk) => hash.update(chunk), end: () => hash.digest('hex') }
 }
 
-/** A file that cannot be decompressed gets an empty digest, so it is no layer. */
+/** Hashes the decompressed data. A file that cannot be decompressed gets an empty digest, so it matches no layer. */
 function decompressingHasher(create: Decompressor): Hasher {
   const hash = createHash('sha256')
   const stream = create({ chunkSize: batchBytes }).on('data', (chunk: Buffer) => hash.update(chunk))
@@ -162,7 +168,7 @@ function decompressingHasher(create: Decompressor): Hasher {
 
 const batchBytes = 256 * 1024
 
-/** TLS delivers pieces of 16 KB, and a system call for each would cost more than the hash. */
+/** Merges small chunks. TLS delivers 16 KB at a time, and a system call for each would cost more than hashing it. */
 async function* inBatches(chunks: TarFile['content']): AsyncGenerator<Buffer> {
   let batch: Buffer[] = []
   let size = 0

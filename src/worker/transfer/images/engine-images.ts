@@ -33,7 +33,7 @@ const progressShape = new Shape(
 )
 
 export interface ImageDetails {
-  /** `sha256:…` */
+  /** The image ID, in the form `sha256:…`. */
   readonly id: string
   readonly platform: Platform
   /** Changes whenever the image gets a tag. Empty on Podman. */
@@ -44,11 +44,14 @@ export interface ListedImage {
   readonly id: string
   readonly tags: readonly string[]
   readonly labels: Readonly<Record<string, string>>
-  /** A container uses it, running or not. */
+  /** True if a container uses the image, even a stopped one. */
   readonly hasContainer: boolean
 }
 
-/** The engine's image API. Methods throw a `SwarmError`: Unavailable without an engine, Unknown if it refuses. */
+/**
+ * A client for the engine's image API. Methods throw `SwarmError`: Unavailable if the engine is down, Unknown if it
+ * refuses the request.
+ */
 export class EngineImages {
   readonly #engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>
 
@@ -64,7 +67,7 @@ export class EngineImages {
     const { Id, Os, Architecture, Metadata } = readResponse(imageShape, `GET ${path}`, body)
     return {
       id: fullId(Id),
-      // Nodes report the kernel's name for 32-bit ARM.
+      // Uses the kernel's name for 32-bit ARM, because that is what nodes report.
       platform: { Architecture: Architecture === 'arm' ? 'armv7l' : Architecture, OS: Os },
       lastTagTime: Metadata?.LastTagTime ?? '',
     }
@@ -82,7 +85,10 @@ export class EngineImages {
     }))
   }
 
-  /** True for the classic store and Podman. The containerd store uses the digest of a manifest or an index. */
+  /**
+   * True for Docker's classic image store and for Podman. The containerd store uses the digest of a manifest or an
+   * index as ID.
+   */
   async usesConfigDigestsAsIds(): Promise<boolean> {
     if (this.#engine.kind === 'simulated') return false
     if (this.#engine.kind === 'podman') return true
@@ -98,7 +104,7 @@ export class EngineImages {
     })
   }
 
-  /** Removes a name, and with its last name the image. Never forces. */
+  /** Removes a tag, and the image too if that was its last tag. Never forces the removal. */
   async remove(reference: string): Promise<void> {
     await this.#call({ method: 'DELETE', path: `/images/${reference}` })
   }
@@ -112,7 +118,7 @@ export class EngineImages {
     const lines = (await text(await this.#stream(request, signal))).split('\n')
     for (const line of lines.filter((one) => one.startsWith('{'))) {
       const { error, stream = '' } = readResponse(progressShape, 'POST /images/load', line)
-      // The containerd store reports a full disk as progress.
+      // The containerd store reports a full disk in a progress message instead of an error.
       if (error !== undefined || stream.startsWith('Error unpacking')) throw refusal(request, error ?? stream)
     }
   }
@@ -134,7 +140,7 @@ export class EngineImages {
   }
 }
 
-/** Podman leaves out the algorithm in some responses. */
+/** Adds the `sha256:` prefix, which Podman omits in some responses. */
 function fullId(id: string): string {
   return id.startsWith('sha256:') ? id : `sha256:${id}`
 }

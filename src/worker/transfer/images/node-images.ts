@@ -12,11 +12,15 @@ import { EngineImages, type ListedImage } from './engine-images.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 import { planRemoval, taggedDigest, type Removal } from './removal.js'
 
-/** A sweep's list of used images may be older than a deployment that is being committed. */
+/**
+ * Images used within this time are never removed, because a sweep's list of used images may predate a new deployment.
+ */
 const recentUseMs = 30_000
 const exportTimeoutMs = 10 * 60_000
 
-/** This node's local images: finds them for the API, and serves the leader's calls. */
+/**
+ * Manages this node's local images: looks them up for the API, and handles the leader's calls to copy and remove them.
+ */
 export class NodeImages {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.check, async ({ digest }) => ({ result: await this.#check(digest) })),
@@ -33,13 +37,15 @@ export class NodeImages {
 
   readonly #env: Env
   readonly #images: EngineImages
-  /** A removal must not fall between the look at an image and its tag. */
+  /** Serializes tagging and removal, so that an image cannot be removed between being inspected and being tagged. */
   readonly #tagging = new SerialQueue()
-  /** By image ID. On the containerd store, only an export of the whole image shows its config. */
+  /**
+   * Caches config digests by image ID, because the containerd store reveals them only in an export of the whole image.
+   */
   readonly #configDigests = new Map<string, string>()
-  /** By digest, in monotonic ms. */
+  /** The monotonic time of each image's last use, by digest. */
   readonly #lastUseMs = new Map<string, number>()
-  /** By image ID, in monotonic ms. */
+  /** The monotonic time since which each image has been unused, by image ID. */
   #unused = new Map<string, { readonly sinceMs: number; readonly lastTagTime: string }>()
 
   constructor(env: Env, engine: Pick<HostEngine, 'call' | 'stream' | 'kind'>) {
@@ -48,9 +54,9 @@ export class NodeImages {
   }
 
   /**
-   * Looks up a tag or an ID.
-   * @param keep adds Skep's tag, which makes this node a holder.
-   * @throws {SwarmError} as `EngineImages`.
+   * Looks up an image by tag or ID.
+   * @param keep adds Skep's tag, so that other nodes can copy the image from this one.
+   * @throws {SwarmError} see `EngineImages`.
    */
   async find(reference: string, keep: boolean): Promise<Pick<FoundImage, 'digest' | 'platform'> | undefined> {
     const image = await this.#images.inspect(reference)
@@ -63,8 +69,8 @@ export class NodeImages {
   }
 
   /**
-   * The archive of an image. Only images with Skep's tag can leave the node.
-   * @throws {SwarmError} as `EngineImages`.
+   * Exports an image as an archive. Only images with Skep's tag can leave the node.
+   * @throws {SwarmError} see `EngineImages`.
    */
   async save(digest: string, signal: AbortSignal): Promise<Readable> {
     const archive = await this.#images.save(localImageTag(digest), signal)
@@ -82,7 +88,10 @@ export class NodeImages {
     return digest
   }
 
-  /** Whether this node has the image. A user may have brought it here, so it may lack Skep's tag. */
+  /**
+   * Whether this node has the image. Adds Skep's tag if it is missing, because a user may have loaded the image by
+   * hand.
+   */
   #check(digest: string): Promise<boolean> {
     this.#noteUse(digest)
     return this.#tagging.run(async () => {
@@ -95,25 +104,29 @@ export class NodeImages {
 
   async #receive(digest: string, { input, signal }: CallContext): Promise<void> {
     const [tag, copyTag] = [localImageTag(digest), localImageTag(digest, 'copy')]
-    // The tunnel must stay open for the response.
+    // Does not destroy the stream after reading, because the response uses the same tunnel.
     const chunks = input.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>
     const archive = writeTar(verifiedImage(chunks, digest, [copyTag]))
-    // `errored` keeps it for the catch below.
+    // Ignores the event, because the catch block below reads the error from `archive.errored`.
     archive.on('error', () => undefined)
     try {
       await this.#images.load(archive, signal)
     } catch (error) {
-      // The engine only knows that the upload broke off.
+      // Prefers the archive's error, because the engine reports only that the upload was interrupted.
       throw archive.errored ?? error
     } finally {
       archive.destroy()
     }
     this.#noteUse(digest)
-    // Tasks wait for this tag. The containerd store shows the tags of an archive before it has unpacked the layers.
+    // Adds the tag that tasks wait for only now, because the containerd store shows an archive's tags before unpacking
+    // its layers.
     await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 
-  /** Removes what the swarm no longer needs. @returns the digests of the images that stay. */
+  /**
+   * Removes the images that the swarm no longer needs.
+   * @returns the digests of the remaining images that have Skep's tag.
+   */
   async #sweep(used: ReadonlySet<string>): Promise<string[]> {
     const nowMs = this.#env.monotonicMs()
     for (const [digest, atMs] of this.#lastUseMs)
@@ -145,7 +158,7 @@ export class NodeImages {
       if (addTag !== undefined) await this.#images.tag(id, addTag)
       for (const reference of remove) await this.#images.remove(reference)
     } catch (error) {
-      // Other images may be built on this one. The next sweep tries again.
+      // Removal can fail if other images are built on this one. The next sweep tries again.
       this.#env.log.debug({ image: id, err: errorText(error) }, 'cannot remove an unused image')
       return false
     }

@@ -1,21 +1,26 @@
 import { builtImageLabel, localImageTag, ownRegistry } from '../../../model/local-images.js'
 import type { ListedImage } from './engine-images.js'
 
-/** After `docker stack rm`, the next build may find the same image in its cache and deploy it again. */
+/**
+ * How long an unused build is kept. After `docker stack rm`, the next build may find it in the cache and deploy it
+ * again.
+ */
 const latestBuildGraceMs = 5 * 60_000
-/** The build of one service waits for the builds of all the others. */
+/** How long a built but undeployed image is kept. It may be waiting for the builds of the stack's other services. */
 const undeployedGraceMs = 60 * 60_000
 
 export interface Removal {
-  /** How long the image must have been unused, and without a new tag. */
+  /** How long the image must have been unused and not tagged again before it is removed. */
   readonly graceMs: number
-  /** A tag to add first, so that the image stays. */
+  /** A tag to add before the removal, so that the image itself is kept. */
   readonly addTag?: string
-  /** Tags or an ID, in order. Skep's tags come last, so that an interrupted removal is found again. */
+  /**
+   * The tags or the ID to remove, in order. Skep's tags come last, so that the next sweep finds an interrupted removal.
+   */
   readonly remove: readonly string[]
 }
 
-/** The digest in Skep's tag on an image. Undefined if the swarm does not know the image. */
+/** Returns the digest in Skep's tag on an image, or undefined if the image has no such tag. */
 export function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | undefined {
   const prefixes = [localImageTag(''), localImageTag('', 'copy')]
   const tag = tags.find((one) => prefixes.some((prefix) => one.startsWith(prefix)))
@@ -23,22 +28,22 @@ export function taggedDigest({ tags }: Pick<ListedImage, 'tags'>): string | unde
   return /^[0-9a-f]{64}$/.test(hex) ? `sha256:${hex}` : undefined
 }
 
-/** Decides what happens to an image that no revision uses. Undefined: nothing. */
+/** Decides how to clean up an image that no service revision uses. Returns undefined to leave it alone. */
 export function planRemoval(image: ListedImage): Removal | undefined {
   if (image.hasContainer) return undefined
   const isBuilt = image.labels[builtImageLabel] === 'true'
   const digest = taggedDigest(image)
   if (digest === undefined) {
-    // An image with a tag may be the user's: `FROM` inherits labels.
+    // Keeps tagged images: they may be the user's own, because `FROM` inherits Skep's build label.
     return isBuilt && image.tags.length === 0 ? { graceMs: undeployedGraceMs, remove: [image.id] } : undefined
   }
   const copyTag = localImageTag(digest, 'copy')
   const ours = [localImageTag(digest), copyTag].filter((tag) => image.tags.includes(tag))
   const others = image.tags.filter((tag) => !tag.startsWith(`${ownRegistry}/`))
   if (ours.includes(copyTag)) return { graceMs: 0, remove: ours }
-  // A build gives one tag. With more, a user wants the image.
+  // A build adds exactly one tag. More tags mean that a user wants to keep the image.
   if (isBuilt && others.length === 1) return { graceMs: latestBuildGraceMs, remove: [...others, ...ours] }
   if (isBuilt || others.length > 0) return { graceMs: 0, remove: ours }
-  // No engine can remove the last tag and keep the image.
+  // Adds a placeholder tag, because engines delete an image when its last tag is removed.
   return { graceMs: 0, addTag: localImageTag(digest, 'unused'), remove: ours }
 }

@@ -17,7 +17,10 @@ export interface VolumeUser {
   readonly volumes: readonly string[]
 }
 
-/** Whether the files are in an ordinary folder of the engine. Only Podman's options for the owner leave it so. */
+/**
+ * Whether a volume is an ordinary local folder: it has the `local` driver and no options, except Podman's for the
+ * owner.
+ */
 export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
   const isOwner = ([key, value]: [string, string]) =>
     key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
@@ -26,7 +29,10 @@ export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Opti
 
 const stoppedStates = new Set(['created', 'configured', 'exited', 'stopped', 'dead'])
 
-/** The engine's volume API. Methods throw a `SwarmError`: Unavailable without an engine, Unknown if it refuses. */
+/**
+ * A client for the engine's volume API. Methods throw `SwarmError`: Unavailable if the engine is down, Unknown if it
+ * refuses the request.
+ */
 export class EngineVolumes {
   readonly #engine: Pick<HostEngine, 'call' | 'kind'>
 
@@ -39,7 +45,7 @@ export class EngineVolumes {
     return readResponse(volumesShape, 'GET /volumes', body).Volumes ?? []
   }
 
-  /** Searches the list, because Podman's `GET /volumes/NAME` also accepts the start of a name. */
+  /** Finds a volume by its exact name. Searches the list, because Podman's `GET /volumes/NAME` also matches a prefix. */
   async find(name: string): Promise<EngineVolume | undefined> {
     return (await this.list()).find(({ Name }) => Name === name)
   }
@@ -48,7 +54,7 @@ export class EngineVolumes {
   async ensure(Name: string, Labels: EngineVolume['Labels']): Promise<EngineVolume> {
     const existing = await this.find(Name)
     if (existing !== undefined) return existing
-    // Unless a volume has this option, Podman resets the owner and mode of its root at the first mount.
+    // Without this option, Podman resets the owner and mode of the volume's root when it is first mounted.
     const DriverOpts = this.#engine.kind === 'podman' ? { o: 'uid=0' } : {}
     const { body } = await this.#call({
       method: 'POST',
@@ -73,13 +79,15 @@ export class EngineVolumes {
     }))
   }
 
-  /** How the engine maps the users of containers to the owners of files. */
+  /**
+   * Describes how the engine maps container users to file owners, such as `none`, `rootless` or `userns-remap UID.GID`.
+   */
   async userMapping(): Promise<string> {
     if (this.#engine.kind === 'simulated') return 'simulated engine'
     const { body } = await this.#call({ method: 'GET', path: '/info' })
     const { SecurityOptions, DockerRootDir = '' } = readResponse(infoShape, 'GET /info', body)
     if (SecurityOptions?.includes('name=rootless') === true) return 'rootless'
-    // Docker's data root ends in `UID.GID` then.
+    // With userns-remap, the name of Docker's data root is `UID.GID`.
     return SecurityOptions?.includes('name=userns') === true
       ? `userns-remap ${basename(DockerRootDir)}`
       : 'none'

@@ -10,7 +10,7 @@ import { EngineVolumes, isPlain } from './engine-volumes.js'
 import { volumeCalls, type ArgsOf, type NodeVolume } from '../../../wire/transfer/volume-calls.js'
 import { hostFiles, simulatedFiles, type VolumeFiles } from './volume-files.js'
 
-/** A list leaves out the sizes that take longer. */
+/** Time limit for measuring volumes. A volume list omits the sizes that are not known by then. */
 const measureTimeoutMs = 10_000
 
 type Copy = ArgsOf<'send'>
@@ -19,7 +19,10 @@ const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)
 const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
 const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 
-/** A node's part in listing and moving volumes. The only files that it ever deletes are those of staging volumes. */
+/**
+ * Handles the leader's calls to list and move this node's volumes. It never deletes any files except those of staging
+ * volumes.
+ */
 export class NodeVolumes {
   readonly #env: Env
   readonly #volumes: EngineVolumes
@@ -73,13 +76,13 @@ export class NodeVolumes {
     })
   }
 
-  /** Which of the names are plain local volumes here. Unlike `#list`, it measures nothing. */
+  /** Returns those of the names that are plain local volumes on this node. Unlike `#list`, it does not measure sizes. */
   async #find(names: readonly string[]): Promise<string[]> {
     const volumes = (await this.#volumes.list()).filter(isPlain)
     return names.filter((name) => volumes.some(({ Name }) => Name === name))
   }
 
-  /** Refuses a volume that cannot move. Its tasks still run at this point. */
+  /** Checks that a volume can be moved from this node. Its tasks are still running at this point. */
   async #checkSource(name: string, signal: AbortSignal) {
     const { Mountpoint, Labels } = await this.#source(name)
     await this.#mustBeUnused(name, { exceptByTasks: true })
@@ -90,7 +93,7 @@ export class NodeVolumes {
     return { sizeBytes, labels: Labels ?? {}, userMapping: await this.#volumes.userMapping() }
   }
 
-  /** Refuses a volume that cannot come here. Creates the staging volume, which keeps the labels. */
+  /** Checks that a volume can be moved to this node, and creates the staging volume with the source's labels. */
   async #checkTarget(args: ArgsOf<'checkTarget'>): Promise<null> {
     const mapping = await this.#volumes.userMapping()
     if (mapping !== args.userMapping || mapping === 'rootless') {
@@ -119,7 +122,9 @@ export class NodeVolumes {
     return null
   }
 
-  /** Gives the verified copy its name. Files that had this name go into a backup volume. */
+  /**
+   * Installs the verified copy under the volume's name. Moves any existing files of that volume into a backup volume.
+   */
   async #install(args: ArgsOf<'install'>): Promise<{ backup?: string }> {
     const staging = await this.#staging(args)
     const state = await this.#files.stateOf(staging.Mountpoint)
@@ -129,7 +134,8 @@ export class NodeVolumes {
       await this.#mustBeUnused(args.name)
       const old = await this.#volumeToReplace(args)
       const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
-      // The directories are swapped, because the engine cannot remove a volume that stopped containers refer to.
+      // Moves directories instead of recreating the volume, because the engine cannot remove one that stopped
+      // containers refer to.
       if (old !== undefined)
         await this.#files.setAside(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
       await this.#files.install(staging.Mountpoint, Mountpoint)
@@ -163,7 +169,7 @@ export class NodeVolumes {
     throw refusal(`volume ${name} has another driver than local, or driver options, so Skep cannot copy it`)
   }
 
-  /** This node's own volume of that name, if it has files. */
+  /** Returns this node's existing volume of that name if it has files. Throws instead unless `replace` is set. */
   async #volumeToReplace({ name, replace }: ArgsOf<'install'>): Promise<EngineVolume | undefined> {
     const volume = await this.#findPlain(name)
     if (volume === undefined || (await this.#files.isEmpty(volume.Mountpoint))) return undefined
@@ -179,12 +185,16 @@ export class NodeVolumes {
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
-    // The agent is about to stop a task's container. Nothing stops a standalone one.
+    // A retry can succeed if only tasks use the volume, because the agent is about to stop them. Standalone containers
+    // keep running.
     if (users.every(({ isTask }) => isTask)) throw new SwarmError('Unavailable', message)
     throw refusal(`${message}: stop it first`)
   }
 
-  /** Ends the previous call for the same copy first. The tunnel of a dead leader can look open for a long time. */
+  /**
+   * Runs `work` after aborting the previous call for the same copy, because a dead leader's tunnel can appear open for
+   * a long time.
+   */
   async #alone<T>(
     copy: Copy,
     { signal }: CallContext,

@@ -5,14 +5,14 @@ import { systemFiles } from '../../../env/system-files.js'
 import { reservedBytes } from '../archive/limits.js'
 import { measureDirectories, packDirectory, unpackDirectory } from '../archive/process.js'
 
-/** The contents of volumes. Each path is the mount point of a volume. */
+/** File operations on the contents of volumes. Each path is a volume's mount point. */
 export interface VolumeFiles {
   readonly measure: typeof measureDirectories
   readonly pack: typeof packDirectory
   isEmpty(path: string): Promise<boolean>
-  /** How many bytes a copy may take. */
+  /** Returns the number of bytes that are available for a copy. */
   room(path: string): Promise<number>
-  /** Unpacks and verifies an archive in a staging volume, in place of any earlier attempt. */
+  /** Unpacks and verifies an archive in a staging volume, replacing any earlier attempt. */
   stage(archive: Readable, staging: string, signal: AbortSignal): Promise<void>
   stateOf(staging: string): Promise<'incomplete' | 'verified' | 'installed'>
   /** Moves the verified copy into an empty volume, in one atomic step. */
@@ -21,7 +21,7 @@ export interface VolumeFiles {
   setAside(path: string, backup: string): Promise<void>
 }
 
-/** Names in a staging volume. The marker stays when the copy is installed. */
+/** The names of the folders inside a staging volume. The marker remains after the copy is installed. */
 const copyName = 'copy'
 const verifiedMarker = 'verified'
 
@@ -43,7 +43,7 @@ export const hostFiles: VolumeFiles = {
     return Math.max(0, bavail * bsize - reservedBytes)
   },
   async stage(archive, staging, signal) {
-    // Local users must not reach directories that already have their final owner.
+    // Blocks access by local users, because unpacked directories get their final owner before the copy is verified.
     await chmod(staging, 0o700)
     await rm(join(staging, verifiedMarker), { recursive: true, force: true })
     await unpackDirectory(archive, join(staging, copyName), signal)
@@ -59,7 +59,7 @@ export const hostFiles: VolumeFiles = {
   setAside: renameDurably,
 }
 
-/** The volumes of the simulated engine hold nothing, and their mount points must not be touched. */
+/** A stand-in for the simulated engine, whose volumes are empty and whose mount points must not be touched. */
 export const simulatedFiles: VolumeFiles = {
   measure: (paths) => Promise.resolve(paths.map(() => 0)),
   pack: () => Readable.from([]),
@@ -71,7 +71,10 @@ export const simulatedFiles: VolumeFiles = {
   setAside: () => Promise.resolve(),
 }
 
-/** The kernel refuses to replace a directory that has files, so this cannot destroy data. */
+/**
+ * Renames a directory and syncs both parents. It cannot destroy data, because the kernel refuses to replace a non-empty
+ * directory.
+ */
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to)
   await systemFiles.syncFolder(dirname(to))

@@ -14,7 +14,7 @@ export function awaitFile(path: string, listener: () => void): (() => void) | un
     if (!existsSync(path)) return () => watcher.close()
     watcher.close()
   } catch {
-    // The folder is missing too, or the host has no inotify watches left. The caller polls then.
+    // The folder is missing too, or the host has run out of inotify watches. The caller falls back to polling.
   }
   return undefined
 }

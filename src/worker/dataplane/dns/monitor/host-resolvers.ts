@@ -3,14 +3,14 @@ import { isIP } from 'node:net'
 import type { Env } from '../../../../env/env.js'
 
 const checkEveryMs = 1000
-/** As many as the C library uses. */
+/** The C library also uses at most this many servers. */
 const maxServers = 3
-/** Where the C library asks if the file names no server. */
+/** The server that the C library uses if `resolv.conf` lists none. */
 const localServer = '127.0.0.1'
 
 /**
- * The DNS servers of this host: the lines `nameserver` of `/etc/resolv.conf`. Servers on the loopback device are used
- * too, because we ask from the host's own namespace.
+ * Reads the host's DNS servers from the `nameserver` lines of `/etc/resolv.conf`. Loopback addresses work too, because
+ * queries to these servers are sent from the host's namespace.
  */
 export class HostResolvers {
   readonly #env: Env
@@ -23,7 +23,7 @@ export class HostResolvers {
     this.#path = path
   }
 
-  /** Reads the file again if a second has passed: DHCP clients and VPNs replace it. */
+  /** Returns the servers. Rereads the file after `checkEveryMs`, because DHCP clients and VPNs replace it. */
   current(): readonly string[] {
     const nowMs = this.#env.monotonicMs()
     if (nowMs >= this.#checkAtMs) {

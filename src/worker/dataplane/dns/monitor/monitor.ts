@@ -14,15 +14,18 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/** Sandboxes that change at once. No change waits in a queue, where `standBy` could not stop it. */
+/**
+ * Number of sandboxes that are updated concurrently. Changes must not be queued, because `standBy` could not cancel
+ * them.
+ */
 const batchSize = 8
 
-/** Does everything for the server that needs privileges. It never reads a DNS message. */
+/** Does all privileged work on behalf of the DNS server. It never reads a DNS message. */
 export class DnsMonitor {
   readonly #tools: SandboxTools
   readonly #hostResolvers: HostResolvers
   readonly #sandboxes = new Map<string, ServedSandbox>()
-  /** Those that are not served as desired. */
+  /** The sandboxes that are not yet in their desired state. */
   readonly #unsettled = new Set<ServedSandbox>()
   #isStandingBy = false
 
@@ -31,7 +34,7 @@ export class DnsMonitor {
     this.#tools = {
       env,
       libc,
-      // The fields of a request only select from our own lists, so no value can do harm.
+      // The unchecked cast is safe: a request's fields only select entries from the monitor's own lists.
       server: new Channel(server, ({ body }) => this.#dial(body as DialRequest)),
       mayChangeRules: () => !this.#isStandingBy,
     }
@@ -48,9 +51,10 @@ export class DnsMonitor {
     return [...this.#sandboxes.values()].every(({ isActive }) => !isActive)
   }
 
-  /** Resolves when the change is in force in all namespaces that exist. */
+  /** Applies a change. Resolves when it is in effect in all existing namespaces. */
   async change(change: DnsChange): Promise<void> {
-    // The server keeps the sockets that it asks for after the change, so those must follow the change at once.
+    // Updates the desired sandboxes before awaiting the server, because it reuses any upstream socket that it requests
+    // after the change.
     const changed = this.#tools.server.request({ type: 'change', change })
     for (const path of change.sandboxes.removed) this.#desire(path, undefined)
     for (const sandbox of change.sandboxes.put) this.#desire(sandbox.path, sandbox)
@@ -58,7 +62,7 @@ export class DnsMonitor {
     await this.#reconcile([...this.#unsettled])
   }
 
-  /** Retries after failures, and closes the sockets of containers that have ended. */
+  /** Retries failed sandboxes, and closes the sockets of containers that have exited. */
   reconcile(): Promise<void> {
     return this.#reconcile([...this.#sandboxes.values()])
   }
@@ -86,12 +90,15 @@ export class DnsMonitor {
     await this.#tools.server.request({ type: 'ping' })
   }
 
-  /** Keeps serving, but leaves the rules in the containers to a successor. */
+  /** Keeps serving queries, but stops changing rules in the containers, which a newer monitor now does. */
   standBy(): void {
     this.#isStandingBy = true
   }
 
-  /** @throws if the sandbox has no such server, or has gone. */
+  /**
+   * Opens a socket to one of a sandbox's upstream servers.
+   * @throws if the sandbox or the upstream server does not exist.
+   */
   async #dial(request: DialRequest): Promise<ChannelMessage<DialResponse>> {
     const sandbox = this.#sandboxes.get(request.sandbox)?.desired
     if (sandbox === undefined) throw new Error('unknown sandbox')

@@ -4,8 +4,9 @@ import { encodeAttribute, encodeMessage, type NetlinkRequest } from '../../netli
 import { NetlinkSocket } from '../../netlink/socket.js'
 
 /**
- * The few messages of nf_tables that the redirect needs, for the family `ip`. The numbers are those of the kernel's
- * `linux/netfilter/nf_tables.h`. To run `nft` instead takes two forks, and much longer than all other work for a container.
+ * Encodes the few nf_tables netlink messages that the DNS redirect needs, for the family `ip`. The numbers are from the
+ * kernel's `linux/netfilter/nf_tables.h`. Running `nft` instead would need two forks, and take much longer than all
+ * other work for a container.
  */
 
 const subsystem = 10
@@ -15,7 +16,7 @@ const NLA_F_NESTED = 0x8000
 const [batchBegin, batchEnd] = [16, 17]
 const outputHook = 3
 
-/** Expressions of a rule. */
+/** One statement of an nftables rule, as encoded expressions. */
 export type NftStatement = readonly Buffer[]
 
 const number = (type: number, value: number) => {
@@ -44,12 +45,12 @@ const load = (header: 'ip' | 'transport', offset: number, length: number) =>
     number(4, length),
   )
 
-/** Each is named after the words that `nft` shows for it. */
+/** Builders for rule statements, each named after its `nft` syntax. */
 export const statements = {
   ipSaddrIsNot: (address: string): NftStatement => [load('ip', 12, 4), compare('!=', addressBytes(address))],
   ipDaddr: (address: string): NftStatement => [load('ip', 16, 4), compare('==', addressBytes(address))],
   dport: (transport: 'udp' | 'tcp', port: number): NftStatement => [
-    // NFT_META_L4PROTO
+    // 16 is NFT_META_L4PROTO, the transport protocol.
     expression('meta', number(1, 1), number(2, 16)),
     compare('==', Buffer.of(transport === 'udp' ? 17 : 6)),
     load('transport', 2, 2),
@@ -57,13 +58,13 @@ export const statements = {
   ],
   ctOriginalZoneSet: (zone: number): NftStatement => [
     store(1, Buffer.from(Uint16Array.of(zone).buffer)),
-    // NFT_CT_ZONE, IP_CT_DIR_ORIGINAL, the register
+    // The attributes are the key NFT_CT_ZONE, the direction IP_CT_DIR_ORIGINAL, and the source register.
     expression('ct', number(2, 17), encodeAttribute(3, Buffer.of(0)), number(4, 1)),
   ],
   dnatTo: (address: string, port: number): NftStatement => [
     store(1, addressBytes(address)),
     store(2, portBytes(port)),
-    // NFT_NAT_DNAT, the family, the registers of address and port
+    // The attributes are the type NFT_NAT_DNAT, the family, and the registers that hold the address and the port.
     expression('nat', number(1, 1), number(2, familyIp), number(3, 1), number(5, 2)),
   ],
 }
@@ -73,7 +74,7 @@ function command(type: number, flags: number, table: string, ...attributes: Buff
   return { type: (subsystem << 8) | type, flags, payload }
 }
 
-/** Each is named after the command of `nft`. Chains are at the hook `output`. */
+/** Builders for netlink requests, each named after its `nft` command. All chains use the `output` hook. */
 export const commands = {
   addTable: (table: string) => command(0, 0, table),
   deleteTable: (table: string) => command(2, 0, table),
@@ -92,8 +93,8 @@ export const commands = {
 }
 
 /**
- * Carries out all commands or none, in a network namespace.
- * @throws {SystemCallError}
+ * Runs the commands in a network namespace, as one transaction.
+ * @throws {SystemCallError} if the kernel refuses a command.
  */
 export function commitNftables(libc: Libc, namespace: string, batch: readonly NetlinkRequest[]): void {
   const marker = (type: number) => ({ type, flags: 0, payload: Buffer.of(0, 0, 0, subsystem) })
@@ -103,7 +104,7 @@ export function commitNftables(libc: Libc, namespace: string, batch: readonly Ne
   const socket = new NetlinkSocket(libc, { protocol: 'netfilter', namespace })
   try {
     socket.send(Buffer.concat(messages))
-    // The kernel responds only to what it refuses.
+    // The kernel responds only to commands that fail.
     const refusal = socket.receive().messages.find(({ type }) => type === NLMSG_ERROR)
     if (refusal === undefined) return
     const hint = 'the kernel must have the modules nf_tables, nft_chain_nat, nft_nat and nft_ct'

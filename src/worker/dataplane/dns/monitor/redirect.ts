@@ -6,25 +6,26 @@ import { commands, statements } from './nftables.js'
 export const dnsPort = 53
 
 /**
- * Queries from this address are ours, because the container's come from 127.0.0.1. They pass the redirect and reach the
- * engine's resolver. A firewall in the container may block any third address.
+ * The source address of queries that Skep forwards. They bypass the redirect and reach the engine's resolver, unlike
+ * the container's own queries from 127.0.0.1. A firewall in the container might block any other address.
  */
 export const forwarderAddress = resolverAddress
 
 const table = 'skep_dns'
 
-/** Also works if the table does not exist. */
+/** Commands that remove the redirect. Adding the table first makes them succeed even if it does not exist. */
 export const removeRedirect = [commands.addTable(table), commands.deleteTable(table)]
 
 /**
- * Commands for a container's network namespace that send its queries to our ports, ahead of the engine's own
- * redirect. Port 53 stays free for the container.
+ * Returns the commands that redirect a container's DNS queries to Skep's ports, ahead of the engine's own redirect.
+ * Port 53 stays free for the container.
  *
- * nginx and HAProxy use one UDP socket forever, and conntrack would keep sending it to the previous server. So each
- * server has a conntrack zone of its own. The zone applies only to queries, so late responses of the previous server
+ * nginx and HAProxy use one UDP socket forever, and conntrack would keep sending its queries to the previous server. So
+ * each server has its own conntrack zone. The zone applies only to queries, so late responses of the previous server
  * still arrive.
  *
- * @param hasEngineResolver if not, the container may have been created with its gateway as name server.
+ * @param hasEngineResolver if false, queries to the gateway are redirected too, because it may be the container's DNS
+ * server.
  */
 export function redirectRules(
   ports: Readonly<Record<DnsTransport, number>>,
@@ -54,7 +55,7 @@ export function redirectRules(
   ]
 }
 
-/** Input for `nft` that needs the same features of the kernel as `redirectRules`. */
+/** Sample input for `nft` that tests for the kernel features that `redirectRules` needs. */
 export const redirectSample = `table ip ${table} {
   chain sk_zone {
     type filter hook output priority -300;

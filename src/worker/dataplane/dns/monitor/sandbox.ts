@@ -15,11 +15,11 @@ import { redirectRules, removeRedirect } from './redirect.js'
 import { bindUdp, isLoopbackUp, listenTcp, namespaceAt } from './sockets.js'
 
 /**
- * Docker before 28 creates the namespace only after it has called our plugin. It creates the file, mounts the namespace
- * there, and sets the loopback device up. Only the first step causes an event.
+ * Poll interval while a namespace is being set up. Docker before 28 does that after calling Skep's plugin: it creates
+ * the file, mounts the namespace on it, and brings up the loopback device. Only the first step causes an inotify event.
  */
 const pollEveryMs = 2
-/** While the file is missing. An event is lost if the folder is replaced. */
+/** Poll interval while inotify watches for the missing file. The event is lost if the folder is replaced. */
 const watchedPollEveryMs = 500
 const appearWithinMs = 60_000
 
@@ -27,22 +27,22 @@ export interface SandboxTools {
   readonly env: Env
   readonly libc: Libc
   readonly server: Channel<DnsServerRequest, unknown>
-  /** False once a successor has started. */
+  /** Returns false once a newer monitor has started. */
   readonly mayChangeRules: () => boolean
 }
 
-/** Keeps the server's sockets and the redirect in one network namespace. */
+/** Maintains the DNS server's sockets and the redirect rules in one container's network namespace. */
 export class ServedSandbox {
   /** Undefined once the container has left its last overlay network. */
   desired: DnsSandbox | undefined
-  /** Why the last `reconcile` failed. */
+  /** The error of the last `reconcile`, if it failed. */
   problem: string | undefined
   readonly path: string
   readonly #tools: SandboxTools
   readonly #work = new Coalescer(() => this.#reconcile())
-  /** Inode of the namespace that has the sockets. */
+  /** The inode of the namespace in which the sockets are open. */
   #served: number | undefined
-  /** Undefined once the namespace has appeared. */
+  /** Monotonic deadline for the namespace to appear. Undefined once it has. */
   #appearByMs: number | undefined
   #cancelPoll: () => void = () => undefined
 
@@ -52,12 +52,12 @@ export class ServedSandbox {
     this.#appearByMs = tools.env.monotonicMs() + appearWithinMs
   }
 
-  /** The namespace is served, or about to appear. */
+  /** True if the namespace has DNS, or is expected to appear soon. */
   get isActive(): boolean {
     return this.#served !== undefined || this.#isExpected
   }
 
-  /** The namespace is served, and will stay so. */
+  /** True if the namespace has DNS and needs no further change. */
   get isSettled(): boolean {
     return this.#served !== undefined && this.desired !== undefined && this.problem === undefined
   }
@@ -66,7 +66,10 @@ export class ServedSandbox {
     return this.desired !== undefined && this.#tools.env.monotonicMs() < (this.#appearByMs ?? 0)
   }
 
-  /** Does not wait for a namespace to appear. Never rejects. */
+  /**
+   * Opens or closes the sockets and the redirect to match `desired`. Does not wait for a missing namespace. Never
+   * rejects.
+   */
   reconcile(): Promise<void> {
     return this.#work.run()
   }
@@ -117,7 +120,7 @@ export class ServedSandbox {
     }
   }
 
-  /** @returns the port. */
+  /** Opens a listening socket in the namespace, passes it to the server, and returns its port. */
   async #listen(open: typeof bindUdp | typeof listenTcp): Promise<number> {
     const socket = await open(this.path, resolverAddress)
     const { port } = socket.address() as AddressInfo

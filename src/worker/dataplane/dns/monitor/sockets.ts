@@ -11,10 +11,10 @@ import { enterNetworkNamespace } from '../libc.js'
 const NSFS_MAGIC = 0x6e73_6673
 const connectTimeoutMs = 2000
 
-/** The path of the namespace in which this process started. */
+/** A path to the network namespace in which this process started. */
 export const hostNamespace = `/proc/self/fd/${openSync('/proc/self/ns/net', 'r')}`
 
-/** The thread is in one namespace at a time. */
+/** Serializes work in namespaces, because the thread can be in only one at a time. */
 const visits = new SerialQueue()
 
 function inNamespace<T>(path: string, work: () => T | Promise<T>): Promise<T> {
@@ -37,11 +37,11 @@ function enter(path: string): void {
   }
 }
 
-/** The inode of the namespace that is mounted at `path`. Undefined if there is none. */
+/** Returns the inode of the namespace that is mounted at `path`, or undefined if there is none. */
 export function namespaceAt(path: string): number | undefined {
   try {
     const stat = () => statSync(path, { throwIfNoEntry: false })
-    // The engine creates an empty file first.
+    // Checks the file system type, because the engine creates an empty file before it mounts the namespace.
     return stat() && statfsSync(path).type === NSFS_MAGIC ? stat()?.ino : undefined
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
@@ -57,12 +57,14 @@ export async function addressesIn(namespace: string): Promise<readonly string[]>
     .map(({ address }) => address)
 }
 
-/** A socket that binds to a loopback address before the device is up sends from the wrong address. */
+/**
+ * Whether the loopback device is up. A socket that is bound to a loopback address earlier sends from the wrong address.
+ */
 export async function isLoopbackUp(namespace: string): Promise<boolean> {
   return 'lo' in (await inNamespace(namespace, networkInterfaces))
 }
 
-/** Binds to a free port. */
+/** Creates a UDP socket in the namespace, bound to a free port. */
 export function bindUdp(namespace: string, address: string): Promise<UdpSocket> {
   return inNamespace(namespace, async () => {
     const socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4').bind(0, address)
@@ -74,7 +76,7 @@ export function bindUdp(namespace: string, address: string): Promise<UdpSocket> 
   })
 }
 
-/** Listens on a free port. Closes connections until another process takes the socket over. */
+/** Listens on a free TCP port in the namespace. Closes all connections until another process takes over the socket. */
 export function listenTcp(namespace: string, address: string): Promise<Server> {
   return inNamespace(namespace, async () => {
     const server = createServer((socket) => socket.destroy()).listen(0, address)
@@ -83,12 +85,12 @@ export function listenTcp(namespace: string, address: string): Promise<Server> {
   })
 }
 
-/** @returns undefined if the connection fails. */
+/** Opens a TCP connection from the namespace. Resolves to undefined if it fails. */
 export async function connectTcp(
   namespace: string,
   target: { readonly localAddress: string; readonly host: string; readonly port: number },
 ): Promise<Socket | undefined> {
-  // Paused, so that this process reads nothing from the peer.
+  // The socket is paused, so that this privileged process never reads from the peer.
   const socket = new Socket().pause()
   const connected = new Promise<Socket | undefined>((resolve) => {
     const fail = () => resolve(void socket.destroy())
@@ -97,7 +99,7 @@ export async function connectTcp(
   })
   await inNamespace(namespace, () => {
     socket.connect(target)
-    // Node.js creates the socket in the next tick.
+    // Stays in the namespace until the next tick, which is when Node.js creates the socket.
     return new Promise((resolve) => process.nextTick(resolve))
   })
   return connected

@@ -1,24 +1,25 @@
 import { resolverAddress } from '../../addresses.js'
 import type { DnsSandbox } from '../config.js'
 
-/** A server for the names that the swarm lacks. */
+/** A DNS server to which queries for names outside the swarm are forwarded. */
 export interface UpstreamServer {
   readonly address: string
-  /** The network namespace from which it is asked. */
+  /** The network namespace from which queries to this server are sent. */
   readonly from: 'sandbox' | 'host'
 }
 
 export interface UpstreamFacts {
   readonly hostServers: readonly string[]
-  /** The sandbox is also in a network of the engine, such as a bridge, whose rules then apply. */
+  /** True if the container is also in one of the engine's own networks, such as a bridge, whose rules then apply. */
   readonly hasLocalNetwork: boolean
 }
 
 const engineResolver: UpstreamServer = { address: resolverAddress, from: 'sandbox' }
 
 /**
- * The servers to ask, in order. The engine's resolver knows the local networks, and applies `--dns`, `daemon.json` and the
- * host's settings. But it can ask from the host's namespace, so it gets no names of an internal container.
+ * Returns a container's upstream servers, in order. Prefers the engine's resolver, which knows the local networks and
+ * applies `--dns`, `daemon.json` and the host's settings. Internal containers do not use it, because it can forward
+ * their queries from the host's namespace.
  */
 export function upstreamsOf(sandbox: DnsSandbox, facts: UpstreamFacts): readonly UpstreamServer[] {
   const { hasEngineResolver, isInternal, servers } = sandbox

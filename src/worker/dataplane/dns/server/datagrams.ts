@@ -4,20 +4,20 @@ import { constants } from 'node:os'
 import koffi from 'koffi'
 
 /**
- * Reads and writes an IPv4 UDP socket with system calls. `node:dgram` allocates 64 KB for each datagram that it reads, and
- * several objects and a tick for each that it sends. That was almost half of the server's time.
+ * Reads and writes an IPv4 UDP socket with direct system calls. `node:dgram` took almost half of the server's time,
+ * because it allocates 64 KB per received datagram, and several objects and a tick per sent one.
  */
 
 export interface DatagramListener {
-  /** @param reply sends to the source of the message, now or later. */
+  /** @param reply sends a response to the message's sender. It may be called later. */
   message(message: Buffer, reply: (response: Buffer) => void): void
-  /** The kernel has reported an error, such as a closed port of the peer. Reading goes on. */
+  /** Called when the kernel reports an error, such as a closed port on the peer. Reading continues. */
   error(): void
 }
 
-/** Datagrams that the kernel does not take at once are dropped, and so are those after `close`. */
+/** A UDP socket that drops outgoing datagrams if the kernel cannot accept them at once, or after `close`. */
 export interface Datagrams {
-  /** Only for a connected socket. */
+  /** Sends a datagram to the peer. The socket must be connected. */
   send(message: Buffer): void
   close(): void
 }
@@ -27,7 +27,7 @@ const dup = libc.func('int dup(int)')
 const recvfrom = libc.func('long recvfrom(int, void *, size_t, int, void *, void *)')
 const sendto = libc.func('long sendto(int, void *, size_t, int, void *, int)')
 
-/** Then other containers get their turn. */
+/** Limits the reads per event loop turn, so that one container cannot starve the others. */
 const maxReadsPerTurn = 32
 const scratch = Buffer.allocUnsafeSlow(65_536)
 /** The `sockaddr_in` of the current system call. Only its first 8 bytes matter. */
@@ -42,7 +42,7 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
 
   const onFailedCall = () => {
     if (koffi.errno() === constants.errno.EAGAIN) return
-    // An error of the socket makes libuv stop. The kernel reports it to the next call, whichever that is.
+    // Restarts polling, because libuv stops it after a socket error. Either a send or a receive may report that error.
     poll.start(wake)
     listener.error()
   }
@@ -69,7 +69,7 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
       })
     }
   }
-  // Node.js runs no promise callbacks after a callback of koffi.
+  // Defers the read, because Node.js does not run promise callbacks after a koffi callback.
   const wake = () => void setImmediate(read)
   const poll = koffi.node.poll(fd, wake)
   return {
@@ -83,7 +83,7 @@ export function takeDatagrams(socket: UdpSocket, listener: DatagramListener): Da
   }
 }
 
-/** Node.js has no public way to it. -1 if a later version keeps it elsewhere. */
+/** Returns the socket's file descriptor, which Node.js keeps private. Returns -1 if a later version moves it. */
 function descriptorOf(socket: UdpSocket): number {
   const states = Object.getOwnPropertySymbols(socket).map(
     (key) => Reflect.get(socket, key) as { readonly handle?: { readonly fd?: number } } | null | undefined,
@@ -93,12 +93,12 @@ function descriptorOf(socket: UdpSocket): number {
 
 function throughNode(socket: UdpSocket, listener: DatagramListener): Datagrams {
   let isOpen = true
-  // A container that throttles its own loopback device must not fill our memory.
+  // Never queues datagrams, so that a container that throttles its loopback device cannot fill the server's memory.
   const maySend = () => isOpen && socket.getSendQueueCount() === 0
   socket.on('error', () => listener.error())
   socket.on('message', (message, { address, port }) => {
     listener.message(message, (response) => {
-      // A raw socket can send from port 0, which cannot get a response.
+      // A raw socket can send from port 0, to which no response can be sent.
       if (maySend() && port !== 0) socket.send(response, port, address)
     })
   })

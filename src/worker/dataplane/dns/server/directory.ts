@@ -2,17 +2,20 @@ import type { DataPathEndpoint, DataPathService } from '../../../../model/data-p
 import type { Zone } from '../config.js'
 import { reverseName } from './messages.js'
 
-/** The names of one zone, indexed. All names are in lower case. */
+/** An index of the names in one DNS zone. All names are in lower case. */
 export interface Directory {
-  /** IPv4 and IPv6 together. Empty: a service has the name, but no container. */
+  /** IPv4 and IPv6 addresses by name. An empty list means that the name belongs to a service without containers. */
   readonly addresses: ReadonlyMap<string, readonly string[]>
-  /** `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet` */
+  /** PTR records, such as `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet`. */
   readonly pointers: ReadonlyMap<string, string>
-  /** By task ID, the names of its own `dnsrr` service. A task uses them to find its peers, not to balance load. */
+  /**
+   * The names of each task's own `dnsrr` service, by task ID. A task looks these up to find its peers, not to balance
+   * load.
+   */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
-   * By task ID, the names that lead a task to itself while no task of its service is healthy. Its health check may
-   * connect to them, as in Compose.
+   * The service names that resolve to the asking task itself while no task of its service is healthy, by task ID. The
+   * task's health check may connect to them, as in Compose.
    */
   readonly ownNames: ReadonlyMap<string, OwnNames>
 }
@@ -24,7 +27,7 @@ interface OwnNames {
 
 const directories = new WeakMap<Zone, Directory>()
 
-/** Caches its result, because zones are immutable. */
+/** Returns the index of a zone. The result is cached, because zones are immutable. */
 export function directoryOf(zone: Zone): Directory {
   const known = directories.get(zone)
   if (known !== undefined) return known
@@ -56,8 +59,8 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
     for (const task of started.length === 0 ? tasks : [])
       if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
   }
-  // A service's name wins over the same hostname of its containers: that one would lead past the virtual IP, to
-  // containers that drain.
+  // A service name takes priority over an equal container hostname, which would bypass the virtual IP and reach
+  // draining containers.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }
@@ -65,8 +68,9 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
 }
 
 /**
- * As in libnetwork's `addEndpointNameResolution`: the virtual IP has a name as long as the service has a container in
- * the network, even if none takes connections; names of a `dnsrr` service end with its last started container.
+ * Returns the addresses for a service's name, as libnetwork's `addEndpointNameResolution` does. A virtual IP resolves
+ * while the service has any container in the network, even if none accepts connections. A `dnsrr` service resolves only
+ * to started containers.
  */
 function serviceAddresses(
   service: DataPathService,
@@ -78,9 +82,9 @@ function serviceAddresses(
 }
 
 /**
- * Containers are found by their own names before they take connections, because members of a clustered database must
- * meet before any of them is healthy. Of several with one name (an alias, a container and its successor), those that
- * serve are preferred.
+ * Returns the addresses for a container name. Names resolve before the container accepts connections, because members
+ * of a clustered database must find each other to become healthy. If containers share a name (an alias, or a container
+ * and its replacement), serving ones are preferred.
  */
 function containerAddresses(containers: readonly DataPathEndpoint[]): string[] {
   const serving = containers.filter((container) => container.serving)

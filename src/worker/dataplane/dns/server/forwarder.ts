@@ -7,25 +7,28 @@ import { codeOf, errorResponse, rcode, type DnsQuery } from './messages.js'
 import { SharedUpstream } from './shared-upstream.js'
 import { UpstreamSocket } from './upstream-socket.js'
 
-/** @throws if there is no such upstream server. */
+/**
+ * Requests a socket to an upstream server from the monitor.
+ * @throws if there is no such upstream server.
+ */
 export type DialUpstream = (request: DialRequest) => Promise<ChannelMessage<DialResponse>>
 
-/** As many as libnetwork's resolver allows for a container. The limit also ends forwarding loops. */
+/** Maximum pending queries per container, as in libnetwork's resolver. The limit also breaks forwarding loops. */
 const maxPending = 1024
 const nextServerAfterMs = 2000
-/** The engine's resolver tries three servers for 4 s each. */
+/** Longer than the engine's resolver needs to try three servers for 4 s each. */
 const lastServerTimeoutMs = 13_000
 
-/** Passes the queries of one container to its upstream servers, unchanged. The client repeats a lost query itself. */
+/** Forwards one container's queries to its upstream servers, unchanged. Retrying a lost query is left to the client. */
 export class DnsForwarder {
   readonly #env: Env
   readonly #sandbox: string
   readonly #dial: DialUpstream
-  /** One at a time, so that a flood from this container does not delay others at the monitor. */
+  /** Requests one socket at a time, so that a flood from this container does not delay others at the monitor. */
   readonly #udpDials = new SerialQueue()
-  /** A new socket costs much more than a query. */
+  /** A socket that all queries reuse, because opening one costs much more than a query. */
   #shared: SharedUpstream | undefined
-  /** Changes when sockets that were asked for earlier must not be shared. Undefined after `close`. */
+  /** Incremented when sockets that were requested earlier must not be reused. Undefined after `close`. */
   #generation: number | undefined = 0
   #pending = 0
 
@@ -35,7 +38,7 @@ export class DnsForwarder {
     this.#dial = dial
   }
 
-  /** Calls `reply` once, with the first useful response, or else with an error response. */
+  /** Forwards a query. Calls `reply` once, with the first usable response or with an error response. */
   forward(
     transport: DnsTransport,
     query: DnsQuery,
@@ -51,7 +54,7 @@ export class DnsForwarder {
       this.#pending--
       reply(response ?? errorResponse(query, rcode.serverFailure))
     }
-    // A container can have no upstream server, or end meanwhile. SERVFAIL is the report.
+    // Responds with SERVFAIL if dialing fails: the container may have no upstream server, or may have exited.
     const askInTurn = () => void this.#askInTurn(transport, message).then(finish, () => finish())
     if (this.#shared?.takes(message) !== true) {
       askInTurn()
@@ -63,7 +66,10 @@ export class DnsForwarder {
     })
   }
 
-  /** Lets the monitor choose the upstream server again, because the container's networks have changed. */
+  /**
+   * Drops the shared socket, so that the monitor chooses the upstream again. Call it when the container's networks
+   * change.
+   */
   forgetUpstream(): void {
     if (this.#generation !== undefined) this.#generation++
     this.#shared?.close()
@@ -92,7 +98,10 @@ export class DnsForwarder {
   }
 }
 
-/** As in libnetwork's `forwardExtDNS`: another server may do better. NXDOMAIN is final. */
+/**
+ * False for SERVFAIL and REFUSED, where another server may do better. NXDOMAIN is final, as in libnetwork's
+ * `forwardExtDNS`.
+ */
 function isUseful(response: Buffer): boolean {
   const code = codeOf(response)
   return code !== rcode.serverFailure && code !== rcode.refused

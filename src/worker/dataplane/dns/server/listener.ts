@@ -5,17 +5,17 @@ import { takeDatagrams } from './datagrams.js'
 import { maxQueryLength } from './messages.js'
 import { readFrames, writeFrame } from './tcp-frames.js'
 
-/** Serves the sockets of one container. So each limit here applies per container. */
+/** Serves the DNS sockets of one container. Each limit in this file applies per container. */
 
-/** Calls `reply` once, now or later: with undefined if the message gets no response. */
+/** Handles a DNS message. Calls `reply` exactly once, possibly later, with undefined if no response should be sent. */
 export type DnsHandler = (message: Buffer, reply: (response: Buffer | undefined) => void) => void
 
 const maxConnections = 128
-/** These two are the defaults of Docker's DNS library. */
+/** The next two limits are the defaults of Docker's DNS library. */
 const maxQueriesPerConnection = 128
 const idleTimeoutMs = 8000
 
-/** A container can cause socket errors at will. They affect only its own queries. */
+/** Socket errors are ignored, because a container can cause them at will and they affect only its own queries. */
 const ignore = () => undefined
 
 /** @returns a function that closes the socket. */
@@ -50,7 +50,7 @@ export function serveTcp(env: Env, server: Server, handle: DnsHandler): () => vo
   }
 }
 
-/** Takes one query at a time, so a client that does not read its responses stalls only itself. */
+/** Handles one query at a time, so a client that does not read its responses stalls only itself. */
 async function serveConnection(env: Env, socket: Socket, handle: DnsHandler): Promise<void> {
   const startTimeout = () => env.after(idleTimeoutMs, () => socket.destroy())
   let cancelTimeout = startTimeout()
@@ -63,7 +63,7 @@ async function serveConnection(env: Env, socket: Socket, handle: DnsHandler): Pr
       cancelTimeout = startTimeout()
       await writeFrame(socket, response)
       if (++queries === maxQueriesPerConnection || socket.destroyed) return
-      // Gives other containers their turn.
+      // Yields to the event loop, so that other containers are served too.
       await new Promise(setImmediate)
     }
   } finally {

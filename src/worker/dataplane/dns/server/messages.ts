@@ -15,9 +15,9 @@ export const rcode = {
 }
 
 export interface DnsQuery {
-  /** In lower case, without the final dot. */
+  /** The queried name in lower case, without the trailing dot. */
   readonly name: string
-  /** `other` also stands for all classes except IN. */
+  /** The record type. Queries of any class except IN count as `other`. */
   readonly type: 'A' | 'AAAA' | 'PTR' | 'MX' | 'other'
   /** Largest response that the client accepts over UDP, in bytes. */
   readonly udpSize: number
@@ -25,7 +25,7 @@ export interface DnsQuery {
   readonly head: Buffer
 }
 
-/** Real queries have a few hundred bytes at most. */
+/** Maximum size of a query in bytes. Real queries have a few hundred at most. */
 export const maxQueryLength = 4096
 export const maxTcpLength = 65_535
 
@@ -46,15 +46,19 @@ const types: Readonly<Record<number, DnsQuery['type']>> = { 1: 'A', 12: 'PTR', 1
 const zeroCode = '0'.charCodeAt(0)
 const optType = 41
 const internetClass = 1
-/** A compressed name that stands for the name in the question. */
+/** A compression pointer to the name in the question. */
 const questionPointer = 0xc000 | headerLength
 
-/** In seconds. Zero, because a container leaves the responses just before it stops. Docker says 600. */
+/**
+ * TTL of all records, in seconds. It is zero, not Docker's 600, because a container's records are removed just before
+ * it stops.
+ */
 const ttl = 0
 
 /**
- * @returns the query; or the error response to a malformed message; or undefined if the message must get no response,
- * because two servers could then exchange errors forever.
+ * Parses a DNS query.
+ * @returns the query, or an error response if it is malformed. Returns undefined for a message that must be ignored,
+ * because two servers could otherwise exchange errors forever.
  */
 export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   if (message.length < headerLength || isResponse(message)) return undefined
@@ -80,7 +84,10 @@ export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   }
 }
 
-/** An OPT record (RFC 6891) has an empty name, its type, and the size in place of the class. */
+/**
+ * Returns the client's maximum UDP size. An OPT record (RFC 6891) has an empty name, its type, and this size in the
+ * class field.
+ */
 function udpSizeIn(record: Buffer): number {
   const isOpt = record.length >= 5 && record[0] === 0 && record.readUInt16BE(1) === optType
   return isOpt ? Math.min(Math.max(record.readUInt16BE(3), minUdpSize), maxUdpSize) : minUdpSize
@@ -89,8 +96,8 @@ function udpSizeIn(record: Buffer): number {
 export const errorResponse = ({ head }: DnsQuery, code: number): Buffer => encodeResponse(head, code)
 
 /**
- * A response with one record of the query's type for each value. It is marked as truncated if some records do not fit into
- * `limit` bytes. Like Docker's, it has no OPT record, which would take the room of an address.
+ * Builds a response with one record per value, marked as truncated if the records exceed `limit` bytes. Like Docker's,
+ * it has no OPT record, which leaves room for one more address.
  */
 export function recordsResponse({ head, type }: DnsQuery, values: readonly string[], limit: number): Buffer {
   const records: Buffer[] = []
@@ -129,7 +136,10 @@ function encodeResponse(head: Buffer, flags: number, records: readonly Buffer[] 
   return response
 }
 
-/** Undefined if DNS cannot carry the name: the engine allows longer names for containers. */
+/**
+ * Encodes a name. Returns undefined if it is invalid in DNS, which can happen because engines allow longer container
+ * names.
+ */
 function encodeName(name: string): Buffer | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label))
   if (labels.some(({ length }) => length === 0 || length > maxLabelLength)) return undefined
@@ -143,7 +153,7 @@ function encodeName(name: string): Buffer | undefined {
 function encodeAddress(address: string): Buffer {
   if (address.includes(':'))
     return Buffer.from((parseIp(address)?.value ?? 0n).toString(16).padStart(32, '0'), 'hex')
-  // `split` would take as long as the rest of a response.
+  // Parses by hand, because `split` would take as long as building the rest of the response.
   const bytes = Buffer.allocUnsafe(4)
   for (let at = 0, index = 0, value = 0; at <= address.length; at++) {
     if (at < address.length && address[at] !== '.') value = 10 * value + address.charCodeAt(at) - zeroCode

@@ -3,26 +3,30 @@ import type { Zone } from '../config.js'
 import { directoryOf } from './directory.js'
 import type { DnsQuery } from './messages.js'
 
-/** The container that asks. */
+/** The container that sends a query. */
 export interface DnsClient {
-  /** In search order. */
+  /** The zones of the container's networks, in search order. */
   readonly zones: readonly Zone[]
   readonly taskId?: string | undefined
-  /** `name:alias`. */
+  /** The container's links, each as `name:alias`. */
   readonly links?: readonly string[] | undefined
-  /** The container is in a network whose table this node has not had since its boot. */
+  /** True if the container is in a network whose table this node has not received since it booted. */
   readonly lacksZones?: boolean
 }
 
 /**
- * Data of the records, which have the query's type. Empty if the name exists, but not with that type.
+ * The result of a lookup: the values of the matching records, which are empty if the name exists only with other types,
+ * or:
  * - `absent`: the name belongs to a service without containers.
  * - `unavailable`: the name may belong to a zone that is missing.
  * - `unknown`: an upstream server may know the name.
  */
 export type Resolution = readonly string[] | 'absent' | 'unavailable' | 'unknown'
 
-/** A name may end with a network's name (`web.mynet`). Behaviour: libnetwork, `Sandbox.ResolveName`. */
+/**
+ * Resolves a query in the client's zones. A name may end with a network's name (`web.mynet`).
+ * Behaviour: libnetwork, `Sandbox.ResolveName`.
+ */
 export function resolve(
   client: DnsClient,
   { name, type }: Pick<DnsQuery, 'name' | 'type'>,
@@ -30,7 +34,8 @@ export function resolve(
 ): Resolution {
   if (type === 'PTR') return pointer(client.zones, name)
   const looksLikeService = /^(tasks\.)?[^.]+$/.test(name)
-  // An alias can be a public domain, whose TXT and SOA records an ACME client needs.
+  // Forwards other record types, because an alias can be a public domain whose TXT and SOA records an ACME client
+  // needs.
   if (type === 'other' && !looksLikeService) return 'unknown'
 
   const linked = client.links?.find((link) => link.endsWith(`:${name}`))?.split(':')[0]
@@ -67,7 +72,10 @@ function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
   return result
 }
 
-/** `a.b.c` → `a.b.c` in any network, `a.b` in the network `c`, `a` in the network `b.c`. */
+/**
+ * Yields each way to split a name into host and network: `a.b.c` in any network, `a.b` in network `c`, `a` in network
+ * `b.c`.
+ */
 function* readings(name: string): Iterable<readonly [host: string, network?: string]> {
   yield [name]
   for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
@@ -75,7 +83,7 @@ function* readings(name: string): Iterable<readonly [host: string, network?: str
   }
 }
 
-/** Fisher-Yates, so that clients that take the first address spread evenly. */
+/** Shuffles in place (Fisher-Yates), which spreads the clients that always use the first address. */
 function shuffle(addresses: string[], env: Pick<Env, 'randomInt'>): readonly string[] {
   for (let last = addresses.length - 1; last > 0; last--) {
     const other = env.randomInt(last + 1)

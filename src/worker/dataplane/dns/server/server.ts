@@ -8,12 +8,14 @@ import { serveTcp, serveUdp, type DnsHandler } from './listener.js'
 import { errorResponse, maxTcpLength, rcode, readQuery, recordsResponse } from './messages.js'
 import { resolve, type DnsClient } from './resolve.js'
 
-/** Answers the queries of this node's containers. The socket on which a query arrives identifies the container. */
+/**
+ * Responds to the DNS queries of this node's containers. The socket on which a query arrives identifies the container.
+ */
 export class DnsServer {
   readonly #env: Env
   readonly #dial: DialUpstream
   readonly #state = new DnsState()
-  /** All three by the path of the sandbox. A client is made when it first asks after a change. */
+  /** These three maps are keyed by sandbox path. A client is created on its first query after each change. */
   readonly #clients = new Map<string, DnsClient>()
   readonly #forwarders = new Map<string, DnsForwarder>()
   readonly #closers = new Map<string, readonly (() => void)[]>()

@@ -13,16 +13,16 @@ interface PendingQuery {
 }
 
 /**
- * A connected socket to the engine's resolver that carries all queries of one container at once. Queries keep their IDs,
- * because the engine passes those on.
+ * A socket to the engine's resolver that all concurrent queries of one container share. Queries keep their original
+ * IDs, because the engine forwards those IDs upstream.
  */
 export class SharedUpstream {
   readonly #env: Env
   readonly #socket: Datagrams
   readonly #timeoutMs: number
-  /** By ID, oldest first. */
+  /** Pending queries by DNS message ID, oldest first. */
   readonly #pending = new Map<number, PendingQuery>()
-  /** One timer serves all queries. */
+  /** Cancels the single timer that handles the timeouts of all queries. */
   #cancelTimer: (() => void) | undefined
   #isOpen = true
 
@@ -39,12 +39,12 @@ export class SharedUpstream {
     return this.#isOpen
   }
 
-  /** Whether the response to this query could be told from all others. */
+  /** Whether the socket can send this query: it is open, and no pending query has the same ID. */
   takes(query: Buffer): boolean {
     return this.#isOpen && !this.#pending.has(query.readUInt16BE(0))
   }
 
-  /** Only for a query that it `takes`. Calls `settle` once. */
+  /** Sends a query and calls `settle` once with the outcome. The caller must check `accepts` first. */
   exchange(query: Buffer, settle: (outcome: Outcome) => void): void {
     const deadlineMs = this.#env.monotonicMs() + this.#timeoutMs
     this.#cancelTimer ??= this.#env.after(this.#timeoutMs, () => this.#expire())
@@ -78,7 +78,8 @@ export class SharedUpstream {
       this.#cancelTimer = this.#env.after(leftMs, () => this.#expire())
       return
     }
-    // Conntrack may send this socket's packets to a resolver that is gone, so the other queries get a new socket.
+    // Closes the socket after a timeout, because conntrack may be sending its packets to a resolver that no longer
+    // exists. The other queries retry on a new socket.
     this.#pending.delete(oldest.query.readUInt16BE(0))
     oldest.settle('timeout')
     this.close()

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net'
 
 /**
- * The DNS messages of a connection, each preceded by its length (RFC 1035, 4.2.2). Reads only as fast as the caller takes
- * them. Closes the connection at the end, and at a message of more than `maxLength` bytes.
+ * Yields the length-prefixed DNS messages of a TCP connection (RFC 1035, 4.2.2), reading only as fast as the caller
+ * consumes them. Closes the connection when iteration ends, or if a message exceeds `maxLength` bytes.
  * @throws the socket's error.
  */
 export async function* readFrames(socket: Socket, maxLength: number): AsyncGenerator<Buffer, void> {
@@ -19,7 +19,7 @@ export async function* readFrames(socket: Socket, maxLength: number): AsyncGener
   }
 }
 
-/** Resolves when the kernel has the message, or when the connection has failed. */
+/** Writes a length-prefixed message. Resolves when the kernel has accepted it, or when the connection has failed. */
 export function writeFrame(socket: Socket, message: Buffer): Promise<void> {
   const length = Buffer.alloc(2)
   length.writeUInt16BE(message.length, 0)

@@ -26,7 +26,7 @@ export class UpstreamSocket {
       }
       if (socket instanceof UdpSocket) {
         socket.on('error', fail).on('message', (message) => this.#receive(message))
-        // Connected, so that the kernel drops datagrams of other senders and reports a closed port at once.
+        // Connects the socket, so that the kernel drops datagrams from other senders and reports a closed port at once.
         socket.on('connect', () => resolve((query) => socket.send(query))).connect(body.port, body.address)
       } else if (socket instanceof Socket) {
         const first = readFrames(socket.on('error', fail), maxTcpLength).next()
@@ -36,7 +36,10 @@ export class UpstreamSocket {
     })
   }
 
-  /** Has no timeout. @returns undefined if the server is unreachable. */
+  /**
+   * Sends a query and waits for its response, without a timeout.
+   * @returns undefined if the server is unreachable.
+   */
   async exchange(query: Buffer): Promise<Buffer | undefined> {
     const send = await this.#connected
     if (send === undefined) return undefined
@@ -48,7 +51,7 @@ export class UpstreamSocket {
     })
   }
 
-  /** Hands the connected socket to the caller, if it may carry further queries. */
+  /** Transfers the connected socket to the caller if it may be reused for more queries. */
   takeReusable(): UdpSocket | undefined {
     return this.#isReusable && this.#socket instanceof UdpSocket
       ? this.#socket.removeAllListeners()
