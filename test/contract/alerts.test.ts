@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { needs } from '../lib/needs.js'
 
 test(
-  'Prometheus takes the alert rules, and each alert fires for its failure only',
+  'Prometheus accepts the alert rules, and each alert fires only for its own failure',
   { skip: needs('prometheus') },
   () => {
     for (const [command, file] of [

@@ -10,7 +10,7 @@ if (skip === false) {
   enterOwnNetwork(import.meta.url)
   attachSuite('dockerd', async () => {
     const dockerd = await Dockerd.start({ here: true })
-    // As left by Docker's own swarm mode.
+    // Creates the bridge network that Docker's own swarm mode leaves behind.
     const body = { Name: 'docker_gwbridge', Driver: 'bridge' }
     assert.equal((await dockerd.request('POST', '/networks/create', { body })).status, 201)
     return {

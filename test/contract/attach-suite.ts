@@ -20,18 +20,20 @@ import { aTask, dependencies } from './executor-suite.js'
 
 const never = new AbortController().signal
 
-/** An engine in this process's own network (`enterOwnNetwork`). */
+/** An engine that runs in this process's network namespace (see `enterOwnNetwork`). */
 export interface AttachedEngine {
   readonly socketPath: string
   importBusybox(...tags: string[]): Promise<void>
-  /** Kills the engine and starts it again. Absent: containers do not depend on a daemon. */
+  /** Kills the engine and starts it again. Absent for engines whose containers do not depend on a daemon. */
   restart?(): Promise<void>
   stop(): Promise<void>
 }
 
 type Place = AssignedTask['networks'][number]
 
-/** A place in an overlay network with the subnets 10.`number`.0.0/24 and, with IPv6, fd00:`number`::/64. */
+/**
+ * Returns an attachment to an overlay network with the subnets 10.`number`.0.0/24 and, with IPv6, fd00:`number`::/64.
+ */
 function place(number: number, host: number, spec: Partial<Place['network']['spec']> = {}): Place {
   const ipv6 = spec.EnableIPv6 === true
   return {
@@ -55,7 +57,7 @@ function place(number: number, host: number, spec: Partial<Place['network']['spe
   }
 }
 
-/** What every way of giving containers their interfaces must do, with the real data path. */
+/** The contract for setting up containers' interfaces, which every engine must meet with the real data path. */
 export function attachSuite(name: string, open: () => Promise<AttachedEngine>): void {
   describe(`interfaces of containers: ${name}`, () => {
     const env = systemEnv(silentLog)
@@ -67,11 +69,11 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
     let dataRoot = ''
     const controllers: Controller[] = []
 
-    /** skepd's part of the node, as after a start of the daemon. */
+    /** Starts the data path and the network plugin, as skepd does when it starts. */
     const startDaemon = async () => {
       dataPath = await openDataPath({ env, stateDir: dataRoot, addr: '10.200.0.2' })
       assert.equal(dataPath.description.problem, undefined)
-      // Firewall rules need the managers' tables, even if these name no container.
+      // The firewall rules need tables from the managers, even empty ones.
       await dataPath.setTables({ nodeId: 'node1', port: 4789, nodes: new Map(), networks: new Map() })
       plugin = await NetworkPlugin.start({
         env,
@@ -132,22 +134,22 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
         task,
         controller,
         containerId,
-        /** Runs a command in the container. @returns its output. @throws when it fails. */
+        /** Runs a command in the container and returns its output. Throws if the command fails. */
         inside: async (...line: string[]): Promise<string> => {
-          // Somebody may have restarted it since the controller's last step.
+          // Looks up the PID again, because the container may have been restarted since the controller's last step.
           const { State } = await new EngineApi(engine).inspectContainer(containerId)
           return run('nsenter', '--target', String(State.Pid), '--net', '--mount', ...line)
         },
       }
     }
 
-    it('are eth0 in the overlay network and eth1 as the way out', async () => {
+    it('are eth0 for the overlay network and eth1 for outbound traffic', async () => {
       const { inside } = await start([place(71, 11)])
       const addresses = await inside('ip', '-o', '-4', 'addr', 'show')
       assert.match(addresses, /eth0 +inet 10\.71\.0\.11\/24/)
       assert.match(addresses, /eth1 +inet 242\.0\.\d+\.\d+\/16/)
       assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1 dev eth1/m)
-      // Also to neighbours in the same subnet: their traffic is routed.
+      // Traffic to addresses in the same subnet also goes through the gateway.
       for (const other of ['10.71.0.99', '10.71.0.199']) {
         assert.match(await inside('ip', 'route', 'get', other), /via 10\.71\.0\.1 dev eth0/)
       }
@@ -180,7 +182,7 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       assert.match(await inside('ip', '-6', 'route'), /^default via fd73:6b65:7000:2::1/m)
     })
 
-    it('have Docker’s name server and the user’s resolver options', async () => {
+    it('have Docker’s DNS server address and the user’s resolver options', async () => {
       const { task, inside } = await start([place(71, 14)], {
         DNSConfig: { Nameservers: ['10.9.9.9'], Search: ['example.org'], Options: ['ndots:2'] },
       })
@@ -198,13 +200,13 @@ export function attachSuite(name: string, open: () => Promise<AttachedEngine>): 
       assert.doesNotMatch(await inside('ip', 'route'), /default|242\./)
     })
 
-    it('have a gateway endpoint for the routing mesh, but no way out, if the network is internal', async () => {
+    it('have a gateway endpoint for the routing mesh, but no outbound access, if the network is internal', async () => {
       const { inside } = await start([place(75, 12, { Internal: true }), place(76, 12, { Ingress: true })])
       assert.match(await inside('ip', 'route'), /^default via 242\.0\.0\.1/m)
       await assert.rejects(inside('ping', '-c1', '-W1', '10.200.0.2'), 'the host cannot be reached')
     })
 
-    it('are only the gateway interface if a published task has no network', async () => {
+    it('consist of only the gateway endpoint if a published task has no network', async () => {
       const ingress = place(76, 11, { Ingress: true })
       const { task, inside } = await start([ingress])
       assert.match(await inside('ip', '-o', '-4', 'addr', 'show'), /eth0 +inet 242\.0\./)

@@ -22,13 +22,13 @@ interface RealEngine {
   stop(): Promise<void>
 }
 
-/** What a real container sees and gets, beyond the contract of all executors. */
+/** Tests the environment and settings of real containers, beyond the contract of all executors. */
 export function containerSuite(
   name: string,
   skip: string | false,
   open: () => Promise<RealEngine>,
   capabilities: {
-    /** It makes an empty folder where the source of a bind mount is not there. */
+    /** Set if the engine creates an empty folder when a bind mount's source does not exist. */
     readonly makesBindSources?: boolean
   } = {},
 ): void {
@@ -57,7 +57,7 @@ export function containerSuite(
       if (dataRoot !== '') rmSync(dataRoot, { recursive: true, force: true })
     })
 
-    /** Runs a script to its end and returns what it wrote. */
+    /** Runs a script in a container and returns its output. */
     const output = async (
       script: string,
       spec: ContainerSpec,
@@ -140,7 +140,7 @@ export function containerSuite(
         },
         { c1: '{{.Node.Hostname}}' },
       )
-      // Without a templating driver the payload is taken as it is.
+      // Without a templating driver, the payload is not expanded.
       assert.equal(text, '{{.Node.Hostname}}\nweb-x\nhost1\n')
       await controller.remove(never)
     })
@@ -162,7 +162,7 @@ export function containerSuite(
           ],
           Ulimits: [
             { Name: 'nofile', Soft: 100, Hard: 200 },
-            // Podman raises the one that is not named, which takes CAP_SYS_RESOURCE.
+            // Sets `nproc` too, because Podman would otherwise raise it, which requires CAP_SYS_RESOURCE.
             { Name: 'nproc', Soft: 1000, Hard: 2000 },
           ],
           Hosts: ['10.1.2.3 db db.local'],
@@ -183,7 +183,7 @@ export function containerSuite(
       rmSync(source, { recursive: true, force: true })
     })
 
-    it('are made with the limits, the security options and the network of the task', async () => {
+    it('are created with the task’s limits, security options and network', async () => {
       const task = {
         ...aTask({
           Image: image,
@@ -218,11 +218,11 @@ export function containerSuite(
       assert.equal(HostConfig['Init'], true)
       const options = (HostConfig['SecurityOpt'] as string[]).map((option) => option.replace('=true', ''))
       assert.deepEqual(options.sort(), ['no-new-privileges', 'seccomp=unconfined'])
-      // Podman shows the number.
+      // Podman reports the signal's number instead of its name.
       assert.ok(['SIGINT', '2'].includes(String(Config['StopSignal'])))
     })
 
-    it('get devices, shared memory, the host’s processes and security options by labels of the service', async () => {
+    it('get devices, shared memory, the host’s PID namespace and security options from service labels', async () => {
       const script = [
         'echo lost > /dev/nothing && stat -c "%F %t:%T" /dev/nothing',
         'df -m /dev/shm | awk "NR == 2 { print \\$2 }"',
@@ -238,7 +238,7 @@ export function containerSuite(
       const { text, controller } = await output(script.join('; '), {}, {}, labels)
       assert.match(text, /^character special file 1:3\n32\nPID (?!1\n)\d+\nNoNewPrivs:\t1\n$/)
       await controller.remove(never)
-      // Whether one can run depends on what the machine itself may do.
+      // Only inspects the privileged container, because the test machine may lack the privileges to run it.
       const { HostConfig } = await inspect(aTask({ Image: image }, { labels: { 'skep.privileged': 'true' } }))
       assert.equal(HostConfig['Privileged'], true)
       const ipc = await output('readlink /proc/self/ns/ipc', {}, {}, { 'skep.ipc': 'host' })
@@ -276,7 +276,7 @@ export function containerSuite(
       await controller.remove(never)
     })
 
-    it('keep stdout and stderr apart, and long lines whole', async () => {
+    it('keep stdout and stderr separate, and do not split long lines', async () => {
       const task = aTask({
         Image: image,
         Command: ['sh', '-c', 'echo err >&2; head -c 100000 /dev/zero | tr "\\0" x; echo'],
@@ -293,7 +293,7 @@ export function containerSuite(
       await controller.remove(never)
     })
 
-    it('count as unknown, not as removed, while the engine is away', async () => {
+    it('count as unknown, not as removed, while the engine is down', async () => {
       const away = await DockerEngine.open(systemEnv(silentLog), host.socketPath)
       const other = new DockerExecutor(systemEnv(silentLog), away, {
         hostname: 'host1',

@@ -26,7 +26,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
   for (let number = 1; number <= 60; number++) {
     const body = { Name: `service-${number}`, TaskTemplate: { ContainerSpec: { Image: 'nginx' } } }
     assert.equal((await skepd.request('POST', '/services/create', { body })).status, 201)
-    // Each stop writes a flush.
+    // Restarts twice, because each stop flushes the state to the database.
     if (number === 20 || number === 40) await skepd.restart()
   }
   await skepd.terminate()
@@ -42,7 +42,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
     writeFileSync(path, bytes)
     if (sql !== undefined) new Database(path).exec(sql).close()
   }
-  /** Reads what a manager reads at its start, appends to the log, and reads that again. */
+  /** Reads the database as a starting manager does, appends to the log, and reads it again. */
   const start = async () => {
     const { db, stored, events } = await openManagerDatabase(realEnv, path, sealer)
     try {
@@ -110,7 +110,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
     t.diagnostic(`${refused} of ${seeds} were refused`)
   })
 
-  await t.test('puts the node into the state error, until the file is repaired', async () => {
+  await t.test('puts the node into the error state until the file is repaired', async () => {
     put(good, lostFlush)
     await skepd.restart()
     assert.match((await skepd.request('GET', '/info')).text, /"LocalNodeState":"error".*is damaged: it has/)
@@ -121,7 +121,7 @@ test('the database of a manager that stopped cleanly', async (t) => {
   })
 })
 
-/** Most bytes of the file are sealed, so half of the seeds aim at SQLite's own bytes. */
+/** Damages a copy of the file. Most bytes are encrypted payload, so half of the seeds target SQLite's own structures. */
 function damage(good: Buffer, seed: number): Buffer {
   const env = new SimulatedEnv(seed)
   const bytes = Buffer.from(good)

@@ -19,7 +19,7 @@ afterEach(async () => {
   if (skip === false) await lab.stop()
 })
 
-/** A client on the first host, and a container of the service on each. */
+/** Starts a client on the first host, and one of the service's containers on each host. */
 async function populate() {
   for (const host of lab.hosts) await host.call('openNetwork', network)
   const client = await lab.container(1, 11)
@@ -29,7 +29,7 @@ async function populate() {
   ] as const) {
     await (await lab.container(host, last)).call('listen', port)
   }
-  // Managers announce a container before it starts: the last one never did.
+  // The last endpoint has no container: managers list a container before it starts.
   const endpoints = [endpoint(1, 11, false), endpoint(1, 12), endpoint(2, 13), endpoint(1, 14, false)]
   await lab.setTables(endpoints)
   return { client, endpoints }
@@ -37,7 +37,7 @@ async function populate() {
 
 test('the VXLAN devices stay if the first tables arrive during other work', { skip }, async () => {
   const { endpoints } = await populate()
-  // The line begins with the index of the device.
+  // The output starts with the interface index, which changes if the device is recreated.
   const device = () => lab.run(1, `ip -n ${namespace} -o link show vx0`)
   const before = device()
   const restarted = await lab.restart(1)
@@ -55,7 +55,7 @@ test('containers keep their network while skepd is restarted', { skip }, async (
   const endLoad = client.load(virtualIp, port, 'tcp', { timeoutMs: 10_000 })
   const restarted = await lab.restart(1)
   assert.equal(await restarted.call('open'), undefined)
-  // The engine may start a container before any manager is reached.
+  // The engine may start a container before skepd has reached a manager.
   await restarted.call('openNetwork', network)
   const late = await lab.container(1, 14)
   assert.match(await late.call('request', virtualIp, port), /^c1[23] /)
@@ -101,7 +101,7 @@ test('a container whose interface vanished does not delay the others', { skip },
 })
 
 test(
-  'a network takes its VXLAN id back from an earlier swarm, but not from other programs',
+  'a network reclaims its VXLAN ID from an earlier swarm, but not from other programs',
   { skip },
   async () => {
     const [host] = lab.hosts
@@ -124,7 +124,7 @@ test(
 )
 
 test(
-  'a host that starts to forward packets drops those of others and keeps its own default route',
+  'a host that enables forwarding drops other hosts’ packets and keeps its default route',
   { skip },
   async () => {
     assert.equal(lab.run(1, 'sysctl -n net.ipv6.conf.eth0.accept_ra'), '1\n')
@@ -139,7 +139,10 @@ test(
   },
 )
 
-/** Gives the first host an `nft` for which one of our names is a keyword. @returns a function that undoes it. */
+/**
+ * Replaces `nft` on the first host with one that treats `name` as a keyword.
+ * @returns a function that restores the real `nft`.
+ */
 function reserveName(name: string): () => void {
   const nft = findProgram('nft')
   const script = `#!/bin/sh

@@ -14,7 +14,7 @@ let lab: DataPathLab
 let client: TrafficClient
 let neighbour: TrafficClient
 const all = [endpoint(1, 11), endpoint(1, 12), endpoint(2, 13)]
-/** The client itself, which the service has no connections for. */
+/** The client's own endpoint, which is not serving and so gets none of the service's connections. */
 const caller = endpoint(1, 11, false)
 
 before(async () => {
@@ -32,7 +32,7 @@ after(async () => {
   if (skip === false) await lab.stop()
 })
 
-/** Who answers to some connections, in the order of names. */
+/** Makes several requests to an address, and returns the distinct responses, sorted. */
 async function answers(address: string): Promise<readonly string[]> {
   return [...new Set(await client.call('requests', 12, address, port))].sort()
 }
@@ -68,29 +68,29 @@ test('multicast keeps a TTL of 255, which keepalived requires', { skip }, async 
   assert.equal(await client.call('discover', '10.0.2.11', '224.0.0.18', 5001, 10), 'c12 10')
 })
 
-test('a virtual IP leads to each container in turn, which sees the client', { skip }, async () => {
+test('a virtual IP balances across all containers, which see the client’s address', { skip }, async () => {
   await lab.setTables(all)
-  // A container that reaches itself sees the gateway.
+  // A container that reaches itself sees the gateway's address as the client.
   assert.deepEqual(await answers('10.0.2.2'), ['c11 10.0.2.1', 'c12 10.0.2.11', 'c13 10.0.2.11'])
   assert.deepEqual(await answers('fd00:2::2'), ['c11 fd00:2::1', 'c12 fd00:2::11', 'c13 fd00:2::11'])
   await lab.setTables([caller, endpoint(2, 13)])
   for (const address of virtualIps) assert.match(await client.call('requestUdp', address, port), /^c13 /)
 })
 
-test('a client meets the same container each time when balancing by source', { skip }, async () => {
+test('a client reaches the same container each time when balancing by source', { skip }, async () => {
   await lab.setTables(all, { options: { balancing: 'sourcehash', ingress: 'preserve', publishAddr: [] } })
   for (const address of virtualIps) assert.equal((await answers(address)).length, 1)
 })
 
-test('a service without a serving container refuses at once', { skip }, async () => {
+test('a service without a serving container refuses connections at once', { skip }, async () => {
   await lab.setTables([caller, endpoint(1, 12, false), endpoint(2, 13, false)])
   for (const address of virtualIps) assert.equal(await client.call('request', address, port), 'ECONNREFUSED')
-  // The managers think that a container runs here which does not.
+  // The tables list a container on this node that does not exist.
   await lab.setTables([caller, endpoint(1, 14)])
   for (const address of virtualIps) assert.equal(await client.call('request', address, port), 'ECONNREFUSED')
 })
 
-test('a UDP sender that began before the first container reaches it', { skip }, async () => {
+test('a UDP sender that started before the first container reaches it', { skip }, async () => {
   for (const address of virtualIps) {
     await lab.setTables([caller])
     assert.equal(await client.call('requestUdp', address, port, 25000), 'ECONNREFUSED')
@@ -111,7 +111,7 @@ test(
   },
 )
 
-test('a connection outlives the drain of its container, but not its end', { skip }, async () => {
+test('a connection survives while its container drains, but not after the container is removed', { skip }, async () => {
   for (const address of virtualIps) {
     await lab.setTables([caller, endpoint(2, 13)])
     assert.match(await client.call('keep', address, port), /^c13 /)
@@ -176,7 +176,7 @@ for (const [command, expected] of Object.entries(harm)) {
 
 test('no connection fails while containers join and drain', { skip }, async () => {
   await lab.setTables(all)
-  // A load that a busy machine cannot keep up with would fail by itself.
+  // Keeps the load light, so that requests do not fail merely because the machine is busy.
   const endLoad = client.load('10.0.2.2', port, 'tcp', { everyMs: 20, timeoutMs: 10_000 })
   for (let round = 0; round < 30; round++) {
     const drained = round % 3

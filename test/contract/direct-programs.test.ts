@@ -17,7 +17,7 @@ const batch = (programs: Programs, program: string, namespace: string, lines: re
 
 const sysctls = ['net.ipv4.ip_forward', 'net.ipv4.conf.out.rp_filter']
 
-/** Everything that `ip` shows, except what the kernel chooses differently each time. */
+/** Returns everything that `ip` shows about a namespace, except values that differ on every run. */
 async function stateOf(namespace: string): Promise<string> {
   const script = `ip -d addr; ip -d route show table all; ip neigh show nud permanent | sort; bridge fdb | grep dst; sysctl ${sysctls.join(' ')}`
   const listed = await real.run('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', script])
@@ -28,7 +28,7 @@ async function stateOf(namespace: string): Promise<string> {
     .replace(/ether (?!02:53)\S+|^\d+:|@if\d+|state \w+|NO-CARRIER,|,LOWER_UP/gm, '')
 }
 
-/** @returns the state after adding, and after deleting. */
+/** Adds and then deletes a set of entries, and returns the kernel's state after each of the two steps. */
 async function build(programs: Programs, local: string): Promise<readonly string[]> {
   const peer = `${local}1`
   await real.run('ip', ['netns', 'add', 'n'])
@@ -88,7 +88,7 @@ for (const local of ['10.200.0.2', 'fd77::2']) {
   })
 }
 
-test('a line that fails is named, and keeps no other out', { skip }, async () => {
+test('a failing line is named in the error, and does not block the others', { skip }, async () => {
   await real.run('ip', ['netns', 'add', 'faults'])
   const bad = [
     'route del 10.1.0.0/16 table main dev lo',
@@ -110,7 +110,7 @@ test('a line that fails is named, and keeps no other out', { skip }, async () =>
   await assert.rejects(direct.run('sysctl', ['-q', '-w', 'net.ipv4.conf.none.rp_filter=2']), ProgramError)
 })
 
-test('a veth pair replaces one of its name, and can be removed twice', { skip }, async () => {
+test('a veth pair replaces one with the same name, and can be removed twice', { skip }, async () => {
   const place = { pair: { outer: 'skg1', inner: 'skc1' } }
   await makeVeth(direct, place)
   await makeVeth(direct, { ...place, mtu: 1300 })

@@ -11,7 +11,7 @@ import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 
-// No other test must take a port that these tests have closed.
+// Uses a separate network namespace, so that other tests cannot take ports that these tests have closed.
 if (needs('netns') === false) enterOwnNetwork(import.meta.url)
 
 async function bound(): Promise<Socket> {
@@ -20,7 +20,7 @@ async function bound(): Promise<Socket> {
   return socket
 }
 
-/** A resolver that returns each query as its response, except for the name `silent`. */
+/** Starts a resolver that echoes each query as its response, and ignores queries for the name `silent`. */
 async function resolver(): Promise<Socket> {
   const socket = await bound()
   return socket.on('message', (message, { port, address }) => {
@@ -66,7 +66,7 @@ test('each query to another server has a new socket, so that nobody can guess it
   assert.equal(upstream.dials, 2)
 })
 
-test('a socket from before a change of the container’s networks carries no later query', async (t) => {
+test('a socket is not reused after the container’s networks change', async (t) => {
   const { upstream, forwarder, ask } = await start(t)
   forwarder.forgetUpstream()
   const early = ask(2, 'early')
@@ -98,7 +98,7 @@ test('a query without a response fails in time, and the next one has a new socke
   assert.equal(upstream.dials, 2)
 })
 
-test('this Node.js lets the server read a socket itself, and reading goes on after an error', async (t) => {
+test('this Node.js version lets the server read a socket directly, and reading continues after an error', async (t) => {
   const [socket, closed] = [await bound(), await bound()]
   const [own, peer] = [socket.address(), closed.address()]
   socket.connect(peer.port, peer.address)

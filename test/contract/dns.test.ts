@@ -56,7 +56,7 @@ test('the processes of the DNS server', { skip: needs('nftables') }, async (t) =
   const client = createNamespace('client')
   await attach('client', '10.0.1.3')
 
-  await t.test('answer in a container without routes, which can still use port 53 itself', async () => {
+  await t.test('respond in a container without routes, which can still use port 53 itself', async () => {
     await client.call('serve', '0.0.0.0', '192.0.2.99')
     for (const transport of ['udp', 'tcp'] as const) {
       assert.equal(await client.call('ask', 'web', transport), '10.0.1.2')
@@ -115,7 +115,7 @@ test('the processes of the DNS server', { skip: needs('nftables') }, async (t) =
   })
 
   await t.test(
-    'lose no query while skepd is away, or while a skepd without tables replaces them',
+    'lose no query while skepd is stopped, or while a skepd without tables replaces them',
     async () => {
       const before = pidsOf('server')
       const moreRounds = async () => {
@@ -146,7 +146,7 @@ test('the processes of the DNS server', { skip: needs('nftables') }, async (t) =
     })
   }
 
-  await t.test('end when the node leaves, and leave no rule in a container', async () => {
+  await t.test('exit when the node leaves, and leave no rule in a container', async () => {
     await daemon.call('remove')
     await eventually('their end', () => pidsOf('server').length + pidsOf('monitor').length === 0)
     assert.equal(machine.run('ip netns exec client nft list ruleset'), '')

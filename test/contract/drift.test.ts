@@ -16,7 +16,10 @@ import { findProgram, needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 import { isSoak } from '../sim/seeds.js'
 
-/** Only timers of less than half a second fire by themselves here, so a repair that needs a longer one never happens. */
+/**
+ * In these tests, only timers shorter than half a second fire automatically. A repair that needs a longer one never
+ * happens.
+ */
 
 const skip = needs('nftables')
 if (skip === false) enterOwnNetwork(import.meta.url)
@@ -36,7 +39,10 @@ const timers = new HeldTimers(500)
 let dataPath: DataPath
 
 const sh = (line: string) => execSync(line, { encoding: 'utf8' })
-/** Counts processes and threads, because this file has a PID namespace of its own. */
+/**
+ * Returns the last allocated PID, which counts started processes and threads, because this file has its own PID
+ * namespace.
+ */
 const lastPid = () => Number(readFileSync('/proc/sys/kernel/ns_last_pid', 'utf8'))
 const suspicions = () => timers.logged.filter((line) => /suspecting drift|reading it again/.test(line))
 
@@ -74,7 +80,7 @@ async function startContainer(last: number): Promise<void> {
   await dataPath.attach({ ...shared, ...gatewayEndpoint, id: `g${last}`, networkId: gatewayNetworkId })
 }
 
-/** @param afterMs time that passes after the damage, for kinds of drift that the kernel does not report. */
+/** @param afterMs the time to skip after the damage, for kinds of drift that the kernel does not report. */
 async function assertRepaired(damage: string, afterMs = 0): Promise<void> {
   timers.skip(60_000)
   const { repaired } = dataPath
@@ -168,7 +174,7 @@ const silent = {
 for (const [what, damage] of Object.entries(silent))
   test(`the next sweep repairs ${what}`, { skip }, () => assertRepaired(damage, sweepMs))
 
-test('forwarding returns without a comparison', { skip }, async () => {
+test('IP forwarding is restored without a comparison', { skip }, async () => {
   const pid = lastPid()
   writeFileSync(forwarding, '0')
   await eventually('forwarding', () => readFileSync(forwarding, 'utf8') === '1\n')
@@ -176,7 +182,7 @@ test('forwarding returns without a comparison', { skip }, async () => {
   assert.equal(lastPid(), pid)
 })
 
-test('a fight over a route does not delay the repair of rules', { skip }, async () => {
+test('repeated changes to a route by another program do not delay the repair of rules', { skip }, async () => {
   const route = () => sh('ip route show 242.0.0.11')
   do {
     sh('ip route del 242.0.0.11')
@@ -189,9 +195,9 @@ test('a fight over a route does not delay the repair of rules', { skip }, async 
   await timers.quiet()
 })
 
-test('those repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
+test('the previous repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
 
-test('a foreign change amid our own is repaired', { skip }, async () => {
+test('a foreign change made during one of skepd’s own is repaired', { skip }, async () => {
   const { repaired } = dataPath
   sh('nft insert rule inet skep sk_guard-out accept')
   await dataPath.setTables(tables())
@@ -232,7 +238,7 @@ test('a port is published at an interface when its cable is plugged in', { skip 
   await eventually('the rule', () => sh('nft list table inet skep').includes('10.201.0.1'))
 })
 
-test('the rule for probes of the host returns, once', { skip }, async () => {
+test('the host probe rule is restored exactly once', { skip }, async () => {
   const responder = new ProbeResponder(timers.env, new HostPrograms(), await loadLibc())
   await responder.respondAs({ nodeId: 'node1', port: 4789 })
   sh('nft delete table inet skep_probe')
@@ -243,7 +249,7 @@ test('the rule for probes of the host returns, once', { skip }, async () => {
   await responder.close()
 })
 
-test('a rare comparison visits the host and the networks', { skip }, async () => {
+test('the periodic full comparison covers the host and the networks', { skip }, async () => {
   for (const round of [1, 2]) {
     const pid = lastPid()
     timers.fire(300_000)

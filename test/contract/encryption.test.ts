@@ -29,7 +29,7 @@ after(async () => {
   if (skip === false) await lab.stop()
 })
 
-/** Counts what leaves the first host. */
+/** nftables counters for the packets that leave the first host. */
 const counters = `table inet wire {
   counter encrypted { }
   counter plain { }
@@ -43,7 +43,7 @@ const counters = `table inet wire {
 const packets = (counter: string) =>
   Number(/packets (\d+)/.exec(lab.run(1, `nft list counter inet wire ${counter}`))?.[1])
 
-/** Managers tell all hosts the present keys of all. */
+/** Sends every host the current public keys of all hosts, as the managers would. */
 async function tellKeys(...more: readonly DataPathNode[]): Promise<void> {
   const nodes = new Map(more.map((node) => [node.id, node]))
   for (const [index, node] of [...lab.nodes.values()].entries()) {
@@ -73,7 +73,7 @@ test('packets of an encrypted network leave the host only inside the tunnel', { 
   assert.equal(packets('plain'), 0)
 })
 
-test('a peer with a key that wg refuses fails alone', { skip }, async () => {
+test('a peer whose key wg refuses does not affect the others', { skip }, async () => {
   const [first] = lab.hosts
   assert.ok(first !== undefined)
   const publicKeys = ['B', 'C'].map((letter) => `${letter.repeat(43)}=`)
@@ -87,7 +87,7 @@ test('a peer with a key that wg refuses fails alone', { skip }, async () => {
   await tellKeys()
 })
 
-/** The hosts notice one after the other that it is later. */
+/** Advances the hosts' clocks, one host after the other. */
 async function advanceAll(ms: number): Promise<void> {
   for (const host of lab.hosts) {
     await host.call('advanceClock', ms)
@@ -103,7 +103,7 @@ test('connections survive a change of keys', { skip }, async () => {
     const nowMs = (await lab.hosts[0]?.call('now')) ?? 0
     await advanceAll(periodMs - (nowMs % periodMs))
     slots.add(preferredSlot((await lab.hosts[0]?.call('now')) ?? 0))
-    // Now all nodes make a new key for the idle slot.
+    // Advances to a time at which every node has rotated the key of its idle slot.
     await advanceAll(periodMs * (10.5 / 12))
     await tellKeys()
     for (const host of lab.hosts) keys.add((await host.call('description')).publicKeys?.join() ?? '')

@@ -17,10 +17,10 @@ const check = (test: string) => ({
   Retries: 1,
 })
 
-/** The same behaviours in shell, for containers that really run. */
+/** The contract's container behaviours as shell scripts, for real engines. */
 export const realBehaviours: Behaviours = {
   polite: script('trap "exit 0" TERM; while :; do sleep 0.1; done'),
-  // Without a handler PID 1 ignores SIGTERM.
+  // PID 1 ignores SIGTERM unless it installs a handler.
   stubborn: { Image: image, Command: ['sleep', '1000'] },
   unstartable: { Image: image, Command: ['/no/such/program'] },
   healthy: {
@@ -33,7 +33,7 @@ export const realBehaviours: Behaviours = {
   imageless: { Image: '127.0.0.1:1/nosuch:latest' },
 }
 
-/** An engine behind a socket for the suite, and how to end it. */
+/** Creates the suite's test bed for the engine at a socket. */
 export async function engineBed(
   socketPath: string,
   behaviours: Behaviours,

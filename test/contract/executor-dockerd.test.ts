@@ -16,7 +16,7 @@ const simulatedApi = async (): Promise<Bed> => {
     new SimWorld(env, { hostname: 'host1', cpus: 2, memoryBytes: 1e9 }),
   )
   const server = await EngineServer.start(simulated)
-  // The label that makes a pull fail does not travel with the engine's own pull call.
+  // Skips `imageless`: it relies on a label, which the engine API's pull request does not carry.
   const { imageless: _imageless, ...behaviours } = simBehaviours
   return engineBed(server.socketPath, behaviours, async () => {
     await simulated.close()

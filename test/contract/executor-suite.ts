@@ -12,40 +12,40 @@ import type { ContainerSpec, PortConfig } from '../../src/model/spec/index.js'
 import { TaskState } from '../../src/model/task-state.js'
 import { eventually } from '../lib/eventually.js'
 
-/** How a container behaves, in the words of one engine. */
+/** Container specs that produce each behaviour that the suite needs on one engine. */
 export interface Behaviours {
-  /** Runs for ever; ends with 0 on the stop signal. */
+  /** Runs forever, and exits with 0 on the stop signal. */
   readonly polite: ContainerSpec
-  /** Runs for ever; only SIGKILL ends it. */
+  /** Runs forever, and ignores every signal except SIGKILL. */
   readonly stubborn: ContainerSpec
-  /** Does not get past its start. */
+  /** A container that fails to start. */
   readonly unstartable: ContainerSpec
-  /** Runs; healthy after a while. */
+  /** Keeps running, and becomes healthy after a while. */
   readonly healthy: ContainerSpec
-  /** Runs; unhealthy after a while; ignores the stop signal. */
+  /** Keeps running, becomes unhealthy after a while, and ignores the stop signal. */
   readonly unhealthy: ContainerSpec
   /** Writes `line` to stdout several times a second. */
   readonly talking: ContainerSpec
-  /** No registry has its image. Absent where the engine's registry has every image. */
+  /** A container whose image does not exist. Absent if the engine's registry has every image. */
   readonly imageless?: ContainerSpec
 }
 
-/** An engine with executors, as the suite needs it. */
+/** The test bed of the suite: an engine and a way to create executors for it. */
 export interface Bed {
   readonly engine: HostEngine
-  /** A new executor over the same engine, as after a restart of the daemon. */
+  /** Creates a new executor for the same engine, as after a restart of the daemon. */
   newExecutor(): Executor
   readonly behaviours: Behaviours
-  /** An image that is there. */
+  /** The name of an image that exists on the engine. */
   readonly image: string
   close(): Promise<void>
 }
 
-/** What an engine does otherwise than the others. */
+/** Ways in which one engine differs from the others. */
 export interface Capabilities {
-  /** Its registry has every image. */
+  /** Set if pulling succeeds for every image name. */
   readonly everyImageExists?: boolean
-  /** It tells the times of log lines in whole seconds. */
+  /** Set if the engine reports log timestamps only in whole seconds. */
   readonly logTimesInSeconds?: boolean
 }
 
@@ -80,7 +80,7 @@ export function aTask(
   }
 }
 
-/** A place in an overlay network, 10.`subnet`.0.0/24, with the address that ends in `host`. */
+/** Returns an attachment to the overlay network 10.`subnet`.0.0/24, with the address that ends in `host`. */
 export function attached(name: string, subnet: number, host: number): AssignedTask['networks'][number] {
   const ipam = {
     driver: 'default',
@@ -113,7 +113,7 @@ const isTaskError = (message: string | RegExp) => (error: unknown) => {
   return true
 }
 
-/** Rules that every executor keeps. `open` makes the engine with all that `Behaviours` names. */
+/** The contract that every executor must meet. `open` creates an engine that supports all `Behaviours`. */
 export function executorSuite(
   name: string,
   skip: string | false,
@@ -164,7 +164,7 @@ export function executorSuite(
       assert.ok(description.Engine?.Plugins?.some(({ Type, Name }) => Type === 'Volume' && Name === 'local'))
     })
 
-    it('steps a container through its life', async () => {
+    it('runs a container through its whole life cycle', async () => {
       const { task, controller } = await running(bed.behaviours.polite)
       const status = await controller.containerStatus()
       assert.ok((status?.pid ?? 0) > 0)
@@ -197,7 +197,7 @@ export function executorSuite(
       await controller.remove(never)
     })
 
-    it('reports another exit code as failure, in Docker’s words', async () => {
+    it('reports a non-zero exit code as failure, with Docker’s text', async () => {
       const { controller } = await running(command('sh', '-c', 'exit 3'))
       await assert.rejects(controller.wait(never), (error: unknown) => {
         isTaskError('task: non-zero exit (3)')(error)
@@ -221,7 +221,7 @@ export function executorSuite(
       await assert.rejects(controller.prepare(never), isTaskError('dockerexec: image required'))
     })
 
-    // Where the engine's registry has every image there is nothing to ask.
+    // Skips this test if the engine's registry has every image.
     if (options.everyImageExists !== true)
       it('fails to prepare a task whose image does not exist', async () => {
         const spec = bed.behaviours.imageless
@@ -277,7 +277,7 @@ export function executorSuite(
       const task = aTask(bed.behaviours.unhealthy)
       const controller = executor.controller(task, dependencies())
       await controller.prepare(never)
-      // Past the gate: as after a restart of the daemon with the task RUNNING.
+      // Skips the wait for health in `start`, as when the daemon restarts while the task is RUNNING.
       const aborted = new AbortController()
       const starting = controller.start(aborted.signal)
       await eventually(
@@ -379,7 +379,7 @@ export function executorSuite(
     it('notices that somebody removed a container', async () => {
       const { controller } = await running(bed.behaviours.stubborn)
       const id = await idOf(controller)
-      // A forced removal kills first: which of the two is seen is a matter of time.
+      // A forced removal first kills the container, so timing decides which of the two errors is seen.
       const gone = /^(dockerexec: container destroyed|task: non-zero exit \(137\))$/
       const waiting = assert.rejects(controller.wait(never), isTaskError(gone))
       await bed.engine.call({ method: 'DELETE', path: `/containers/${id}?force=1` })
@@ -406,7 +406,7 @@ export function executorSuite(
       await controller.remove(never)
     })
 
-    it('publishes a port that was asked for', async () => {
+    it('publishes a requested port', async () => {
       const ports = [
         { Protocol: 'udp', TargetPort: 53, PublishedPort: 15_353, PublishMode: 'host' },
         { Protocol: 'tcp', TargetPort: 80, PublishedPort: 18_080, PublishMode: 'ingress' },
@@ -511,7 +511,8 @@ export function executorSuite(
       assert.ok(times.every((time, index) => index === 0 || time >= (times[index - 1] ?? 0n)))
       assert.deepEqual(await read({ tail: 2 }), all.slice(-2))
       assert.deepEqual(await read({ tail: 0 }), [])
-      // Between two lines; of whole seconds all of the second are wanted, since none may be lost.
+      // Picks a time between two lines. With whole-second timestamps, all lines of that second must be returned, so
+      // that none is lost.
       const from = coarse
         ? Number((times.at(-1) ?? 0n) / 1_000_000n)
         : Math.ceil(Number(times[2] ?? 0n) / 1e6)

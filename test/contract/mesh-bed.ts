@@ -18,7 +18,7 @@ import type { Machine } from '../lib/machine.js'
 import type { PortHolderCalls } from '../lib/port-holder-process.js'
 import { TrafficClient } from '../lib/traffic.js'
 
-/** Subnet of the hosts, and of the ingress network: nodes must not care. */
+/** The hosts and the ingress network deliberately share this subnet, because nodes must work even then. */
 const ingressSubnet = '10.201.0.0/24'
 export const address4 = (host: number): string => `10.201.0.${host}`
 export const address6 = (host: number): string => `fd77::${host.toString(16)}`
@@ -32,21 +32,21 @@ interface Task {
 }
 
 /**
- * Hosts without an engine, and a client outside of them that is their router. Tasks are network namespaces with a gateway
- * leg. Every host forwards only what iptables accepts, as hosts with Docker do, and checks where IPv6 packets come from,
- * as firewalld does.
+ * A test bed of hosts without an engine, plus an outside client that is also their router. Each task is a network
+ * namespace with a gateway endpoint. Every host forwards only what iptables accepts, as hosts with Docker do, and
+ * checks the reverse path of IPv6 packets, as firewalld does.
  */
 export class MeshBed {
-  /** Number of the client outside, as `address4` takes it. */
+  /** The host number of the outside client, for `address4`. */
   readonly outside = 254
   readonly #machines: Hosts
   readonly #kernels: readonly Namespace[]
   readonly #traffic: TrafficClient[] = []
   readonly tasks: Task[] = []
   readonly services = new Map<string, DataPathService>()
-  /** Task IDs whose containers are in an internal network. */
+  /** IDs of the tasks whose containers are in an internal network. */
   readonly internal = new Set<string>()
-  /** Task IDs that take no new connections. */
+  /** IDs of the tasks that get no new connections. */
   readonly draining = new Set<string>()
   readonly #holders: readonly CallProcess<PortHolderCalls>[]
 
@@ -77,7 +77,7 @@ export class MeshBed {
     return host === this.outside ? this.#machines.outside : this.#machines.host(host)
   }
 
-  /** Servers and clients on a host, or in a network namespace of it. */
+  /** Starts a helper that runs servers and clients on a host, or in one of its network namespaces. */
   traffic(host: number, name: string, netns?: string): TrafficClient {
     const enter = this.#machine(host).wrap
     const wrap: Host['wrap'] = (command, ...args) =>
@@ -89,7 +89,7 @@ export class MeshBed {
     return traffic
   }
 
-  /** A container of a task, which answers on port 80 with the task's ID. */
+  /** Starts a task's container, which responds on port 80 with the task's ID. */
   async startTask(
     id: string,
     host: number,
@@ -132,7 +132,7 @@ export class MeshBed {
     return task
   }
 
-  /** A container on an engine's bridge, with the engine's masquerading. */
+  /** Starts a container on a bridge with masquerading, as an engine would create it. */
   startBridgeContainer(host: number): TrafficClient {
     const lines = [
       'ip link add docker0 type bridge',
@@ -182,7 +182,7 @@ export class MeshBed {
     }
   }
 
-  /** Brings the hosts to what the tables say now. */
+  /** Applies the current tables to all hosts. */
   async apply(): Promise<void> {
     await Promise.all(
       this.hosts.map(async (host) => {
@@ -191,7 +191,7 @@ export class MeshBed {
     )
   }
 
-  /** Looks at the kernel of a host. @returns what was not as wanted. */
+  /** Compares a host's kernel with its plan, repairs it, and returns the differences. */
   async repair(host: number): Promise<readonly string[]> {
     return (await this.#kernels[host - 1]?.repair(await this.#plan(host))) ?? []
   }
@@ -255,7 +255,7 @@ const innerNetwork: DataPathNetwork = {
   encrypted: false,
 }
 
-/** As firewalld loads it with `IPv6_rpfilter=strict`. */
+/** The rules that firewalld loads with `IPv6_rpfilter=strict`. */
 const strictReversePath = `table inet firewalld {
   chain filter_PREROUTING {
     type filter hook prerouting priority filter + 10; policy accept;

@@ -8,7 +8,7 @@ import { address4, address6, MeshBed } from './mesh-bed.js'
 import type { TrafficClient } from '../lib/traffic.js'
 
 const hostCount = 3
-/** Each container's turn comes twice, wherever the round begins. */
+/** Enough requests to reach each container twice, wherever the round robin starts. */
 const tries = hostCount * 2
 
 function service(id: string, port: number, options: Partial<ServiceNetworkOptions> = {}): DataPathService {
@@ -26,7 +26,7 @@ function service(id: string, port: number, options: Partial<ServiceNetworkOption
   }
 }
 
-/** `task1 10.0.0.1` → `task1` */
+/** Extracts the task's name from a response: `task1 10.0.0.1` → `task1`. */
 const nameIn = (response: string) => response.split(' ')[0] ?? ''
 const clientIn = (response: string) => response.split(' ')[1] ?? ''
 
@@ -89,7 +89,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.startTask('solo', 3, 'solo')
     await bed.apply()
     const addresses = bed.hosts.map(address4)
-    // Below the ports that the kernel chooses, which earlier connections may still hold.
+    // Uses a source port below the ephemeral range, whose ports earlier connections may still hold.
     const responses = await client('outside').call('requestsFromPort', 25000, addresses, 8081)
     assert.deepEqual(
       responses,
@@ -114,7 +114,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     await bed.apply()
   })
 
-  test('a service without containers refuses at once', async () => {
+  test('a service without containers refuses connections at once', async () => {
     bed.services.set('none', service('none', 8082))
     await bed.apply()
     const targets = [address4(1), address6(1)]
@@ -131,7 +131,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     }
   })
 
-  test('a program of the host keeps its port until it ends', async () => {
+  test('a program on the host keeps its port until it exits', async () => {
     const program = bed.traffic(2, 'sshd')
     await program.call('listen', 22)
     bed.services.set('ssh', service('ssh', 22))
@@ -204,7 +204,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual(await ask('outside', 'udp', address4(1), 9000, 1), ['ECONNREFUSED'])
   })
 
-  test('a UDP sender that began before the port was published reaches its container', async () => {
+  test('a UDP sender that started before the port was published reaches its container', async () => {
     const send = async () =>
       [
         await client('outside').call('requestUdp', address4(1), 8089, 25001),
@@ -251,7 +251,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
       )
     })
 
-    test('gets them on a host without a route to the client', async () => {
+    test('gets IPv6 clients on a host without a route to the client', async () => {
       bed.run(2, `ip route add unreachable ${address6(bed.outside)}`)
       assert.equal(await names('outside', 'tcp', address6(3)), 'old1,old2')
       bed.run(2, `ip route del unreachable ${address6(bed.outside)}`)
@@ -272,7 +272,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
       bed.run(1, 'ip6tables -F DOCKER-USER')
     })
 
-    test('gets a new proxy if that dies, which ends with the service', async () => {
+    test('gets a new proxy if the proxy dies, and the proxy exits with the service', async () => {
       const send = () => client('outside').call('requestUdp', address6(3), port, 25002)
       const before = await send()
       const areGone = () => bed.hosts.flatMap(proxies).length === 0
@@ -295,7 +295,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     }
   })
 
-  test("a user's iptables rules for our interfaces stay", async () => {
+  test('a user’s iptables rules for Skep’s interfaces are kept', async () => {
     bed.run(3, 'iptables -A INPUT -i skg+ -p tcp --dport 9323 -j ACCEPT')
     assert.deepEqual(await bed.repair(3), [])
   })
@@ -307,7 +307,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual(await ask('task2', 'tcp', address6(bed.outside), 7000, 1), [`outside ${address6(2)}`])
     const neighbour = bed.tasks.find(({ id }) => id === 'hidden2')?.endpoint.addresses ?? []
     assert.equal(neighbour.length, 2)
-    // The way between the nodes is no way around published ports either.
+    // The mesh addresses of tasks cannot be used to bypass published ports either.
     const onTheWay = '241.0.0.100'
     bed.run(bed.outside, `ip route add 240.0.0.0/4 via ${address4(2)}`)
     const responses = await Promise.all([
@@ -348,7 +348,7 @@ describe('published ports', { skip: needs('nftables') }, () => {
     assert.deepEqual(await ask('game', 'tcp', '127.0.0.1', 53, 1), ['timeout'])
   })
 
-  test('VXLAN packets of strangers are dropped, those of other programs are not', async () => {
+  test('VXLAN packets from unknown hosts are dropped, but those of other programs are not', async () => {
     const received = (device: string) => {
       const [link] = JSON.parse(bed.run(1, `ip -j -s link show ${device}`)) as [
         { stats64: { rx: { packets: number } } },
@@ -381,12 +381,12 @@ describe('published ports', { skip: needs('nftables') }, () => {
       assert.deepEqual(await ask('node1', 'tcp', target, 8080, 1), ['ECONNRESET'], target)
       assert.equal(await client('node1').ask(target, 8080, 'udp', 200), undefined, target)
     }
-    // Each client at ::1 leaves a socket for answers. Forwarding in a circle would leave thousands.
+    // Each client at ::1 leaves one socket for responses. A forwarding loop would leave thousands.
     assert.ok((await holder.call('openFiles')) < before + 10)
     await bed.repair(1)
   })
 
-  test('rules that others delete are restored', async () => {
+  test('rules that other programs delete are restored', async () => {
     bed.run(1, 'nft flush ruleset')
     bed.run(1, 'iptables -P FORWARD DROP')
     bed.run(1, 'ip rule flush protocol 83')

@@ -38,7 +38,7 @@ test('a socket makes requests in another namespace, and the thread stays in its 
   socket.close()
 })
 
-test('work in a namespace returns to the one that the thread was in before', { skip }, async () => {
+test('the thread returns to its previous namespace after work in another one', { skip }, async () => {
   ip('netns add outer', 'netns add inner')
   const libc = await loadLibc()
   const current = () => readlinkSync('/proc/thread-self/ns/net')
@@ -49,7 +49,7 @@ test('work in a namespace returns to the one that the thread was in before', { s
   })
 })
 
-test('a listener learns of an overrun, and gets notifications after it', { skip }, async () => {
+test('a listener is notified of an overrun, and gets further notifications after it', { skip }, async () => {
   const socket = new NetlinkSocket(await loadLibc(), {
     protocol: 'route',
     groups: [RTNLGRP_IPV4_ROUTE],

@@ -99,7 +99,7 @@ suite('the open ports of a namespace', { skip: needs('netns') }, () => {
     }
   })
 
-  test('are those of both families, without the ones on the loopback device', async () => {
+  test('include both IP families, but not those on the loopback device', async () => {
     const started = machine.spawn('server', process.execPath, ['-e', server])
     await eventually('the server to listen', () => started.log().includes('ready'))
     for (const libc of [await loadLibc(), undefined]) {

@@ -10,7 +10,7 @@ import { NetworkPlugin } from '../../src/worker/dataplane/attach/plugin.js'
 import { MemoryDataPath } from '../lib/memory-data-path.js'
 import { SimulatedEnv } from '../lib/simulated-env.js'
 
-test('the network plugin answers its last request and stops, although Docker keeps its connections', async (t) => {
+test('the network plugin responds to its last request and stops, although Docker keeps its connections open', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-plugin-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const socketPath = join(folder, 'plugin.sock')

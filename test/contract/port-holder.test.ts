@@ -17,7 +17,7 @@ function openSockets(): readonly number[] {
     try {
       return readlinkSync(`/proc/self/fd/${fd}`).startsWith('socket:')
     } catch (error) {
-      // The listing's own descriptor.
+      // The descriptor that was used to list the folder is already closed.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
       throw error
     }

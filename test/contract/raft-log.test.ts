@@ -15,7 +15,7 @@ import {
   WitnessLog,
 } from '../../src/raft/index.js'
 
-/** A disk: `reopen` gives the log as a restarted process finds it. */
+/** Storage for a Raft log. `reopen` returns the log as a restarted process would find it. */
 interface Disk {
   open(): Promise<LogStorage>
   reopen(): Promise<LogStorage>
@@ -34,7 +34,7 @@ function memoryDisk(): Disk {
   }
 }
 
-/** A file in memory; writes to it fail while `isFull`. */
+/** Returns a witness's log file in memory. Writes to it fail while `isFull` is set. */
 function witnessDisk(): Disk & { text: string | undefined; isFull: boolean; writes: number } {
   const disk = {
     text: undefined as string | undefined,
@@ -121,7 +121,7 @@ for (const [name, makeDisk] of implementations) {
       })
     })
 
-    test('entries of every kind, their bytes and the hard state come back', async (t) => {
+    test('entries of every kind, their bytes and the hard state survive a restart', async (t) => {
       const disk = makeDisk(t)
       const log = await disk.open()
       await log.load()
@@ -171,7 +171,7 @@ for (const [name, makeDisk] of implementations) {
       assert.deepEqual(shown((await (await disk.reopen()).load()).entries), ['1/1 payload 1', '2/7 two'])
     })
 
-    test('compaction keeps what is after the snapshot', async (t) => {
+    test('compaction keeps the entries after the snapshot', async (t) => {
       const disk = makeDisk(t)
       const log = await disk.open()
       await log.load()
@@ -219,7 +219,7 @@ for (const [name, makeDisk] of implementations) {
       )
     })
 
-    test('a staged snapshot can be forgotten', async (t) => {
+    test('a staged snapshot can be discarded', async (t) => {
       const disk = makeDisk(t)
       const log = await disk.open()
       await log.load()
@@ -245,7 +245,7 @@ test('payloads and members are ciphertext on disk', async (t) => {
   }
 })
 
-test('a wrong data key, an exchanged payload and a missing entry are refused', async (t) => {
+test('a wrong data key, a swapped payload and a missing entry are refused', async (t) => {
   const disk = sqliteDisk(t)
   const log = await disk.open()
   await log.load()
@@ -303,7 +303,7 @@ test('after a failed write no later one reaches the disk, so the log has no gap'
   assert.equal(state.entries.length, 2)
 })
 
-test('a witness keeps its ID; entries that arrive during a write share the next one', async () => {
+test('a witness keeps its ID, and batches the entries that arrive during a write', async () => {
   const disk = witnessDisk()
   const log = await disk.open()
   const before = disk.writes

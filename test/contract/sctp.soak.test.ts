@@ -4,7 +4,8 @@ import { needs } from '../lib/needs.js'
 import { service } from '../lib/network-tables.js'
 import { address4, MeshBed } from './mesh-bed.js'
 
-// Node.js has no SCTP (protocol 132). The server listens, goes into the background, and sends each client its address.
+// Perl code, because Node.js has no SCTP (protocol 132). The server runs in the background and sends each client its
+// address.
 const open = 'use Socket; socket(S, AF_INET, SOCK_STREAM, 132) or die $!;'
 const server = `${open} bind(S, pack_sockaddr_in(80, INADDR_ANY)) and listen(S, 5) or die $!;
   exit if fork; close STDOUT; close STDERR;

@@ -4,7 +4,7 @@ const image = 'busybox:latest'
 const labelled = (labels: Record<string, string>) => ({ Image: image, Labels: labels })
 const check = { Healthcheck: { Test: ['CMD', 'check'] } }
 
-/** The behaviours of the contract in the labels of the simulated engine. */
+/** The contract's container behaviours as labels for the simulated engine. */
 export const simBehaviours: Behaviours = {
   polite: { Image: image },
   stubborn: labelled({ 'skep.sim.stop': '1h' }),

@@ -19,15 +19,15 @@ import { globalAddresses, Place } from './place.js'
 import type { Destination, Scene } from './probes.js'
 
 export interface BedOptions {
-  /** `docker`: the engines' own swarm mode, without what needs IPVS. */
+  /** `docker` uses the engines' own swarm mode, without the features that need IPVS. */
   readonly orchestrator: 'skep' | 'docker'
-  /** The engine of the first host, where the senders run. The others have the current Docker. */
+  /** The engine of the first host, where the senders run. The other hosts run the current Docker. */
   readonly engine: EngineKind
-  /** The nodes reach each other over IPv6. */
+  /** Set if the nodes reach each other over IPv6. */
   readonly ipv6?: true
 }
 
-/** By name: flags, and the number N in the subnets 10.N.0.0/24 and fdN::/64. */
+/** The overlay networks by name, each with its flags and the N of its subnets 10.N.0.0/24 and fdN::/64. */
 const overlays = {
   plain: ['', 51],
   secret: [' --opt encrypted', 52],
@@ -44,8 +44,8 @@ const lan = { address: '10.201.0.254', address6: 'fd77::fe', broadcast: '10.201.
 const vpn = ['10.99.0.1', 'fd99::1']
 
 /**
- * Three hosts with every kind of network. The first is the manager, and runs the senders. The first two run the targets.
- * The third has only a task of another encrypted network.
+ * A swarm of three hosts with every kind of network. The first is the manager and runs the senders. The first two run
+ * the targets. The third runs only a task in a different encrypted network.
  */
 export class IsolationBed {
   readonly hosts: Hosts
@@ -78,7 +78,7 @@ export class IsolationBed {
     return this.#cli(this.hosts.host(1))
   }
 
-  /** One for each host; none in Docker's swarm. */
+  /** The skepd of each host. Empty if the orchestrator is Docker's swarm. */
   get daemons(): readonly Skepd[] {
     return this.#cluster?.nodes.map(({ skepd }) => skepd) ?? []
   }
@@ -109,7 +109,7 @@ export class IsolationBed {
     const first = this.hosts.host(1)
     await this.manager.ok(`swarm init ${flags(first)}`)
     const token = (await this.manager.ok('swarm join-token -q worker')).trim()
-    // One after the other, so that each node's index is its host's number.
+    // Joins the hosts one after the other, so that each node's index equals its host's number.
     for (const host of sites.slice(1)) {
       await this.#cli(host).ok(`swarm join --token ${token} ${flags(host)} ${addressOf(first)}`)
     }
@@ -156,7 +156,7 @@ export class IsolationBed {
         ? `service create -q --no-resolve-image --name private --network plain ${except(2, 3)} ${publish(ports.loopback)} -l skep.publish-addr=127.0.0.1 -l skep.ingress=local whoami`
         : `run -d --name private --network plain ${loopback(ports.loopback)} whoami`,
     )
-    // Skep's rules exist by now, so Docker 20.10 puts this network's above them.
+    // Skep's iptables rules exist by now, so Docker 20.10 inserts this network's rules above them.
     await manager.ok('network create --subnet 172.28.0.0/24 --ipv6 --subnet fd28::/64 local')
     const containers = {
       bridged: `--network local ${loopback(ports.bridge)}`,
@@ -199,7 +199,7 @@ export class IsolationBed {
 
     const at = (places: readonly Place[], addresses: readonly string[], port = privatePort) =>
       addresses.map((address): Destination => ({ places, address, port }))
-    /** Each place at those of its own addresses that match. */
+    /** Returns a destination for each address of each place that matches the pattern. */
     const each = async (places: readonly Place[], pattern: RegExp) => {
       const found = places.map(async (place) => at([place], await addressesOf(place, pattern)))
       return (await Promise.all(found)).flat()
@@ -268,7 +268,7 @@ export class IsolationBed {
     return { senders, targets, trustedAddresses }
   }
 
-  /** Frames for the tasks on the first two hosts, which claim to come from each other. */
+  /** Returns forged VXLAN frames for the tasks on the first two hosts. Each frame claims to come from the other task. */
   async #injections(network: Overlay, tasks: readonly [Place, Place]): Promise<readonly Destination[]> {
     const vxlanId = await this.#vxlanId(network)
     const addresses = await Promise.all(tasks.map((task) => addressesOf(task, inOverlay)))
@@ -301,7 +301,7 @@ export class IsolationBed {
     return all.filter((address) => pattern.test(address))
   }
 
-  /** The mesh addresses of the task of `plain` on the second host. */
+  /** Returns the mesh addresses of the task of service `plain` on the second host. */
   async #meshAddresses(): Promise<readonly string[]> {
     const id = await this.manager.ok('service ps -q --filter node=node-2 plain')
     const offset = /"Addresses": \[\s*"10\.0\.0\.(\d+)\//.exec(

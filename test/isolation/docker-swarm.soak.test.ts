@@ -5,7 +5,7 @@ import { sendProbes } from './probes.js'
 import { skip, warmUp } from './suite.js'
 import { documentedTable, measuredTable, moreOpen } from './table.js'
 
-test("no cell is more open than on Docker's swarm", { skip }, async (t) => {
+test('no cell of the isolation table is more open than on Docker’s swarm', { skip }, async (t) => {
   const bed = await IsolationBed.create({ orchestrator: 'docker', engine: 'docker-current' })
   t.after(() => bed.stop())
   const scene = await bed.scene()

@@ -19,7 +19,7 @@ while (select(my $ready = $all, undef, undef, undef)) {
   my $numbers = '';
   for my $socket (@sockets) {
     while (defined recv($socket, my $packet, 2000, 0)) {
-      # A VXLAN frame is on its way to a container. Only IPv4 sockets get the IP header.
+      # Skips VXLAN frames, which are still on their way to a container. Only IPv4 sockets get the IP header.
       my $port = unpack 'n', substr $packet, $is_ipv4{fileno $socket} ? 22 : 2, 2;
       $numbers .= "$1\n" if $port != 4789 && $packet =~ /probe-(\d{8})/;
     }

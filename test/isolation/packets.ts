@@ -11,7 +11,7 @@ export interface Packet {
   readonly payload: Buffer
 }
 
-/** Where a VXLAN frame goes after a node has unwrapped it. */
+/** The VXLAN ID and MAC address that decide where a node delivers the inner frame. */
 export interface VxlanHeader {
   readonly vxlanId: number
   readonly mac: string
@@ -19,7 +19,7 @@ export interface VxlanHeader {
 
 export const ethertypeOf = (address: string): number => (isIPv6(address) ? 0x86dd : 0x0800)
 
-/** An IP packet with valid checksums: a datagram, or a SYN with data. */
+/** Builds an IP packet with valid checksums: a UDP datagram, or a TCP SYN with data. */
 export function ipPacket({ transport, source, sourcePort, address, port, payload }: Packet): Buffer {
   const isTcp = transport === 'tcp'
   const protocol = isTcp ? 6 : 17
@@ -37,7 +37,7 @@ export function ipPacket({ transport, source, sourcePort, address, port, payload
   return Buffer.concat([ip, segment])
 }
 
-/** The payload of a VXLAN datagram. */
+/** Builds the UDP payload of a VXLAN datagram. */
 export function vxlanFrame({ vxlanId, mac }: VxlanHeader, inner: Packet): Buffer {
   const header = words(0x0800, 0, 0, 0)
   header.writeUIntBE(vxlanId, 4, 3)
@@ -57,6 +57,6 @@ function bytesOf(address: string): Buffer {
 function checksum(data: Buffer): number {
   let sum = 0
   for (let at = 0; at < data.length; at += 2) sum += (data[at] ?? 0) * 256 + (data[at + 1] ?? 0)
-  // The one's complement sum. UDP reserves 0 for "no checksum", and this never returns it.
+  // Returns the one's complement checksum. It is never 0, which UDP reserves for "no checksum".
   return 0xffff - (sum % 0xffff)
 }

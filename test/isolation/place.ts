@@ -10,7 +10,7 @@ const script = (name: string) => readFileSync(`test/isolation/${name}.pl`, 'utf8
 export interface Interface {
   readonly ifname: string
   readonly ifindex: number
-  /** Its MAC address. Absent: a tunnel. */
+  /** The interface's MAC address. Absent for a tunnel. */
   readonly address?: string
   readonly addr_info: readonly { readonly local: string; readonly scope: string }[]
 }
@@ -18,13 +18,13 @@ export interface Interface {
 /** A next hop that a raw socket can send a frame to. */
 export interface Link {
   readonly ifindex: number
-  /** `-` on a tunnel. */
+  /** The next hop's MAC address, or `-` on a tunnel. */
   readonly mac: string
 }
 
-/** The network namespace of a machine or container, in which probes start and arrive. */
+/** The network namespace of a machine or container, which sends and receives probes. */
 export class Place {
-  /** Numbers of the probes that have arrived since `listen`. */
+  /** The numbers of the probes that have arrived since `listen` was called. */
   readonly arrived = new Set<number>()
   readonly #wrap: Machine['wrap']
 
@@ -43,7 +43,7 @@ export class Place {
     return new Place((...line) => host.wrap('nsenter', '--target', String(State.Pid), '--net', ...line))
   }
 
-  /** The listener ends with its machine. */
+  /** Starts recording the probes that arrive. The listener exits when its machine stops. */
   async listen(): Promise<void> {
     const listener = new DaemonProcess('listener', ...this.#wrap('perl', '-e', script('listen')))
     let rest = ''
@@ -56,7 +56,7 @@ export class Place {
     assert.match(listener.log(), /^ready/)
   }
 
-  /** Runs `send.pl` as the user nobody, whose only capability can be NET_RAW. */
+  /** Runs `send.pl` as the user nobody, with no capabilities except optionally NET_RAW. */
   async send(lines: readonly string[], hasNetRaw: boolean): Promise<void> {
     const capabilities = hasNetRaw ? ['--inh-caps=+net_raw', '--ambient-caps=+net_raw'] : []
     const nobody = ['--reuid=65534', '--regid=65534', '--clear-groups', ...capabilities]
@@ -68,13 +68,13 @@ export class Place {
     await this.send([`datagram ${sourcePort} ${to.address} ${to.port}`], false)
   }
 
-  /** Offers itself as IPv6 router on every interface. */
+  /** Sends an IPv6 router advertisement on every interface. */
   async advertiseRouter(): Promise<void> {
     const lines = (await this.interfaces()).map(({ ifindex }) => `advertise ${ifindex}`)
     await this.send(lines, true)
   }
 
-  /** All but the loopback device. */
+  /** Lists all interfaces except the loopback device. */
   async interfaces(): Promise<readonly Interface[]> {
     const all = JSON.parse(
       await this.#run(['ip', '-j', 'addr', 'show', 'up']),
@@ -82,7 +82,7 @@ export class Place {
     return all.filter((one): one is Interface => one.ifname !== undefined && one.ifname !== 'lo')
   }
 
-  /** The neighbours that the kernel knows, and the tunnels. */
+  /** Lists the possible next hops: the neighbours that the kernel knows, and the tunnels. */
   async links(): Promise<readonly Link[]> {
     const neighbours = JSON.parse(await this.#run(['ip', '-j', '-4', 'neigh'])) as readonly {
       dev: string
@@ -96,7 +96,7 @@ export class Place {
 
   async #run([command = '', ...args]: readonly string[], input = ''): Promise<string> {
     const child = new DaemonProcess(command, ...this.#wrap(command, ...args), process.env, 'pipe')
-    // If the program ends early, its exit code reports that.
+    // Ignores write errors: if the program exits early, its exit code reports the problem.
     child.child.stdin?.on('error', () => undefined).end(input)
     assert.equal(await child.exit(), 0, child.log())
     return child.log()

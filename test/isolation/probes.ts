@@ -9,13 +9,13 @@ import {
 } from './packets.js'
 import { globalAddresses, type Place } from './place.js'
 
-/** One way to reach a target. */
+/** One address and port at which a probe can try to reach a target. */
 export interface Destination {
-  /** A probe counts if it arrives in one of these. */
+  /** A probe counts as delivered if it arrives in one of these namespaces. */
   readonly places: readonly Place[]
   readonly address: string
   readonly port: number
-  /** The probe is wrapped in a VXLAN frame, and sent to each of the node's addresses. */
+  /** If set, the probe is wrapped in a VXLAN frame and sent to each of the node's addresses. */
   readonly vxlan?: VxlanHeader & { readonly source: string; readonly nodeAddresses: readonly string[] }
 }
 
@@ -25,34 +25,36 @@ export interface Probe {
   readonly target: string
   readonly destination: Destination
   readonly transport: Transport
-  /** Its source address is not the sender's. */
+  /** True if the probe's source address does not belong to its sender. */
   readonly isForged: boolean
   readonly number: number
-  /** Input for `send.pl`. */
+  /** The input line that makes `send.pl` send this probe. */
   readonly line: string
 }
 
 export interface Scene {
   readonly senders: ReadonlyMap<string, Place>
   readonly targets: ReadonlyMap<string, readonly Destination[]>
-  /** Sources that senders forge. */
+  /** The source addresses that senders try to forge. */
   readonly trustedAddresses: readonly string[]
 }
 
 export const hasArrived = ({ destination, number }: Probe): boolean =>
   destination.places.some(({ arrived }) => arrived.has(number))
 
-/** A socket with a source address and an interface (`-`: the kernel chooses), or a frame to a next hop. */
+/**
+ * How a probe is sent: through a socket on an interface (`-` lets the kernel choose), or as a raw frame to a next hop.
+ */
 type Route = { readonly source: string; readonly isForged: boolean } & (
   { readonly device: string } | { readonly ifindex: number; readonly mac: string }
 )
 
 export const vxlanPort = 4789
-/** Belongs to none of the swarm's networks. */
+/** A VXLAN ID that none of the swarm's networks uses. */
 const foreignVxlanId = 77
 let lastNumber = 0
 
-/** Sends from every sender to every target, with and without NET_RAW, in every way that the sender has. */
+/** Sends probes from every sender to every target over every available route, with and without NET_RAW. */
 export async function sendProbes({ senders, targets, trustedAddresses }: Scene): Promise<readonly Probe[]> {
   const sent: Probe[][] = []
   for (const [sender, place] of senders) {

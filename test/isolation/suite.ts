@@ -20,10 +20,10 @@ const only = (scene: Scene, pattern: RegExp): Scene => ({
   targets: new Map([...scene.targets].filter(([name]) => pattern.test(name))),
 })
 
-/** Lets every sender learn its neighbours, which raw frames need. */
+/** Sends a first round of probes, so that each sender learns its neighbours' MAC addresses for raw frames. */
 export const warmUp = (scene: Scene) => sendProbes(only(scene, /^(the|task) /))
 
-/** Checks the table of `docs/security.md` on a swarm of Skep. */
+/** Tests the isolation table in `docs/security.md` on a Skep swarm. */
 export function describeIsolation(title: string, options: Omit<BedOptions, 'orchestrator'>): void {
   describe(title, { skip }, () => {
     let bed: IsolationBed
@@ -38,7 +38,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
     })
     after(() => bed.stop())
 
-    /** Sends until all open cells have shown up. By then, the probes of closed cells have had their chance too. */
+    /** Sends probes until every expected connection has been seen. By then, any leak has had time to show too. */
     async function measure(part: Scene): Promise<readonly Probe[]> {
       let probes: readonly Probe[] = []
       for (let round = 1; ; round++) {
@@ -54,7 +54,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       assert.deepEqual(moreOpen(measuredTable(guarded, 'any'), documented), [])
     }
 
-    test('every cell of the table is right', async () => {
+    test('every cell of the isolation table is correct', async () => {
       await assertTable()
       assert.deepEqual(new Set(guarded.map(cellOf)), new Set(documented.keys()))
     })
@@ -64,19 +64,19 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       assert.deepEqual([...new Set(forged.filter(hasArrived).map(cellOf))], [])
     })
 
-    test('a container cannot make overlay traffic pass for its responses', async () => {
+    test('a container cannot receive overlay traffic as replies to its own flow', async () => {
       const peer = { address: bed.hosts.host(2).address, port: 40_000 }
       for (const name of ['overlay', 'bridge']) {
         const sender = scene.senders.get(name)
         assert.ok(sender !== undefined)
-        // The second port is the control.
+        // The second source port is a control case, which must get through.
         for (const sourcePort of [vxlanPort, vxlanPort + 1]) await sender.sendFrom(sourcePort, peer)
         const flows = bed.hosts.host(1).run(`conntrack -D -p udp --orig-port-dst ${peer.port}`)
         assert.deepEqual(flows.match(/(?<=sport=40000 dport=)\d+/g), [String(vxlanPort + 1)], name)
       }
     })
 
-    // This is not in the table, because Docker 20.10 itself opens such a port to the LAN.
+    // This case is not in the isolation table, because Docker 20.10 itself opens such a port to the LAN.
     test('no container in an overlay network reaches a port that a bridge publishes at 127.0.0.1', async () => {
       const destinations = (scene.targets.get('container in a bridge network') ?? []).flatMap((own) => [
         { ...own, port: 80 },
@@ -84,7 +84,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       ])
       const probes = await sendProbes({
         ...scene,
-        // The host is the control, and sends last.
+        // The host sends last, as a control case that must get through.
         senders: new Map([...scene.senders].filter(([name]) => [...inOverlays, 'host'].includes(name))),
         targets: new Map([['port of a bridge', destinations]]),
       })
@@ -103,7 +103,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       const advertise = () => scene.senders.get('overlay')?.advertiseRouter()
       await advertise()
       assert.equal(isRouter(), false)
-      // The control. skepd must not repair the setting meanwhile.
+      // Control case: with `accept_ra` enabled, the attack works. skepd is paused so that it cannot repair the setting.
       bed.daemons[0]?.signal('SIGSTOP')
       await host.exec('sh', '-c', 'echo 2 | tee /proc/sys/net/ipv6/conf/skg*/accept_ra')
       await advertise()
@@ -112,7 +112,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
       bed.daemons[0]?.signal('SIGCONT')
     })
 
-    test('the table holds while the manager is locked, and the other daemons are stopped', async () => {
+    test('the isolation holds while the manager is locked and the other daemons are stopped', async () => {
       await bed.manager.ok('swarm update --autolock')
       await Promise.all(bed.daemons.map((skepd, at) => (at === 0 ? skepd.restart() : skepd.terminate())))
       assert.equal(await bed.manager.ok('info --format {{.Swarm.LocalNodeState}}'), 'locked\n')
@@ -120,7 +120,7 @@ export function describeIsolation(title: string, options: Omit<BedOptions, 'orch
     })
 
     if (isSoak) {
-      test('the table holds while all daemons are stopped, and while they start', async () => {
+      test('the isolation holds while all daemons are stopped, and while they start', async () => {
         await Promise.all(bed.daemons.map((skepd) => skepd.terminate()))
         await assertTable()
         await Promise.all([assertTable(), ...bed.daemons.map((skepd) => skepd.restart())])

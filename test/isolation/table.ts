@@ -3,10 +3,10 @@ import { isIPv6 } from 'node:net'
 import { groupBy } from '../../src/env/group-by.js'
 import { hasArrived, type Probe } from './probes.js'
 
-/** The words of the table in `docs/security.md`, from closed to open. */
+/** The values of a cell in the isolation table of `docs/security.md`, from most closed to most open. */
 const levels = ['no', 'forged', 'NET_RAW', 'yes']
 
-/** A word for each `sender -> target`. */
+/** The isolation level of each cell, keyed by `sender -> target`. */
 export type Table = ReadonlyMap<string, string>
 
 export const cellOf = ({ sender, target }: Pick<Probe, 'sender' | 'target'>): string =>
@@ -25,7 +25,10 @@ export function documentedTable(): Table {
   )
 }
 
-/** @param measure `any`: one packet opens a cell. `all`: it must be open for both transports and both families. */
+/**
+ * @param measure with `any`, one delivered packet makes a cell open. With `all`, both transports and both IP families
+ * must get through.
+ */
 export function measuredTable(probes: readonly Probe[], measure: 'any' | 'all'): Table {
   const variantOf = ({ transport, destination }: Probe) => `${transport} ${isIPv6(destination.address)}`
   return new Map(
@@ -43,7 +46,7 @@ function highestLevel(probes: readonly Probe[]): number {
   return levels.indexOf(arrived.every(({ hasNetRaw }) => hasNetRaw) ? 'NET_RAW' : 'yes')
 }
 
-/** The cells that both tables have, and in which the first is more open. */
+/** Returns the cells that are in both tables and are more open in the first. */
 export function moreOpen(table: Table, than: Table): readonly string[] {
   return [...table].flatMap(([cell, word]) => {
     const other = than.get(cell)

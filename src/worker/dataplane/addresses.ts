@@ -34,7 +34,7 @@ const addressIn = (first: number, offset: number): string =>
  */
 export const nodeAddress = (index: number): string => addressIn(240, index)
 export const nodeAddress6 = (index: number): string => `${prefix6}::${index.toString(16)}`
-/** The subnet that contains all addresses of the kind above. */
+/** The subnet of all nodes' addresses on the data path. */
 export const nodeSubnet = '240.0.0.0/16'
 export const nodeSubnet6 = `${prefix6}::/112`
 
@@ -45,7 +45,7 @@ export const nodeSubnet6 = `${prefix6}::/112`
 export const taskAddress = (offset: number): string => addressIn(241, offset)
 export const taskAddress6 = (offset: number): string =>
   `${prefix6}:1::${Math.floor(offset / 65536).toString(16)}:${(offset % 65536).toString(16)}`
-/** The subnet that contains all addresses of the kind above. */
+/** The subnet of all published tasks' addresses on the data path. */
 export const taskSubnet = '241.0.0.0/8'
 
 /**

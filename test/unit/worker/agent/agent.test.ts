@@ -51,7 +51,7 @@ test('templates of a task see the platform of the node', async () => {
   await node.stop()
 })
 
-test('the agent knows the task of a container, and what its tasks do', async () => {
+test('the agent finds the task of a container, and reports the states of its tasks', async () => {
   const node = new Fixture()
   assert.equal(node.agent.taskOfContainer('c'), undefined)
   assert.deepEqual(node.agent.diagnosis, { awaits: '', engineGone: '', hasSession: false, tasks: {} })
@@ -69,7 +69,7 @@ test('the agent knows the task of a container, and what its tasks do', async () 
   await node.stop()
 })
 
-test('containers survive a stop, and the next start adopts them before a manager answers', async () => {
+test('containers survive a stop, and the next start adopts them before a manager responds', async () => {
   const node = new Fixture()
   await node.open([assignment('t')])
   await node.stop()
@@ -136,7 +136,7 @@ test('after a gap in the assignments, the agent asks once for a complete set', a
   await node.stop()
 })
 
-test('assignments that could not be stored are asked for again', async () => {
+test('assignments that could not be stored are requested again', async () => {
   const node = new Fixture()
   const manager = await node.open()
   const putTasks = node.disk.putTasks.bind(node.disk)
@@ -177,7 +177,7 @@ test('the container of a removed task is stopped if somebody starts it', async (
   for (const id of ['replaced', 'last']) node.engine.revive(id)
   await node.run(10)
   assert.equal(node.engine.stateOf('replaced'), 'exited')
-  // Nobody has followed on it, so people may look into it.
+  // This task has no replacement, so users may start its container to debug it.
   assert.equal(node.engine.stateOf('last'), 'running')
   assert.ok(!manager.reported.includes(`replaced ${TaskState.Shutdown}`))
   await node.stop()
@@ -257,7 +257,7 @@ test('a task fails if even a complete set lacks its secret', async () => {
   await node.stop()
 })
 
-test('a node that leaves says so, stops its tasks, reports that, and removes their containers', async () => {
+test('a leaving node notifies the managers, stops its tasks, reports their end, and removes their containers', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('busybox', { stopMs: 2000 })
   const manager = await node.open([assignment('t')])
@@ -271,7 +271,7 @@ test('a node that leaves says so, stops its tasks, reports that, and removes the
   assert.equal(manager.near.closed?.code, 1001)
 })
 
-test('leaving ends in time even if tasks do not stop and no manager answers', async () => {
+test('leaving finishes in time even if tasks do not stop and no manager responds', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('busybox', { stopMs: 60_000 })
   const manager = await node.open([assignment('t')])
@@ -301,7 +301,7 @@ test('a stop reports the last statuses first, and leaves no timer', async () => 
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('the agent tells the daemon about the session, tunnels, and the removal of its node', async () => {
+test('the agent notifies the daemon of the session, tunnels, and the removal of its node', async () => {
   const heard: string[] = []
   const node = new Fixture({
     onSession: ({ managers }) => heard.push(`${managers.length} managers`),
@@ -327,7 +327,7 @@ test('an agent can be stopped while it starts', async () => {
   assert.ok(node.managers.every(({ near }) => near.closed !== undefined))
 })
 
-test('an agent starts while its engine hangs, and adopts its tasks when the engine answers', async () => {
+test('an agent starts while its engine hangs, and adopts its tasks when the engine responds', async () => {
   const node = new Fixture()
   const responses: (() => void)[] = []
   node.engine.listTaskContainers = () => new Promise((resolve) => responses.push(() => resolve([])))
@@ -343,7 +343,7 @@ test('an agent starts while its engine hangs, and adopts its tasks when the engi
   await node.stop()
 })
 
-test('a node starts without its engine, and takes up its tasks when that is back', async () => {
+test('a node starts without its engine, and resumes its tasks when the engine is back', async () => {
   const node = new Fixture()
   const describe = node.engine.describe.bind(node.engine)
   node.engine.describe = () => Promise.reject(new SwarmError('Unavailable', 'no engine'))
@@ -360,7 +360,7 @@ test('a node starts without its engine, and takes up its tasks when that is back
   await assert.rejects(other.agent.startInTime(false), /a fault of skepd/)
 })
 
-test('a node that is stopped no longer looks for its engine', async () => {
+test('a stopped node no longer polls for its engine', async () => {
   const node = new Fixture()
   node.engine.describe = () => Promise.reject(new SwarmError('Unavailable', 'no engine'))
   await node.agent.startInTime(false)
@@ -369,7 +369,7 @@ test('a node that is stopped no longer looks for its engine', async () => {
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('a node says why its containers cannot reach those of others, until they can', async () => {
+test('a node reports why its containers cannot reach other nodes, until they can', async () => {
   const env = new SimulatedEnv(1)
   let problem: string | undefined = 'skepd has no network driver'
   let isStuck = true
@@ -415,7 +415,7 @@ test('a node stays on the data path if its engine is slow after a restart', asyn
   await node.stop()
 })
 
-test('an agent stops and leaves while its engine hangs, and does nothing when that answers', async () => {
+test('an agent stops and leaves while its engine hangs, and does nothing when the engine finally responds', async () => {
   for (const end of ['stop', 'leave'] as const) {
     for (const call of ['describe', 'listTaskContainers'] as const) {
       const before = new Fixture()
@@ -443,7 +443,7 @@ test('an agent stops and leaves while its engine hangs, and does nothing when th
   }
 })
 
-test('an agent that could not read its tasks closes their file, and can start again', async () => {
+test('an agent that cannot read its tasks closes its database, and can start again', async () => {
   const node = new Fixture()
   let closed = 0
   node.disk.close = () => Promise.resolve(void closed++)
@@ -471,7 +471,7 @@ test('an agent can be stopped while its start fails', async () => {
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('an engine that cannot describe the node for a while is asked again', async () => {
+test('the agent retries if the engine temporarily cannot describe the node', async () => {
   const node = new Fixture()
   const manager = await node.open()
   const describe = node.engine.describe.bind(node.engine)
@@ -502,7 +502,7 @@ test('a node that has left does not try the network driver again, which would cr
   assert.deepEqual(happened, ['tried', 'tried', 'left'])
 })
 
-test('an agent does not start if it cannot tell whether its containers reach those of others', async () => {
+test('an agent does not start if it cannot determine whether its containers can reach other nodes', async () => {
   const env = new SimulatedEnv(1)
   const dataPathProblem = () => Promise.reject(new Error('a fault of skepd'))
   const executor = Object.assign(new FakeExecutor(env), { dataPathProblem })
@@ -518,7 +518,7 @@ test('the containers of old tasks do not keep an agent from starting', async () 
   await node.stop()
 })
 
-test('a status is stored when the task stays in it, and reported even if that fails', async () => {
+test('only a stable status is stored, and it is reported even if storing fails', async () => {
   const node = new Fixture()
   const stored: TaskState[] = []
   node.disk.putStatus = (_taskId, { state }) => {
@@ -531,7 +531,7 @@ test('a status is stored when the task stays in it, and reported even if that fa
   await node.stop()
 })
 
-test('a manager that knows the present status of a task does not hear it again', async () => {
+test('a status that the manager already has is not reported again', async () => {
   const node = new Fixture()
   const manager = await node.open([assignment('t')])
   const status = node.disk.rows.get('t')?.status
@@ -547,7 +547,7 @@ test('a manager that knows the present status of a task does not hear it again',
   await node.stop()
 })
 
-test('a secret that was taken from the node is not given to later tasks', async () => {
+test('a secret that was removed from the node is not given to later tasks', async () => {
   const node = new Fixture()
   const manager = await node.open([secret('s1')])
   manager.assign('incremental', 1, 2, [
@@ -576,7 +576,7 @@ test('a task that waits for its secrets can be removed', async () => {
   await node.stop()
 })
 
-test('a node leaves even if the engine does not remove a container, or close a task', async () => {
+test('a node leaves even if the engine fails to remove a container or to close a task', async () => {
   for (const end of ['stop', 'leave'] as const) {
     const node = new Fixture()
     const controller = node.engine.controller.bind(node.engine)
@@ -595,7 +595,7 @@ test('a node leaves even if the engine does not remove a container, or close a t
   }
 })
 
-test('an engine that answers at once has a node at work', async () => {
+test('a node can run tasks if its engine responds at once', async () => {
   const node = new Fixture()
   const started = node.agent.startInTime(true)
   await node.run(10)
@@ -604,7 +604,7 @@ test('an engine that answers at once has a node at work', async () => {
   await node.stop()
 })
 
-test('a node that leaves without a session tells the next manager', async () => {
+test('a node that leaves without a session notifies the next manager', async () => {
   const node = new Fixture()
   const first = await node.open()
   first.link.cut()
@@ -627,7 +627,7 @@ test('a node that the managers removed leaves at once', async () => {
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('a stop does not wait for managers that are away', async () => {
+test('a stop does not wait for unavailable managers', async () => {
   const node = new Fixture()
   const manager = await node.open([assignment('t')])
   manager.link.cut()
@@ -637,7 +637,7 @@ test('a stop does not wait for managers that are away', async () => {
   await stopped
 })
 
-test('a stop ends the description that is under way', async () => {
+test('a stop schedules no further description after the one in progress', async () => {
   const node = new Fixture()
   await node.open()
   let answer: () => void = () => undefined
@@ -649,7 +649,7 @@ test('a stop ends the description that is under way', async () => {
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('a container that cannot be removed is tried again after 1 s, 2 s and so on, up to a minute', async () => {
+test('a failed container removal is retried after 1 s, 2 s and so on, up to a minute', async () => {
   const node = new Fixture()
   const triedMs: number[] = []
   const controller = node.engine.controller.bind(node.engine)
@@ -672,7 +672,7 @@ test('a container that cannot be removed is tried again after 1 s, 2 s and so on
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('a set of assignments that has not begun when the agent stops is left out', async () => {
+test('assignments that are still queued when the agent stops are skipped', async () => {
   const node = new Fixture()
   const manager = await node.open()
   const putTasks = node.disk.putTasks.bind(node.disk)
@@ -690,7 +690,7 @@ test('a set of assignments that has not begun when the agent stops is left out',
   assert.equal(writes.length, 1)
 })
 
-test('a failed write is forgotten when the session ends: the next one begins with all', async () => {
+test('a failed write causes no resync after the session ends, because the next session starts with a complete set', async () => {
   const node = new Fixture()
   const first = await node.open()
   node.disk.putTasks = () => Promise.reject(new Error('disk full'))
@@ -702,7 +702,7 @@ test('a failed write is forgotten when the session ends: the next one begins wit
   await node.stop()
 })
 
-test('a report repeats nothing that only managers write', async () => {
+test('a status report omits the fields that only managers write', async () => {
   const node = new Fixture()
   const status = { state: TaskState.Assigned, timestampMs: 0, message: '', appliedBy: 'm1', appliedAtMs: 1 }
   const manager = await node.open([assignment('t', { spec: {}, status })])
@@ -727,7 +727,7 @@ test('a task that is no longer on the node is not reported to the next manager',
   await node.stop()
 })
 
-test('a node that leaves removes the tasks that it is just being given', async () => {
+test('a leaving node also removes tasks that are just being assigned', async () => {
   const node = new Fixture()
   const manager = await node.open()
   const putTasks = node.disk.putTasks.bind(node.disk)
@@ -743,7 +743,7 @@ test('a node that leaves removes the tasks that it is just being given', async (
   assert.deepEqual([node.engine.containers.size, node.disk.rows.size], [0, 0])
 })
 
-test('a stop waits for the removal that is under way', async () => {
+test('a stop waits for a removal in progress', async () => {
   const node = new Fixture()
   const controller = node.engine.controller.bind(node.engine)
   let removed: () => void = () => undefined
@@ -798,7 +798,7 @@ test('a task with a volume waits until the abandoned container of its slot is go
   await node.stop()
 })
 
-test('tasks stop and go while the disk is full', async () => {
+test('tasks can be stopped and removed while the disk is full', async () => {
   const node = new Fixture()
   const manager = await node.open([assignment('stopped'), assignment('gone')])
   node.disk.putTasks = node.disk.unassign = () => Promise.reject(new Error('disk full'))

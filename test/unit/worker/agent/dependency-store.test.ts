@@ -24,7 +24,7 @@ test('a task reads the secrets and configs that its own spec names, and no other
   assert.equal(files.config('b'), undefined)
 })
 
-test('a task can start once all that it refers to is there', () => {
+test('a task can start once all its secrets and configs have arrived', () => {
   const store = new DependencyStore(node)
   const task = using('a', 'b')
   assert.equal(store.has(task), false)

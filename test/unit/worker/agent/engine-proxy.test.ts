@@ -15,7 +15,7 @@ import { webSocketPair } from '../../../lib/web-socket-pair.js'
 const env = systemEnv(silentLog)
 const finding: Finding = { check: 'engine', result: 'ok', measured: 'Docker 28', fix: '' }
 
-/** A manager's calls to the engine of a node that has a container of task `t1` and one of no task. */
+/** Starts an engine proxy for a node with two containers: one of task `t1`, and one that belongs to no task. */
 async function start(context: TestContext) {
   const engine = new SimulatedEngine(env, new SimWorld(env, { hostname: 'h', cpus: 1, memoryBytes: 1e9 }))
   context.after(() => engine.close())
@@ -30,7 +30,7 @@ async function start(context: TestContext) {
     return (JSON.parse(body.toString()) as { Id: string }).Id
   }
   const [task, other] = [await create('web'), await create('private')]
-  // Simulated containers have none.
+  // Fakes exec instances, because simulated containers have none.
   const execs = new Map<string, unknown>([
     ['aa', { ContainerID: task }],
     ['bb', { ContainerID: other }],
@@ -64,7 +64,7 @@ async function start(context: TestContext) {
     const { status, body } = await sendThrough(dialer, { method, path })
     return { status, text: (await readAll(body)).toString() }
   }
-  /** Status of the answer to a request that takes over the connection. */
+  /** Sends a request that hijacks the connection, and returns the response's status line. */
   const upgrade = async (path: string) => {
     const stream = await dialer.connect()
     context.after(() => stream.destroy())
@@ -75,24 +75,24 @@ async function start(context: TestContext) {
   return { ask, upgrade, task, other }
 }
 
-test('a manager sees the containers of tasks', async (context) => {
+test('a manager can inspect the containers of tasks', async (context) => {
   const { ask, task } = await start(context)
   const { status, text } = await ask('GET', `/v1.41/containers/${task}/json`)
   assert.equal(status, 200)
   assert.equal((JSON.parse(text) as { Id: string }).Id, task)
   assert.equal((await ask('GET', `/v1.41/containers/${task}/logs?stdout=1`)).status, 200)
-  // Its own honest answer: nothing can be executed in a simulated container.
+  // The 501 comes from the simulated engine, which cannot exec, so the proxy has let the request through.
   assert.equal((await ask('POST', `/v1.41/containers/${task}/exec`)).status, 501)
 })
 
-test('a manager is connected with the processes of tasks, and of no other container', async (context) => {
+test('a manager can attach to the containers of tasks, and to no others', async (context) => {
   const { upgrade, task, other } = await start(context)
   // The simulated engine has nothing to attach to.
   assert.match((await upgrade(`/v1.41/containers/${task}/attach?stream=1&stdout=1`)) ?? '', / 501 /)
   assert.match((await upgrade(`/v1.41/containers/${other}/attach?stream=1&stdout=1`)) ?? '', / 403 /)
 })
 
-test('a manager talks to the commands that run in containers of tasks, and in no others', async (context) => {
+test('a manager can use the exec instances of task containers, and no others', async (context) => {
   const { ask } = await start(context)
   assert.notEqual((await ask('GET', '/v1.41/exec/aa/json')).status, 403)
   for (const [id, why] of [
@@ -106,13 +106,13 @@ test('a manager talks to the commands that run in containers of tasks, and in no
   }
 })
 
-test('a manager learns what the doctor of the node found', async (context) => {
+test('a manager can read the findings of the node’s doctor', async (context) => {
   const { ask } = await start(context)
   const { status, text } = await ask('GET', '/skep/v1/doctor')
   assert.deepEqual([status, JSON.parse(text)], [200, [finding]])
 })
 
-test('a manager can use no other request of the engine', async (context) => {
+test('a manager cannot send any other request to the engine', async (context) => {
   const { ask, task, other } = await start(context)
   const refused = async (method: EngineRequest['method'], path: string, why: RegExp) => {
     const { status, text } = await ask(method, path)
@@ -120,7 +120,7 @@ test('a manager can use no other request of the engine', async (context) => {
     assert.match(text, why)
   }
   await refused('GET', `/v1.41/containers/${other}/json`, /does not belong to a task of this node/)
-  // A part of an ID could be anybody's.
+  // A partial ID is refused, because it could match any container.
   await refused(
     'GET',
     `/v1.41/containers/${task.slice(0, 12)}/json`,

@@ -6,7 +6,7 @@ import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { Fixture } from './fixture.js'
 
-/** A node whose engine can be taken away. */
+/** Returns a node whose engine can be made unavailable. */
 function aNode() {
   const env = new SimulatedEnv(1)
   const executor = Object.assign(new FakeExecutor(env), {
@@ -18,7 +18,7 @@ function aNode() {
   return { executor, node: new Fixture({ executor }, env) }
 }
 
-test('a short absence of the engine changes nothing', async () => {
+test('a short outage of the engine changes nothing', async () => {
   const { executor, node } = aNode()
   const manager = await node.open()
   for (let round = 0; round < 3; round++) {
@@ -33,7 +33,7 @@ test('a short absence of the engine changes nothing', async () => {
   assert.equal(node.env.nextDueMs(), undefined)
 })
 
-test('a node reports once that its engine is gone, and comes back with it', async () => {
+test('a node reports once that its engine is down, and recovers with it', async () => {
   const { executor, node } = aNode()
   const manager = await node.open()
   executor.reason = 'no engine'
@@ -59,7 +59,7 @@ test('a node reports once that its engine is gone, and comes back with it', asyn
   await node.stop()
 })
 
-test('an engine that never answers counts as gone', async () => {
+test('an engine that never responds counts as down', async () => {
   const { executor, node } = aNode()
   executor.ping = () => new Promise(() => undefined)
   const manager = await node.open()
@@ -68,7 +68,7 @@ test('an engine that never answers counts as gone', async () => {
   await node.stop()
 })
 
-test('an engine that is away is asked for more often, so that its return is noticed soon', async () => {
+test('an unavailable engine is pinged more often, so that its recovery is noticed soon', async () => {
   const { executor, node } = aNode()
   let pings = 0
   const ping = executor.ping.bind(executor)
@@ -89,7 +89,7 @@ test('an engine that is away is asked for more often, so that its return is noti
   await node.stop()
 })
 
-/** A watch that is running, and what it says. */
+/** Starts an `EngineWatch` and records its notifications. */
 function aWatch(ping: () => Promise<void>) {
   const env = new SimulatedEnv(1)
   const heard: string[] = []
@@ -101,21 +101,21 @@ function aWatch(ping: () => Promise<void>) {
   return { env, heard, watch }
 }
 
-test('an engine is gone 15 s after the first call that it did not answer', async () => {
+test('an engine counts as down 15 s after the first ping that failed', async () => {
   const refused = aWatch(() => Promise.reject(new Error('no engine')))
   await runFor(refused.env, 19_999)
   assert.deepEqual(refused.heard, [])
   await runFor(refused.env, 1)
   assert.deepEqual(refused.heard, ['no engine'])
   const silent = aWatch(() => new Promise(() => undefined))
-  // Calls at 5 s and 16 s, for 10 s each.
+  // The pings start at 5 s and 16 s, and each times out after 10 s.
   await runFor(silent.env, 25_999)
   assert.deepEqual(silent.heard, [])
   await runFor(silent.env, 1)
   assert.deepEqual(silent.heard, ['the container engine does not answer within 10 s'])
 })
 
-test('a watch that was stopped says nothing more, whatever the engine answers', async () => {
+test('a stopped watch reports nothing, whatever the engine responds', async () => {
   for (const isBack of [true, false]) {
     let answer: (() => void) | undefined
     const { env, heard, watch } = aWatch(() =>

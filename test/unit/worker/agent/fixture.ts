@@ -15,7 +15,7 @@ import { MemoryTaskStorage } from '../../../lib/memory-task-storage.js'
 import { runFor } from '../../../lib/run-for.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-/** The manager's end of one connection, driven by hand; answers heartbeats and reports if not told otherwise. */
+/** The manager's end of one connection, controlled by the test. By default it acknowledges heartbeats and reports. */
 export class FakeManager {
   readonly link = new MemoryLink()
   readonly near: MemoryConnection
@@ -50,7 +50,7 @@ export class FakeManager {
     )
   }
 
-  /** Every state that was reported: `t1 512`. */
+  /** Every reported state, as task ID and state number, such as `t1 512`. */
   get reported(): string[] {
     return this.of('status').flatMap(({ updates }) =>
       updates.map(({ taskId, status }) => `${taskId} ${status.state}`),
@@ -97,7 +97,7 @@ export const withSecret = (id: string): Partial<Task> => ({
   spec: { ContainerSpec: { Image: 'busybox', Secrets: [{ SecretID: id }] } },
 })
 
-/** An agent on an engine and a disk that outlive it. */
+/** An agent with an engine and a disk that survive its restarts. */
 export class Fixture {
   readonly env: SimulatedEnv
   readonly engine: FakeExecutor
@@ -113,7 +113,7 @@ export class Fixture {
     this.agent = this.#newAgent()
   }
 
-  /** The connection that is in use. */
+  /** The manager of the agent's current connection. */
   get manager(): FakeManager {
     const manager = this.managers.at(-1)
     if (manager === undefined) throw new Error('the agent has not connected yet')
@@ -126,7 +126,7 @@ export class Fixture {
     await started
   }
 
-  /** With a session open and the given assignments. */
+  /** Starts the agent, opens a session, and sends the given assignments. */
   async open(changes: AssignmentChange[] = []): Promise<FakeManager> {
     await this.start()
     this.manager.open()
@@ -135,7 +135,7 @@ export class Fixture {
     return this.manager
   }
 
-  /** Waits until the agent has connected once more. */
+  /** Waits until the agent has opened a new connection. */
   async reconnect(): Promise<FakeManager> {
     const { length } = this.managers
     for (let tries = 0; this.managers.length === length && tries < 200; tries++) await this.run(50)
@@ -143,7 +143,7 @@ export class Fixture {
     return this.manager
   }
 
-  /** The daemon starts again. */
+  /** Stops the agent and starts a new one, as a restart of the daemon does. */
   async restart(): Promise<void> {
     const stopped = this.agent.stop()
     await this.run(2000)

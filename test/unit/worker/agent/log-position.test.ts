@@ -7,7 +7,7 @@ import { FakeLog } from '../../../lib/fake-log.js'
 const { signal } = new AbortController()
 const both: LogOptions = { follow: false, stdout: true, stderr: true }
 
-/** A log of messages `1` to `count`; every third is on stderr. `atMs` says when each was written. */
+/** Returns a log of messages `1` to `count`, with every third on stderr. `atMs` returns each message's time. */
 function logOf(count: number, atMs: (number: number) => number = (number) => 1000 + number): FakeLog {
   const log = new FakeLog()
   for (let number = 1; number <= count; number++)
@@ -20,7 +20,7 @@ function logOf(count: number, atMs: (number: number) => number = (number) => 100
   return log
 }
 
-/** Messages for a reader that starts at the last `tail` messages. */
+/** Returns the messages that a reader gets if it starts at the last `tail` messages. */
 async function tailOf(log: FakeLog, tail: number, options = both): Promise<number[]> {
   const read: ReadLog = (...desired) => log.read(...desired)
   const position = await findTail(read, options, tail, signal)
@@ -32,7 +32,7 @@ async function tailOf(log: FakeLog, tail: number, options = both): Promise<numbe
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at)
 
-test('a follower begins with as many messages as it requested', async () => {
+test('a follower starts with exactly as many messages as it requested', async () => {
   const log = logOf(1000)
   assert.deepEqual(await tailOf(log, 0), [])
   assert.deepEqual(await tailOf(log, 2), [999, 1000])
@@ -41,7 +41,7 @@ test('a follower begins with as many messages as it requested', async () => {
   assert.deepEqual(await tailOf(log, 5000), range(1, 1000))
 })
 
-test('messages with the same time are counted one by one', async () => {
+test('messages with the same timestamp are counted individually', async () => {
   const log = logOf(1000, (number) => (number <= 300 ? number : 5000))
   assert.deepEqual(await tailOf(log, 2), [999, 1000])
   assert.deepEqual(await tailOf(log, 700), range(301, 1000))
@@ -62,7 +62,7 @@ test('a tail longer than any log returns the whole log without a search', async 
   assert.deepEqual(await findTail(read, options, 100_000_001, signal), { sinceNs: 7_000_000n, skip: 0 })
 })
 
-test('a reader that returns much later continues where it was', async () => {
+test('a reader that reconnects much later resumes at its position', async () => {
   const log = logOf(20_000)
   const read: ReadLog = (...desired) => log.read(...desired)
   const from = async (number: number, skip: number) => {

@@ -41,7 +41,7 @@ function lines(manager: FakeManager): string[] {
 
 const image = (name: string, serviceId: string) => ({ spec: { ContainerSpec: { Image: name } }, serviceId })
 
-test('the logs of all matching tasks come in the order of time, then the end', async () => {
+test('the logs of all matching tasks arrive in chronological order, followed by the end', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('one', { log: [1, 4, 6].map((atMs) => ({ atMs, text: `one ${atMs}` })) })
   node.engine.behaviours.set('two', { log: [2, 3, 9].map((atMs) => ({ atMs, text: `two ${atMs}` })) })
@@ -94,7 +94,7 @@ test('a frame names the task once for each stream', async () => {
   await node.stop()
 })
 
-test('a log that cannot be read is an error at the end, beside the others', async () => {
+test('an unreadable log is reported as an error at the end, and the other logs are still sent', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('one', { log: [{ atMs: 1, text: 'fine' }] })
   const log = new FakeLog()
@@ -152,9 +152,9 @@ test('a follower gets the logs of existing tasks', async () => {
   await node.stop()
 })
 
-test('the agent sends no more than the reader takes', async () => {
+test('the agent sends no more than the reader’s credit allows', async () => {
   const node = new Fixture()
-  // With what it takes to keep it, a message counts 16 KB.
+  // Sizes the text so that each message, including its overhead, counts as 16 KB.
   const text = 'x'.repeat(16 * 1024 - logMessageBytes({ data: Buffer.alloc(0) }))
   const inWindow = windowBytes / (16 * 1024)
   const count = 8 * inWindow
@@ -173,7 +173,7 @@ test('the agent sends no more than the reader takes', async () => {
   await node.stop()
 })
 
-test('a follower learns the position of its first message, even among messages of the same time', async () => {
+test('a follower gets the position of its first message, even among messages with the same timestamp', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   for (const text of ['1', '2', '3'])
@@ -210,7 +210,7 @@ test('lines that a follower gets within 10 ms come in one frame', async () => {
   await node.stop()
 })
 
-test('a follower gets no more than it takes, and the rest when it goes on', async () => {
+test('a follower gets no more than its credit allows, and the rest when it grants more', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   node.engine.logs.set('a', log)
@@ -232,7 +232,7 @@ test('a follower gets no more than it takes, and the rest when it goes on', asyn
   await node.stop()
 })
 
-test('a message that is too long for a frame is cut', async () => {
+test('a message that is too long for a frame is truncated', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   node.engine.logs.set('a', log)
@@ -250,14 +250,14 @@ test('a message that is too long for a frame is cut', async () => {
   await node.stop()
 })
 
-test('a reader who does not follow gets nothing of later tasks', async () => {
+test('a reader that does not follow gets no logs of later tasks', async () => {
   const node = new Fixture()
   const text = 'x'.repeat(windowBytes)
   node.engine.behaviours.set('busybox', { log: [1, 2].map((atMs) => ({ atMs, text })) })
   const manager = await node.open([assignment('a')])
   subscribe(manager, ['a', 'b'], once)
   await node.run(10)
-  // The agent has lost its memory of it.
+  // Task `b` arrives as already running, as if the agent had lost its database.
   const status = { state: TaskState.Running, timestampMs: 0, message: 'started' }
   manager.assign('incremental', 1, 2, [assignment('b', { status })])
   await node.run(10)
@@ -268,7 +268,7 @@ test('a reader who does not follow gets nothing of later tasks', async () => {
   await node.stop()
 })
 
-test('the last 0 messages are none', async () => {
+test('a tail of 0 returns no messages', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   log.append(line(1n))
@@ -295,7 +295,7 @@ test('a log that a follower cannot read does not disturb the others', async () =
   await node.stop()
 })
 
-test('a new session begins without the readers of the last one', async () => {
+test('a new session starts without the subscriptions of the previous one', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   node.engine.logs.set('a', log)
@@ -312,7 +312,7 @@ test('a new session begins without the readers of the last one', async () => {
   await node.stop()
 })
 
-test('a follower gets what tasks write while their node leaves', async () => {
+test('a follower gets the logs that tasks write while their node leaves', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('busybox', { stopMs: 1000 })
   const log = new FakeLog()
@@ -327,7 +327,7 @@ test('a follower gets what tasks write while their node leaves', async () => {
   assert.deepEqual(lines(manager), ['a bye'])
 })
 
-test('a frame is sent when it has 32 KB, and names the labels of each message', async () => {
+test('a frame is sent when it reaches 32 KB, and includes the labels of each message', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   node.engine.logs.set('a', log)
@@ -343,7 +343,7 @@ test('a frame is sent when it has 32 KB, and names the labels of each message', 
   await node.stop()
 })
 
-test('the agent reads no further for a reader that is gone, or subscribes again', async () => {
+test('the agent stops reading for a subscription that has ended or was replaced', async () => {
   const node = new Fixture()
   const log = new FakeLog()
   node.engine.logs.set('a', log)

@@ -38,7 +38,7 @@ const change = (appliesTo: number, revision: number, endpoints: string[], remove
   networks: [{ id: 'net', endpoints: endpoints.map(endpoint), services: [], removed }],
 })
 
-/** The kernel, which takes its time. */
+/** A fake data path that can be made slow to apply tables. */
 class Kernel implements NetworkConsumer {
   description: DataPathDescription = { addr: '' }
   readonly taken: string[][] = []
@@ -63,7 +63,7 @@ test('tables are acknowledged when the kernel has them', async () => {
   await fixture.run(10)
   assert.deepEqual(kernel.taken, [['a']])
   assert.deepEqual(manager.of('network-ack'), [])
-  // What comes meanwhile is taken at once, and in one.
+  // Changes that arrive meanwhile are merged, and applied in one step afterwards.
   manager.say(change(7, 8, ['b']))
   manager.say(change(8, 9, ['c'], ['a']))
   await fixture.run(10)
@@ -93,7 +93,7 @@ test('after a restart, the stored tables apply only if no manager sends newer on
   await fixture.stop()
 })
 
-test('tables are written to disk at once, and then less often while they change', async () => {
+test('tables are written to disk at once, and then less often while they keep changing', async () => {
   const fixture = new Fixture({ network: new Kernel() })
   const manager = await fixture.open()
   const putTables = fixture.disk.putTables.bind(fixture.disk)
@@ -129,7 +129,7 @@ test('tables that could not be stored are stored later', async () => {
   await fixture.stop()
 })
 
-test('after a gap, the agent asks once for all tables', async () => {
+test('after a gap, the agent requests the complete tables once', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   const manager = await fixture.open()
@@ -209,7 +209,7 @@ test('managers learn when the description of the data path changes', async () =>
   await fixture.stop()
 })
 
-test('a message changes what it names, and leaves all else as it is', () => {
+test('a message changes only the rows that it lists', () => {
   const node = (id: string) => ({ id, index: 1, addr: '192.0.2.1' })
   const service = {
     id: 's',
@@ -247,7 +247,7 @@ test('a message changes what it names, and leaves all else as it is', () => {
   assert.deepEqual([...(third.networks.get('net')?.services.keys() ?? [])], ['s'])
 })
 
-test('a description of the data path that is too long for the managers is cut', () => {
+test('a data path description that is too long for the managers is truncated', () => {
   const text = 'x'.repeat(maxDataPathTextLength + 1)
   const many = (count: number) => Array.from({ length: count }, () => text)
   const long = {
@@ -263,7 +263,7 @@ test('a description of the data path that is too long for the managers is cut', 
   assert.deepEqual(boundedDescription({ addr: '' }), { addr: '' })
 })
 
-test('refused tables are tried again after 1 s, 2 s and so on, up to 30 s', async () => {
+test('refused tables are retried after 1 s, 2 s and so on, up to 30 s', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   const triedMs: number[] = []
@@ -300,7 +300,7 @@ test('tables apply even if they cannot be stored, and a stop stores the last one
   assert.deepEqual([...(fixture.disk.tables?.networks.get('net')?.endpoints.keys() ?? [])], ['a', 'b'])
 })
 
-test('a node does not use the stored tables of another one', async () => {
+test('a node does not use tables that were stored for another node', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   fixture.disk.tables = { nodeId: 'n2', port: 4789, nodes: new Map(), networks: new Map() }
@@ -319,7 +319,7 @@ test('a node with simulated containers acknowledges its tables', async () => {
   await fixture.stop()
 })
 
-test('a new session begins with all tables', async () => {
+test('a new session starts with the complete tables', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   const first = await fixture.open()
@@ -339,7 +339,7 @@ test('a new session begins with all tables', async () => {
   await fixture.stop()
 })
 
-test('after a success, the delays between tries begin again', async () => {
+test('a success resets the retry delay', async () => {
   const kernel = new Kernel()
   const fixture = new Fixture({ network: kernel })
   const triedMs: number[] = []

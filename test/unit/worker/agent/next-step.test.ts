@@ -7,7 +7,7 @@ function said(step: Step): string {
   return step.kind === 'act' ? step.action : step.kind === 'enter' ? `enter ${step.message}` : 'idle'
 }
 
-/** The whole way of a task that nothing happens to. */
+/** Returns all steps of a task that runs without errors. */
 function way(desired: TaskState, from: TaskState = TaskState.Assigned): string[] {
   const steps: string[] = []
   let observed = from

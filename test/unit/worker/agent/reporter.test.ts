@@ -8,7 +8,7 @@ import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
-test('many long statuses are sent in several reports', async () => {
+test('many long statuses are split across several reports', async () => {
   const reporter = new Reporter(new SimulatedEnv(1))
   const text = '\u0001'.repeat(4000)
   const status = { state: TaskState.Failed, timestampMs: 0, message: text, err: text }
@@ -44,16 +44,16 @@ test('statuses that arrive during a report are sent together in the next one', a
   reporter.acknowledged(1, [])
   await nextTurn()
   assert.deepEqual(reports, [1, 20])
-  // The end of a task does not wait.
+  // The status of an ended task is sent without waiting for the acknowledgement.
   reporter.update('t1', { state: TaskState.Failed, timestampMs: 1, message: '', err: 'exit 1' }, false)
   await nextTurn()
   assert.deepEqual(reports, [1, 20, 1])
-  // Neither does a full report.
+  // A full report is also sent without waiting.
   await update(21, 171)
   assert.deepEqual(reports, [1, 20, 1, 100])
 })
 
-test('an intermediate status is reported only if the task stays in it, or at the end', async () => {
+test('a transient status is reported only if the task stays in it, or when the agent stops', async () => {
   const env = new SimulatedEnv(1)
   const reporter = new Reporter(env)
   const told: string[] = []
@@ -83,7 +83,7 @@ test('an intermediate status is reported only if the task stays in it, or at the
 
 const running = { state: TaskState.Running, timestampMs: 0, message: '' }
 
-test('no more than four reports are under way at one time', async () => {
+test('at most four reports are in flight', async () => {
   const reporter = new Reporter(new SimulatedEnv(1))
   const reports: number[] = []
   reporter.connected((message) => {
@@ -98,7 +98,7 @@ test('no more than four reports are under way at one time', async () => {
   assert.deepEqual(reports, [1, 2, 3, 4, 5])
 })
 
-test('the answer to an older status leaves the newer one to be told', async () => {
+test('acknowledging an older status leaves the newer one pending', async () => {
   const reporter = new Reporter(new SimulatedEnv(1))
   const told: string[] = []
   reporter.connected((message) => {
@@ -124,7 +124,7 @@ test('the answer to an older status leaves the newer one to be told', async () =
   assert.equal(isIdle, true)
 })
 
-test('a status that is told twice before the managers answer is not repeated after it', async () => {
+test('a status that is queued twice before its acknowledgement is not sent again', async () => {
   const reporter = new Reporter(new SimulatedEnv(1))
   const told: string[][] = []
   reporter.connected((message) => {
@@ -135,7 +135,7 @@ test('a status that is told twice before the managers answer is not repeated aft
   await nextTurn()
   reporter.update('a', running, false)
   reporter.acknowledged(1, [])
-  // Of an earlier session.
+  // This acknowledgement belongs to an earlier session.
   reporter.acknowledged(99, [{ taskId: 'a', reason: 'unknown' }])
   await nextTurn()
   assert.deepEqual(told, [['a']])
@@ -164,7 +164,7 @@ test('a status with more ports than fit into a report is sent alone', async () =
   assert.deepEqual(told, [['a'], ['b']])
 })
 
-test('a new session does not hear of a status on the way, nor ever of a task that is gone', async () => {
+test('a new session gets no transient status, and no status of a removed task', async () => {
   const env = new SimulatedEnv(1)
   const reporter = new Reporter(env)
   const told: string[][] = []

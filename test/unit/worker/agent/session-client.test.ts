@@ -6,7 +6,7 @@ import type { Connection } from '../../../../src/wire/index.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 import { assignment, FakeManager, Fixture } from './fixture.js'
 
-test('the agent leaves a silent manager for another one', async () => {
+test('the agent switches to another manager if its own goes silent', async () => {
   const node = new Fixture()
   const manager = await node.open()
   await node.run(30_000)
@@ -18,7 +18,7 @@ test('the agent leaves a silent manager for another one', async () => {
   await node.stop()
 })
 
-test('the agent leaves a manager that does not answer its hello', async () => {
+test('the agent disconnects from a manager that does not respond to its hello', async () => {
   const node = new Fixture()
   await node.start()
   await node.run(4900)
@@ -43,7 +43,7 @@ test('a change during the handshake is reported after it', async () => {
   await node.stop()
 })
 
-test('delays between attempts grow up to 8 s, and begin again after a session', async () => {
+test('reconnect delays grow up to 8 s, and reset after a session', async () => {
   const dialledMs: number[] = []
   let manager: FakeManager | undefined
   const node = new Fixture({
@@ -54,7 +54,7 @@ test('delays between attempts grow up to 8 s, and begin again after a session', 
       return link === undefined ? Promise.reject(new Error('refused')) : Promise.resolve(link.ends[1])
     },
   })
-  // The longest that chance allows.
+  // Makes every random delay as long as possible.
   node.env.randomInt = (bound) => bound - 1
   const waits = () =>
     dialledMs.splice(0).flatMap((ms, index, all) => (index === 0 ? [] : ms - (all[index - 1] ?? 0)))
@@ -78,7 +78,7 @@ test('delays between attempts grow up to 8 s, and begin again after a session', 
   await node.stop()
 })
 
-test('the longer a node looks for a manager, the more time it gives each of them', async () => {
+test('the connect timeout grows with each failed attempt', async () => {
   const timeouts: number[] = []
   const manager = new FakeManager()
   const node = new Fixture({
@@ -145,7 +145,7 @@ test('a new session starts a new chain of assignments', async () => {
   await node.stop()
 })
 
-test('a node hears news of its session without beginning again', async () => {
+test('an update of the session’s details does not restart the session', async () => {
   let heard = 0
   const node = new Fixture({ onSession: () => heard++ })
   const manager = await node.open([assignment('t')])
@@ -157,7 +157,7 @@ test('a node hears news of its session without beginning again', async () => {
   await node.stop()
 })
 
-test('a new leader behind the same manager is told everything again', async () => {
+test('the agent resends its state to a new leader behind the same manager', async () => {
   const node = new Fixture()
   const manager = await node.open()
   manager.acknowledges = false
@@ -172,7 +172,7 @@ test('a new leader behind the same manager is told everything again', async () =
   await node.stop()
 })
 
-test('a client that stops just as it connects greets nobody', async () => {
+test('a client that stops just as it connects sends no hello', async () => {
   const dialled: ((connection: Connection) => void)[] = []
   const nothing = () => undefined
   const client = new SessionClient(
@@ -197,7 +197,7 @@ test('a client that stops just as it connects greets nobody', async () => {
   assert.equal(near.closed?.code, 1001)
 })
 
-test('what an abandoned connection says later does not disturb the new session', async () => {
+test('late messages on an abandoned connection do not disturb the new session', async () => {
   const heard: string[] = []
   const closes: ((code: number, reason: string) => void)[] = []
   const managers: FakeManager[] = []

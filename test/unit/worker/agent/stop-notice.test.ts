@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignment, Fixture } from './fixture.js'
 
-test('an agent that stops tells each leader, until one acknowledges it', async () => {
+test('a stopping agent notifies each leader until one acknowledges', async () => {
   const node = new Fixture()
   const first = await node.open([assignment('t1')])
   first.acknowledges = false

@@ -16,7 +16,7 @@ const dependencies = {
   node: { id: 'n1', hostname: 'h', platform: { Architecture: 'x86_64', OS: 'linux' } },
 }
 
-/** @param changes of the task's controller. */
+/** @param changes overrides methods of the task's controller. */
 function setup(
   behaviour: Behaviour,
   fields: Partial<AssignedTask> = {},
@@ -71,7 +71,7 @@ test('a task with desired state READY does not start', async () => {
   await manager.close()
 })
 
-test('a desired state never goes back', async () => {
+test('the desired state never moves backwards', async () => {
   const { env, manager, task, states } = setup({ stopMs: 1000 })
   await runFor(env, 100)
   manager.update({ ...task, desiredState: TaskState.Shutdown })
@@ -105,7 +105,7 @@ test('a pull continues when the desired state changes from READY to RUNNING', as
   await manager.close()
 })
 
-test('a step that fails for a temporary reason is retried with growing delays, and says why', async () => {
+test('a step that fails temporarily is retried with growing delays, and reports the error', async () => {
   const { env, executor, manager, reports, states } = setup({ prepareFailures: 4 })
   await runFor(env, 500)
   assert.deepEqual(states(), ['accepted', 'preparing', 'preparing'])
@@ -149,14 +149,14 @@ test('a task that the executor refuses is rejected', async () => {
   await manager.close()
 })
 
-test('a text too long for the wire is cut', async () => {
+test('a status text that is too long for the wire is truncated', async () => {
   const { env, manager, reports } = setup({ prepareError: 'x'.repeat(10_000) })
   await runFor(env, 100)
   assert.equal(reports.at(-1)?.err?.length, 4096)
   await manager.close()
 })
 
-test('a waiting controller is told about a changed task, but not about an unchanged one', async () => {
+test('a waiting controller is notified of a changed task, but not of an unchanged one', async () => {
   const { env, executor, manager, task } = setup({})
   await runFor(env, 100)
   manager.update({ ...task, version: 99, status: { ...task.status, state: TaskState.Running } })
@@ -309,7 +309,7 @@ test('a container that an earlier process left without networks is reported once
   await fresh.manager.close()
 })
 
-test('waiting for a state of a task ends when the task reaches it, or when it is aborted', async () => {
+test('waiting for a task state ends when the task reaches it, or on abort', async () => {
   const { env, manager } = setup({ startMs: 500 })
   const heard: string[] = []
   const abort = new AbortController()
@@ -334,7 +334,7 @@ test('waiting for a state of a task ends when the task reaches it, or when it is
 
 const busy = () => Promise.reject(new Error('the engine is busy'))
 
-test('the status of a running task names its ports on the host', async () => {
+test('the status of a running task lists its host ports', async () => {
   const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 32_768, PublishMode: 'host' } as const
   const { env, manager, reports } = setup({}, {}, undefined, { portStatus: () => Promise.resolve([port]) })
   await runFor(env, 100)
@@ -345,7 +345,7 @@ test('the status of a running task names its ports on the host', async () => {
   await manager.close()
 })
 
-test('a task runs even if the engine cannot show its container or ports', async () => {
+test('a task runs even if the engine cannot inspect its container or ports', async () => {
   const changes = { containerStatus: busy, portStatus: busy }
   const { env, manager, reports } = setup({}, {}, undefined, changes)
   await runFor(env, 100)
@@ -354,7 +354,7 @@ test('a task runs even if the engine cannot show its container or ports', async 
   await manager.close()
 })
 
-test('a container that the engine no longer shows keeps the ID that is known', async () => {
+test('the status keeps the container ID when the engine no longer has the container', async () => {
   for (const containerStatus of [busy, () => Promise.resolve(undefined)]) {
     const changes: Partial<Controller> = {}
     const container = { containerId: 'c', pid: 7, exitCode: 0 }
@@ -366,7 +366,7 @@ test('a container that the engine no longer shows keeps the ID that is known', a
   }
 })
 
-test('an unexpected error in a step ends the task with its text', async () => {
+test('an unexpected error in a step ends the task with that error’s text', async () => {
   const { env, manager, reports } = setup({}, {}, undefined, { start: busy })
   await runFor(env, 100)
   const { state, err, container } = reports.at(-1) ?? {}
@@ -374,7 +374,7 @@ test('an unexpected error in a step ends the task with its text', async () => {
   await manager.close()
 })
 
-test('a task goes on after its controller refused a change', async () => {
+test('a task continues after its controller refuses an update', async () => {
   const { env, executor, manager, task, states } = setup({}, {}, undefined, { update: busy })
   await runFor(env, 100)
   manager.update({ ...task, desiredState: TaskState.Shutdown })
@@ -417,14 +417,14 @@ test('a watch that was stopped reports nothing, even if its container listens la
   assert.equal(env.nextDueMs(), undefined)
 })
 
-test('a task waits for all that it needs before its container is made, and before that starts', async () => {
+test('a task waits for its dependencies before its container is created, and again before it starts', async () => {
   const { env, executor, manager } = setup({})
   await runFor(env, 100)
   assert.deepEqual(executor.calls, ['t whenReady', 't prepare', 't whenReady', 't start', 't wait'])
   await manager.close()
 })
 
-test('delays between the tries of a step grow up to 30 s, and begin again with the next step', async () => {
+test('retry delays of a step grow up to 30 s, and reset with the next step', async () => {
   const triedMs: number[] = []
   let failures = 0
   const fail = () => {

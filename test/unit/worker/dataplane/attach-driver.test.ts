@@ -17,7 +17,7 @@ describe('the network driver for Docker', () => {
   let dataPath: MemoryDataPath
   let plugin: NetworkPlugin
   let commands: string[]
-  /** What `ss` says. */
+  /** The output that the fake `ss` returns. */
   let listeners = ''
 
   const programs: Programs = {
@@ -82,7 +82,7 @@ describe('the network driver for Docker', () => {
       Options: { 'com.docker.network.portmap': ports },
     })
 
-  it('introduces itself as a network driver', async () => {
+  it('identifies itself as a network driver', async () => {
     assert.deepEqual(await call('Plugin.Activate'), { Implements: ['NetworkDriver'] })
     assert.deepEqual(await driver('GetCapabilities', {}), { Scope: 'local', ConnectivityScope: 'global' })
   })
@@ -129,7 +129,7 @@ describe('the network driver for Docker', () => {
     assert.deepEqual(dataPath.attached.get('end1')?.addresses, ['10.0.2.12'])
   })
 
-  it('finds the task of a gateway interface by the other interface of the container', async () => {
+  it('finds the task of a gateway endpoint through the container’s other endpoint', async () => {
     await joinOverlay()
     const { Gateway } = await joinGatewayEndpoint()
     assert.equal(Gateway, '242.0.0.1')
@@ -214,7 +214,7 @@ describe('the network driver for Docker', () => {
     for (const [name, body, message] of cases) assert.match(String((await call(name, body))['Err']), message)
   })
 
-  it('leaves the socket to another process that serves it', async () => {
+  it('does not take over a socket that another process serves', async () => {
     await assert.rejects(startPlugin(), /another process serves/)
     assert.deepEqual(await call('Plugin.Activate'), { Implements: ['NetworkDriver'] })
   })

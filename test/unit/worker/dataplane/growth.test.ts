@@ -18,9 +18,15 @@ import type {
   DataPathService,
 } from '../../../../src/model/data-path.js'
 
-/** The work for one more published task, in the host's namespace. V8 counts the calls, so the speed of the machine does not matter. */
+/**
+ * Measures the work that one more published task causes in the host's namespace. V8 counts the function calls, so the
+ * machine's speed does not matter.
+ */
 
-/** A plan still looks up each container's remembered parts. That takes 92 calls. Lower the budget when you can. */
+/**
+ * The budget of function calls per existing container. Looking up its cached parts takes 92. Lower the budget when you
+ * can.
+ */
 const callsPerOtherContainer = 100
 
 const network: DataPathNetwork = {
@@ -39,7 +45,7 @@ const nodeOf = (index: number): DataPathNode => ({
   addr: `192.0.${index >> 8}.${index & 255}`,
 })
 
-/** A service with a published port, and its only task. */
+/** Returns a service with a published port, and its only task. */
 function containerOf(index: number) {
   const id = `task${index}`
   const service: DataPathService = {
@@ -80,7 +86,7 @@ before(async () => {
 })
 after(() => session.disconnect())
 
-/** The functions of the data plane that ran since the last call. */
+/** Returns the data plane's functions that have run since the last call. */
 async function takeCalls() {
   const { result } = await session.post('Profiler.takePreciseCoverage')
   return result
@@ -106,7 +112,7 @@ async function workForOneMore(others: number, idleTimeouts: boolean) {
     }
     const held: HeldPorts = new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
     proxyCandidates(input)
-    // The fake programs below cannot answer for iptables.
+    // Omits the iptables rules, because the fake programs below do not support iptables.
     const { iptables: _, ...desired } = planMesh(input, held)
     return desired
   }

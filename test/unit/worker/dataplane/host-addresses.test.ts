@@ -32,7 +32,7 @@ test('the interface with the address of the data path sets the MTU', async () =>
   })
 })
 
-test('behind address translation, packets leave from the address of the route to a peer', async () => {
+test('behind NAT, packets use the source address of the route to a peer', async () => {
   const { underlay } = await findHostAddresses(host, '198.51.100.7', '10.1.0.6')
   assert.deepEqual(underlay, { address: '10.1.0.5', mtu: 9000 })
 })

@@ -29,11 +29,11 @@ const mesh = table(ingress, 'a')
 const app = table(overlay, 'a', 'b')
 const before = tables(mesh, app)
 
-test('one more task on a known node of an overlay network does not concern the host', () => {
+test('one more task on a known node of an overlay network does not affect the host’s plan', () => {
   assert.equal(concernsHost(before, tables(mesh, table(overlay, 'b', 'a', 'b'))), false)
 })
 
-test('published tasks, other nodes and other networks concern the host', () => {
+test('published tasks, other nodes and other networks affect the host’s plan', () => {
   assert.ok(concernsHost(undefined, before))
   const changes = [
     tables(table(ingress, 'a', 'a'), app),

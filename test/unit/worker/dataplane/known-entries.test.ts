@@ -47,7 +47,7 @@ function knowing(desired: DesiredNamespace): KnownEntries {
   return known
 }
 
-test('from each plan to each other, the changes are those of a full comparison', () => {
+test('between any two plans, the changes equal those of a full comparison', () => {
   const plans = [[], [remote], [remote, first], [remote, successor], [{ ...remote }, first]].flatMap(
     (groups) => [plan(groups), plan(groups, vxlan(2))],
   )
@@ -61,7 +61,7 @@ test('from each plan to each other, the changes are those of a full comparison',
   }
 })
 
-test('a container keeps its route when an earlier one with its address goes', () => {
+test('a container keeps its route when an earlier one with the same address is removed', () => {
   const known = knowing(plan([first]))
   known.advance(plan([first, successor]), none)
   assert.doesNotMatch(known.advance(plan([successor]), none).remove.ip.join(), /route/)
@@ -82,7 +82,7 @@ test('an unchanged group is not read', () => {
   assert.equal(reads, 0)
 })
 
-test('a deleted device takes only its own entries with it', () => {
+test('deleting a device removes only its own entries', () => {
   const other = group('242.0.0.3', 'skg10')
   const known = knowing(plan([first, other]))
   known.dropDevice('skg1')

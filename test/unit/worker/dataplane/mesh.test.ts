@@ -37,7 +37,7 @@ const node = (index: number, more: Partial<DataPathNode> = {}): DataPathNode => 
   ...more,
 })
 
-/** The task has the address 10.0.1.`last`. */
+/** Returns the endpoint of a task with the address 10.0.1.`last`. */
 const task = (last: number, host: number, more: Partial<DataPathEndpoint> = {}): DataPathEndpoint => ({
   id: `task${last}`,
   nodeId: `node${host}`,
@@ -67,7 +67,7 @@ interface Cluster {
   readonly idleTimeouts?: boolean
 }
 
-/** As `node1` sees it. */
+/** Returns the input of `planMesh` for `node1`. */
 function inputOf({
   nodes,
   tasks,
@@ -104,7 +104,7 @@ function inputOf({
 const allHeld = (input: MeshInput): HeldPorts =>
   new Map(portsOf(input).map((port) => [claimKey(port), 'all']))
 
-/** The rule that the kernel would use for a mark, and how many it compares before. */
+/** Evaluates routing rules for a mark as the kernel would. Returns the chosen table and the number of rules compared. */
 function follow(
   rules: readonly DesiredRule[],
   mark: number,
@@ -123,7 +123,7 @@ function follow(
   return { table: undefined, compared }
 }
 
-test('a reply finds its entry node among 10,000 in a few comparisons, other packets need one', () => {
+test('a reply finds its entry node among 10,000 in a few comparisons, and other packets need only one', () => {
   const nodes = Array.from({ length: 10_000 }, (_, index) => node(index + 1))
   const { rules, routes } = allEntries(
     planMesh(
@@ -139,12 +139,12 @@ test('a reply finds its entry node among 10,000 in a few comparisons, other pack
     most = Math.max(most, compared)
   }
   assert.ok(most <= 4 * 16 + 2, String(most))
-  // Before the table `main`, that is.
+  // Only one rule comes before the rule for the table `main`, whose priority is 32766.
   assert.equal(rules.filter(({ priority }) => priority < 32_766).length, 1)
   assert.equal(follow(rules, 0).table, undefined)
 })
 
-test('a node without published containers has no routes for answers, and only peers that it needs', () => {
+test('a node without published containers has no reply routes, and only the peers that it needs', () => {
   const nodes = [1, 2, 3, 4].map((index) => node(index))
   const { rules, forwarding, routes } = allEntries(
     planMesh(inputOf({ nodes, tasks: [task(5, 3)] }), new Map()),
@@ -172,11 +172,11 @@ test('one more container changes only its own groups of a plan', () => {
   const devices = groups
     .filter((group) => !before.has(group))
     .map(({ routes = [] }) => routes.map(({ device }) => device))
-  // The second one holds this node's own address and subnet.
+  // The second new group holds this node's own mesh address and subnet.
   assert.deepEqual(devices, [['skgtask7'], ['skmesh']])
 })
 
-test('new connections go to containers that serve, on real nodes that answer', () => {
+test('new connections go to serving containers on non-simulated nodes that respond', () => {
   const nodes = [node(1), node(2), node(3, { simulated: true }), node(4)]
   const tasks = [
     task(1, 1),
@@ -184,7 +184,7 @@ test('new connections go to containers that serve, on real nodes that answer', (
     task(3, 3),
     task(4, 4),
     task(5, 2, { serving: false }),
-    // Its leg is not there yet.
+    // This local task has no gateway endpoint yet.
     task(6, 1),
   ]
   const [port] = portsOf(
@@ -233,12 +233,12 @@ test('a service cannot inject rules', () => {
   const [port, ...others] = portsOf(input)
   assert.ok(port)
   assert.deepEqual([port.protocol, port.port, others], ['tcp', 8080, []])
-  // What is held are addresses of the host.
+  // As in skepd, only real addresses of the host can be reserved.
   const held = new Map([[claimKey(port), localAddresses({ lo: [] }, port.at)]])
   assert.doesNotMatch(planMesh(input, held).nftables, /8081|70000|65536|eth0|10\.0\.0\.0/)
 })
 
-test('a kernel without timeouts for single connections gets no such rules', () => {
+test('a kernel without per-connection timeouts gets no timeout rules', () => {
   const service = { ...web, options: { ...web.options, idleMs: 5_000 } }
   const cluster = { nodes: [node(1), node(2)], tasks: [task(2, 2)], service }
   const input = inputOf(cluster)

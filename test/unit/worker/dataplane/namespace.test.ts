@@ -6,7 +6,7 @@ import { nftChain } from '../../../../src/worker/dataplane/plan/nft.js'
 import type { DesiredNamespace, DesiredRoute } from '../../../../src/worker/dataplane/plan/desired.js'
 import { silentLog } from '../../../../src/env/log.js'
 
-/** A kernel that has one device and accepts everything, or fails a command once. */
+/** A fake kernel with one device. It accepts every command, unless a test makes one fail once. */
 class FakePrograms implements Programs {
   readonly calls: string[] = []
   failing = ''
@@ -74,7 +74,7 @@ test('a new route is added before the rules that use it, and an old one is delet
   assert.deepEqual(order, [0, 1, 2])
 })
 
-test('after a failed command, the kernel is read and the change is tried again', async () => {
+test('after a failed command, the kernel is read and the change is retried', async () => {
   const { programs, namespace } = await setUp()
   programs.failing = 'route del'
   await namespace.apply(desired([route(3)], 11))
@@ -83,7 +83,7 @@ test('after a failed command, the kernel is read and the change is tried again',
   assert.equal(calls.filter((call) => call.includes('route replace 242.0.0.3/32')).length, 2)
 })
 
-test('an entry of a device that does not exist is left out', async () => {
+test('an entry for a missing device is skipped', async () => {
   const { programs, namespace } = await setUp()
   programs.failing = 'skg2'
   await namespace.apply(desired([route(2), { ...route(4), device: 'skg2' }], 11))
@@ -93,7 +93,7 @@ test('an entry of a device that does not exist is left out', async () => {
   assert.ok(programs.take().every((call) => !call.includes('skg2')))
 })
 
-test('only connections to an address that rules led to are forgotten', async () => {
+test('conntrack entries are deleted only for addresses that rules pointed to', async () => {
   const { programs, namespace } = await setUp()
   const forgotten = () => programs.take().flatMap((call) => /^conntrack .* (\S+)$/.exec(call)?.[1] ?? [])
   await namespace.apply({
@@ -104,7 +104,7 @@ test('only connections to an address that rules led to are forgotten', async () 
   assert.deepEqual(forgotten(), [])
   await namespace.apply(desired([route(4)], 11))
   assert.deepEqual(forgotten(), ['242.0.0.3'])
-  // The next container has the address before the change that follows the deletion.
+  // The next container reuses the address before the plan that follows the deletion is applied.
   namespace.dropDevice('skg1', ['242.0.0.4'])
   await namespace.apply(desired([{ ...route(4), device: 'skg2' }], 11))
   assert.deepEqual(forgotten(), ['242.0.0.4'])
@@ -127,7 +127,7 @@ test('an unchanged group gets its entries when its device appears', async () => 
   assert.match(programs.take().join(), /route replace 242\.0\.0\.4/)
 })
 
-test('a peer that bridge refuses fails alone', async () => {
+test('a peer that bridge refuses does not affect the others', async () => {
   const added = new Set<string>()
   const programs: Programs = {
     run(program, args, input = '') {

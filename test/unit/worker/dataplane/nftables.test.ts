@@ -32,7 +32,7 @@ dnat ip to 10.0.2.12
   assert.equal(updatingScript(after, after), '')
 })
 
-test('a service that is gone leaves the map before its chain is deleted', () => {
+test('a removed service is deleted from the map before its chain is deleted', () => {
   const before = nftObjects(`${vips('10.0.2.2 : goto sk_svc-a')}${nftChain('sk_svc-a', [])}${base}`)
   const script = updatingScript(before, nftObjects(`${vips()}${base}`))
   assert.match(
@@ -59,7 +59,7 @@ add rule inet skep sk_svc-a drop
   )
 })
 
-test('an element with another value is deleted, then added', () => {
+test('an element whose value changes is deleted, then added', () => {
   const [before, after] = [nftObjects(vips('10.0.2.2 : accept')), nftObjects(vips('10.0.2.2 : drop'))]
   assert.equal(
     updatingScript(before, after),
@@ -86,7 +86,7 @@ test('a change that is impossible in place replaces the whole table', () => {
   assert.match(replacingScript(after), /^table inet skep\ndelete table inet skep\ntable inet skep \{\n/)
 })
 
-test('differences name the single rule', () => {
+test('a difference names the individual rule', () => {
   const listing = (rule: string) => nftObjects(`table inet skep {\n\tchain sk_svc-a {\n\t\t${rule}\n\t}\n}\n`)
   assert.deepEqual(objectDifferences(listing('accept'), listing('drop')), [
     'missing nftables chain sk_svc-a: drop',

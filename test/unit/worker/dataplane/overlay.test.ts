@@ -45,7 +45,7 @@ const input: OverlayInput = {
   idleTimeouts: true,
 }
 
-/** The rules of the service's chain. */
+/** Returns the rules in the service's chain. */
 function chain(changed: Partial<OverlayInput>): readonly string[] {
   const { nftables } = planOverlay({ ...input, ...changed })
   const body = /^chain sk_svc-web \{\n([^}]*(?:\{[^}]*\}[^}]*)*)^\}/m.exec(nftables)?.[1]
@@ -53,7 +53,7 @@ function chain(changed: Partial<OverlayInput>): readonly string[] {
   return body.split('\n').flatMap((line) => (line === '' ? [] : [line.trim()]))
 }
 
-test('a network connects a container here and one on another node', () => {
+test('a network connects a local container and one on another node', () => {
   const { nftables, sysctls, ...desired } = planOverlay(input)
   assert.equal(sysctls['net.ipv4.ip_forward'], '1')
   assert.deepEqual(desired, {
@@ -153,7 +153,7 @@ test('a draining container keeps its route but gets no new connections', () => {
   assert.ok(routes.some(({ destination }) => destination === '10.0.2.12/32'))
 })
 
-test('a container that is listed for this node but does not run here is no target', () => {
+test('a container that is listed for this node but does not run here gets no connections', () => {
   assert.deepEqual(chain({ endpoints: byId(endpoint(1, 14)) }), [])
 })
 
@@ -177,7 +177,7 @@ test('simulated containers get neither connections nor routes', () => {
   assert.ok(routes.every(({ device }) => device !== 'vx0'))
 })
 
-test('the address of a local container stays here, whatever the table says', () => {
+test('the address of a local container is routed locally, even if the table lists another node', () => {
   const { routes } = planOverlay({ ...input, endpoints: byId(endpoint(2, 11)) })
   assert.deepEqual(
     routes.map(({ device }) => device),
@@ -198,7 +198,7 @@ test('before the first table, only the gateway and local containers are reachabl
   assert.equal(routes.length, 2)
 })
 
-test('an encrypted network travels through the tunnel, in smaller packets', () => {
+test('an encrypted network uses the tunnel, with a smaller MTU', () => {
   const { links, forwarding } = planOverlay({ ...input, network: { ...input.network, encrypted: true } })
   assert.deepEqual(links[1], {
     kind: 'vxlan',

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { Paced } from '../../../../src/worker/dataplane/watch/paced.js'
 import { SimulatedEnv } from '../../../lib/simulated-env.js'
 
-test('work that each run provokes again slows down to the pace, and does not stop', async () => {
+test('work that keeps requesting itself slows down to the rate limit, but does not stop', async () => {
   const env = new SimulatedEnv()
   let runs = 0
   const paced = new Paced(env, { delayMs: 0, burst: 10, perSecond: 0.2 }, async () => {

@@ -4,7 +4,7 @@ import { foreignFirewalls, probeHost } from '../../../../src/worker/dataplane/ap
 import { ProgramError, type Programs } from '../../../../src/worker/dataplane/apply/programs.js'
 import { needs } from '../../../lib/needs.js'
 
-/** A host on which each program answers by its first argument's beginning. */
+/** Returns fake programs whose output a callback computes from the program's name and input. */
 const host = (answer: (program: string, input: string) => string): Programs => ({
   run: async (program, _args, input = '') => answer(program, input),
 })
@@ -15,7 +15,7 @@ const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts broadcast
 )
 const skip = needs('netns')
 
-/** A host that has just booted. */
+/** Returns an empty cache of probe results, as on a host that has just booted. */
 function bootFile() {
   let content: Awaited<ReturnType<Parameters<typeof probeHost>[1]['read']>>
   return {
@@ -34,7 +34,7 @@ test('missing programs are named with their packages', { skip }, async () => {
   })
 })
 
-test('a kernel without VXLAN is named with its own words', { skip }, async () => {
+test('a kernel without VXLAN is reported with its own error text', { skip }, async () => {
   const programs = host((program) =>
     program === 'unshare' ? everything.replace('vxlan', '-vxlan Error: Unknown device type.') : '',
   )
@@ -70,7 +70,7 @@ test('only failed checks are repeated before the next boot', { skip }, async () 
   assert.deepEqual(tried, ['vxlan'])
 })
 
-test('a firewall that drops forwarded packets is reported, unless it is iptables or accepts ours', async () => {
+test('a firewall that drops forwarded packets is reported, unless it is iptables or accepts Skep’s packets', async () => {
   const chain = (table: string, name: string) => ({
     chain: { family: 'inet', table, name, hook: 'forward', policy: 'drop' },
   })

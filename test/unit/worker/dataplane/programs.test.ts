@@ -9,7 +9,7 @@ import { HostPrograms, ProgramError } from '../../../../src/worker/dataplane/app
 import { Spawner } from '../../../../src/worker/dataplane/apply/spawn.js'
 import { loadLibc } from '../../../../src/worker/dataplane/netlink/libc.js'
 
-test('a killed program delays nobody, even if its children live on', async () => {
+test('a killed program causes no delay, even if its children keep running', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-programs-'))
   const ended = join(folder, 'ended')
   const script = '(sleep 20; : >"$1") & kill -KILL $$'
@@ -20,7 +20,7 @@ test('a killed program delays nobody, even if its children live on', async () =>
   rmSync(folder, { recursive: true })
 })
 
-test('programs run side by side without a fork of this process', async () => {
+test('programs run concurrently without forking this process', async () => {
   const created = new Set<string>()
   const hook = createHook({ init: (_, type) => void created.add(type) }).enable()
   const programs = new HostPrograms()
@@ -31,7 +31,7 @@ test('programs run side by side without a fork of this process', async () => {
   assert.ok(!created.has('PROCESSWRAP'))
 })
 
-test('an error gives the exit code and stderr, or says that the program is missing', async () => {
+test('an error has the exit code and stderr, or reports that the program is missing', async () => {
   const programs = new HostPrograms()
   const unread = 'x'.repeat(1_000_000)
   await assert.rejects(programs.run('sh', ['-c', 'echo no >&2; exit 3'], unread), {
@@ -42,7 +42,7 @@ test('an error gives the exit code and stderr, or says that the program is missi
     await assert.rejects(programs.run(name, []), { isMissing: true })
 })
 
-test('a program does not inherit that Node.js ignores SIGPIPE', async () => {
+test('a program does not inherit the ignored SIGPIPE of Node.js', async () => {
   await assert.rejects(new HostPrograms().run('sh', ['-c', 'kill -PIPE $$']), /killed by SIGPIPE$/)
 })
 
@@ -51,7 +51,7 @@ test('a program that hangs is killed', async () => {
   assert.equal((await new Spawner(await loadLibc()).run(request)).status, 'SIGKILL')
 })
 
-test('a program that cannot start for lack of file descriptors is an error of that call only', async () => {
+test('running out of file descriptors fails only the call that starts the program', async () => {
   execFileSync('prlimit', ['--pid', String(process.pid), '--nofile=100:'])
   const files: number[] = []
   try {

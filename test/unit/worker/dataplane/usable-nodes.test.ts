@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { usableNodes } from '../../../../src/worker/dataplane/usable-nodes.js'
 
-test('peers lose unusable addresses and copied keys, and the others stay', () => {
+test('invalid addresses and duplicate keys of peers are dropped, and the rest is kept', () => {
   const rows = [
     { id: 'thief', index: 2, addr: '10.0.0.2', publicKeys: ['x', 'own'] },
     { id: 'self', index: 1, addr: '127.0.0.1', publicKeys: ['own', 'own2'] },

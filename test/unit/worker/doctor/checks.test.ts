@@ -57,7 +57,7 @@ const healthy: Facts = {
   versions: 'skepd 1.0.0',
 }
 
-/** What the checks find in a healthy node with some other facts. */
+/** Runs the checks on a healthy node, with some facts replaced. */
 async function examine(faults: Partial<Facts>) {
   const facts = { ...healthy, ...faults }
   const measurements = Object.fromEntries(
@@ -66,14 +66,14 @@ async function examine(faults: Partial<Facts>) {
   return (await Promise.all(checks.map((check) => check.examine(measurements)))).flat()
 }
 
-/** `warn clock: 61 s behind manager … -> Set both …` of everything that is not ok. */
+/** Returns each finding that is not ok as one line, such as `warn clock: 61 s behind manager … -> Set both …`. */
 async function faultsIn(facts: Partial<Facts>): Promise<readonly string[]> {
   return (await examine(facts))
     .filter(({ result }) => result !== 'ok')
     .map(({ check, result, measured, fix }) => `${result} ${check}: ${measured} -> ${fix}`)
 }
 
-test('a healthy node has no faults, and every check says what it measured', async () => {
+test('a healthy node has no faults, and every check reports what it measured', async () => {
   const findings = await examine({})
   assert.deepEqual(
     findings.map(({ check, result, measured, fix }) => `${result} ${check}: ${measured}${fix}`),
@@ -103,7 +103,7 @@ test('a healthy node has no faults, and every check says what it measured', asyn
   )
 })
 
-/** By name of the test: facts that are not as they should be, and what is said of them. */
+/** Test cases by name: the faulty facts, and the findings expected for them. */
 const faults: Readonly<
   Record<string, readonly (readonly [facts: Partial<Facts>, said: readonly RegExp[]])[]>
 > = {
@@ -310,7 +310,7 @@ for (const [name, cases] of Object.entries(faults)) {
   })
 }
 
-test('a fact that could not be measured is a fault of its check', async () => {
+test('a fact that cannot be measured fails its check', async () => {
   const measurements = Object.fromEntries(
     Object.keys(healthy).map((name) => [name, Promise.reject(new Error('EIO'))]),
   ) as Measurements

@@ -59,13 +59,13 @@ test('a copy equals its source, and replaces an earlier attempt', async () => {
   assert.equal(await describeTree(at('copy')), await describeTree(at('source')))
 })
 
-test('sizes leave out holes, and are unknown for a missing directory', async ({ signal }) => {
+test('sizes exclude holes, and are unknown for a missing directory', async ({ signal }) => {
   await fillTree(at('source'), 1)
   const [missing, size = 0] = await measureDirectories([at('missing'), at('source')], signal)
   assert.deepEqual([missing, Math.round(size / 2 ** 20)], [undefined, 3])
 })
 
-test('a changed byte fails the verification, and a cut archive can be retried', () => {
+test('a changed byte fails the verification, and a truncated archive can be retried', () => {
   writeFileSync(at('source/alpha'), 'precious', { mode: 0o600 })
   packSource()
   const good = readFileSync(at('archive'), 'latin1')

@@ -7,11 +7,11 @@ import type { Env } from '../../../../src/env/env.js'
 import { serveCall } from '../../../../src/wire/transfer/calls.js'
 import { NodeVolumes } from '../../../../src/worker/transfer/index.js'
 
-/** A node's real side of a move, on an engine whose volumes are plain folders. */
+/** Runs a node's real handlers for volume moves, on a fake engine whose volumes are plain folders. */
 export class FolderNode {
   containers: readonly object[] = []
   securityOptions: readonly string[] = []
-  /** Runs when a call has done its work, before the manager learns of that. */
+  /** Called after a call has done its work, but before the manager gets the response. */
   afterCall: (name: string) => unknown = () => undefined
   readonly #root: string
   readonly #server = createServer()
@@ -56,7 +56,7 @@ export class FolderNode {
     writeFileSync(join(this.path(volume), 'file'), content)
   }
 
-  /** The content of each volume's file. */
+  /** Returns the content of each volume's test file, by volume name. */
   contents(): Record<string, string> {
     return Object.fromEntries(
       this.names().map((name) => [name, readFileSync(join(this.path(name), 'file'), 'utf8')]),

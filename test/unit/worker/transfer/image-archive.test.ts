@@ -27,7 +27,7 @@ function tarOf(files: Files): Promise<Buffer> {
   return buffer(writeTar(entries))
 }
 
-/** Collects what an engine would get in `files`, also if the archive is refused. */
+/** Collects in `files` the files that an engine would receive, even if the archive is refused. */
 async function receive(archive: Buffer, files = new Map<string, Buffer>()) {
   for await (const { name, content } of readTar(
     writeTar(verifiedImage(Readable.from([archive]), digest, ['our:tag'])),
@@ -71,8 +71,8 @@ for (const [what, changes, error] of refusals) {
   })
 }
 
-test('a layer in zstd passes, or the error names the version of Node.js that reads it', async () => {
-  // A frame with one raw block.
+test('a zstd layer passes, or the error names the Node.js version that supports it', async () => {
+  // Builds a zstd frame with one uncompressed block.
   const header = Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0x20, top.length, (top.length << 3) | 1, 0, 0])
   const layer = Buffer.concat([header, top])
   const received = receive(await tarOf({ ...whole, '../top': layer }))
@@ -80,7 +80,7 @@ test('a layer in zstd passes, or the error names the version of Node.js that rea
   else await assert.rejects(received, /zstd need Node.js 22.15 or newer/)
 })
 
-test('an archive that is cut off, or is no tar, is refused', async () => {
+test('an archive that is truncated or is not a tar file is refused', async () => {
   await assert.rejects(receive((await tarOf(whole)).subarray(0, 400_000)), /Unexpected end of data/)
   await assert.rejects(receive(Buffer.alloc(2048, 'x')), /Invalid tar header/)
 })

@@ -9,7 +9,7 @@ const id = `sha256:${'a'.repeat(64)}`
 const [ours, copy, unused] = [localImageTag(id), localImageTag(id, 'copy'), localImageTag(id, 'unused')]
 const minute = 60_000
 
-/** A node whose engine has the classic store and one image. */
+/** Creates a node whose engine has the classic image store and one image. */
 function setUp(tags: readonly string[], isBuilt: boolean) {
   const env = new SimulatedEnv()
   const image = { tags: [...tags], exists: true, hasContainer: false, lastTagTime: '1' }
@@ -39,7 +39,7 @@ function setUp(tags: readonly string[], isBuilt: boolean) {
     },
     stream: () => Promise.reject(new Error('not expected')),
   })
-  /** Sweeps after a pause. @returns the tags that are left. */
+  /** Advances the clock, runs a sweep, and returns the remaining tags. */
   async function sweep(afterMs: number, used: readonly string[] = []) {
     env.advance(afterMs)
     const context = { input: Readable.from([]), signal: new AbortController().signal }
@@ -92,7 +92,7 @@ test('an image stays while its deployment is being committed', async () => {
   assert.deepEqual([await sweep(29_000), await sweep(1000)], [[ours], 'gone'])
 })
 
-test('a build from the cache starts the five minutes again', async () => {
+test('a build from the cache restarts the five-minute grace period', async () => {
   const { image, sweep } = setUp(['web:latest', ours], true)
   await sweep(0)
   image.lastTagTime = '2'

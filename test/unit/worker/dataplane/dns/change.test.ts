@@ -11,7 +11,7 @@ import { DnsSupervisor } from '../../../../../src/worker/dataplane/dns/superviso
 import { endpoint, networkTable, networkTables, service } from '../../../../lib/network-tables.js'
 import { seededRandom, SimulatedEnv } from '../../../../lib/simulated-env.js'
 
-/** A host with these containers, which take turns among the networks. */
+/** Returns the DNS configuration of a host with these containers, spread round robin over the networks. */
 function hostWith(numbers: readonly number[], networkCount: number, version = ''): DnsConfig {
   const networkOf = (n: number) => `net${n % networkCount}`
   const rowsOf = (id: string) => numbers.filter((n) => networkOf(n) === id)
@@ -51,7 +51,7 @@ test('the change for one more container is as small on a full host as on an empt
   assert.ok(changesNothing(diffDns(hostWith(upTo(5), 2), hostWith(upTo(5), 2))))
 })
 
-test('changes lead to the same configuration as the plans', () => {
+test('applying the changes yields the same configuration as planning it', () => {
   const random = seededRandom(1)
   const state = new DnsState()
   let before = emptyDnsConfig
@@ -72,7 +72,7 @@ function newFile(t: TestContext) {
 }
 
 test(
-  'the file grows by each change, stays small, and survives a cut line',
+  'the file grows with each change, stays small, and survives a truncated line',
   { skip: process.platform !== 'linux' },
   async (t) => {
     const { path, file } = newFile(t)

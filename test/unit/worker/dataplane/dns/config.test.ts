@@ -43,7 +43,7 @@ test('a zone outlives its table for as long as a container needs it', () => {
   assert.deepEqual(plan([local('a', 'web')], { tables: undefined }, before).zones, before.zones.slice(0, 1))
 })
 
-test('an announced task counts as started once it is attached, unless it drains', () => {
+test('an announced task counts as started once it is attached, unless it is draining', () => {
   const phases = (attached: readonly string[], announced: readonly string[]) =>
     plan(
       attached.map((taskId) => local(taskId, 'web', { taskId })),
@@ -54,7 +54,7 @@ test('an announced task counts as started once it is attached, unless it drains'
   assert.deepEqual(phases(['new'], []), ['starting', undefined])
 })
 
-test('other names go to the engine, the user’s servers or the host’s, but never out of internal networks', () => {
+test('external names go to the engine, the user’s servers or the host’s, but never leave internal networks', () => {
   const upstreams = (ids: readonly string[], rest: Partial<LocalEndpoint>, hasLocalNetwork = false) =>
     plan(ids.map((id) => local('a', id, rest)))
       .sandboxes.flatMap((sandbox) => upstreamsOf(sandbox, { hostServers: ['127.0.0.53'], hasLocalNetwork }))

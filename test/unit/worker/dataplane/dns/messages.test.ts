@@ -25,7 +25,7 @@ function queryIn(bytes: Buffer) {
 const respond = (bytes: Buffer, values: readonly string[]) =>
   decode(recordsResponse(queryIn(bytes), values, queryIn(bytes).udpSize))
 
-test('a response repeats the question in its case, and forbids caching', () => {
+test('a response keeps the letter case of the question, and forbids caching', () => {
   assert.equal(queryIn(message('Web.Shop')).name, 'web.shop')
   for (const [type, data] of [
     ['A', '10.0.1.2'],
@@ -40,7 +40,7 @@ test('a response repeats the question in its case, and forbids caching', () => {
   }
 })
 
-test('a response holds an address in every 16 bytes of the size that the client accepts', () => {
+test('a response fits one address into every 16 bytes of the client’s size limit', () => {
   const addresses = Array.from({ length: 600 }, (_, n) => `10.0.${n >> 8}.${n % 256}`)
   for (const [size, count] of [
     [undefined, 30],
@@ -56,13 +56,13 @@ test('a response holds an address in every 16 bytes of the size that the client 
   }
 })
 
-test('a name that DNS cannot carry is left out', () => {
+test('a name that is invalid in DNS is omitted', () => {
   for (const name of ['a..b', 'a'.repeat(64), `${'a.'.repeat(128)}b`]) {
     assert.deepEqual(respond(message('x', 'PTR'), [name]).answers, [])
   }
 })
 
-test('malformed queries get an error, and responses get nothing', () => {
+test('malformed queries get an error, and responses are ignored', () => {
   const good = message('web')
   const malformed = [
     good.subarray(0, 15),

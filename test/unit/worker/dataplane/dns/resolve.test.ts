@@ -62,7 +62,7 @@ test('a task that does not listen yet is found by its peers, but gets no load', 
   assert.deepEqual(ask([networkTable({ id: 'n' }, [started], [service('db', [])])], 'db'), ['10.0.1.4'])
 })
 
-test("a task's health check reaches it by its service's name, until a task of the service is healthy", () => {
+test('a task’s health check reaches the task by its service’s name, until a task of the service is healthy', () => {
   const starting = endpoint('new', ['10.0.1.4'], { serviceId: 'web', serving: false, phase: 'starting' })
   const healthy = endpoint('old', ['10.0.1.3'], { serviceId: 'web' })
   const askWith = (tasks: readonly (typeof starting)[], taskId: string) =>
@@ -80,7 +80,7 @@ test('an alias does not hide the other records of a public domain', () => {
   assert.deepEqual(ask([table], 'proxy', 'other'), [])
 })
 
-test('while a zone is missing, service names are neither denied nor sent outside', () => {
+test('while a zone is missing, service names are neither reported as absent nor forwarded', () => {
   const results = ['web', 'tasks.web', 'example.com'].map((name) => ask([], name, 'A', { lacksZones: true }))
   assert.deepEqual(results, ['unavailable', 'unavailable', 'unknown'])
 })
@@ -98,7 +98,7 @@ test('containers are found by their own names, on all nodes and before they serv
   assert.deepEqual(ask([shop], 'web.3'), ['10.0.1.5'])
 })
 
-test('a hostname that moves from a container to its successor leads to the one that serves', () => {
+test('a hostname that a container shares with its replacement resolves to the serving one', () => {
   const table = networkTable({ id: 'n' }, [
     endpoint('old', ['10.0.1.3'], { names: ['old', 'db1'], serving: false }),
     endpoint('new', ['10.0.1.4'], { names: ['new', 'db1'] }),
@@ -115,12 +115,12 @@ test('containers with the hostname of their service do not hide its virtual IP',
   assert.deepEqual(ask([table], 'web'), ['10.0.1.2'])
 })
 
-test('a known name without an address of that kind has an empty answer', () => {
+test('a known name without an address of the requested family gets an empty response', () => {
   assert.deepEqual(ask([shop], 'tool', 'AAAA'), [])
   assert.deepEqual(ask([shop], 'web', 'MX'), [])
 })
 
-test('a virtual IP has a name as long as there are containers, even if none serves', () => {
+test('a virtual IP resolves as long as the service has containers, even if none is serving', () => {
   const task = endpoint('t', ['10.0.1.3'], { serviceId: 'web', serving: false })
   const virtual = service('web', ['10.0.1.2'])
   const direct = service('web', [])
@@ -130,7 +130,7 @@ test('a virtual IP has a name as long as there are containers, even if none serv
   assert.equal(ask([networkTable({ id: 'n' }, [task], [virtual])], 'tasks.web'), 'absent')
 })
 
-test('the first network that knows a name answers, and the name can include the network', () => {
+test('the first network that has a name wins, and the name can include the network', () => {
   const first = networkTable({ id: 'a' }, [endpoint('db', ['10.0.1.3'])])
   const second = networkTable({ id: 'b', name: 'Back.End' }, [
     endpoint('db', ['10.0.2.3']),
@@ -147,7 +147,7 @@ test('the first network that knows a name answers, and the name can include the 
   assert.equal(ask([first], 'db.back.end'), 'unknown')
 })
 
-test('only addresses of containers have names; others are left to other servers', () => {
+test('reverse lookups resolve only container addresses, and forward all others', () => {
   assert.deepEqual(ask([shop], '3.1.0.10.in-addr.arpa', 'PTR'), ['web.1.x8s.shop'])
   const six = '3.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa'
   assert.deepEqual(ask([shop], six, 'PTR'), ['web.1.x8s.shop'])

@@ -17,7 +17,7 @@ const node = (index: number, rest: Partial<DataPathNode> = {}): DataPathNode => 
   ...rest,
 })
 
-test('peers are the real nodes with containers in encrypted networks of this one', () => {
+test('peers are the non-simulated nodes that share an encrypted network with this one', () => {
   const at = (index: number) => endpoint(`t${index}`, [`10.0.1.${index}`], { nodeId: `node-${index}` })
   const tables = {
     ...networkTables([
@@ -40,7 +40,7 @@ test('peers are the real nodes with containers in encrypted networks of this one
   )
 })
 
-test('a peer may use its own address in the tunnel only', () => {
+test('a peer may use only its own tunnel address', () => {
   const nodes = [node(2), node(300, { addr: 'fd77::3' })]
   assert.deepEqual(peersOf(nodes, 0), [
     { publicKey: 'a2=', endpoint: '10.77.0.2:51820', allowedIps: '243.0.0.2/32' },
@@ -51,7 +51,7 @@ test('a peer may use its own address in the tunnel only', () => {
   ])
 })
 
-test('a node that answers in the other slot only is reached there', () => {
+test('a node that responds only on the other slot is reached through that slot', () => {
   const nowMs = 1_000_000
   const device = (handshakes: Readonly<Record<string, number>>): DeviceState => ({
     privateKey: '',
@@ -70,7 +70,7 @@ test('a node that answers in the other slot only is reached there', () => {
     ],
     ['skwg1', device({ 'b2=': nowMs - 1000, 'b3=': nowMs - 100_000, 'b4=': 0, 'b6=': nowMs - 1000 })],
   ])
-  // The clock was set back since node-6 answered in the first slot.
+  // The clock was set back after node-6's handshake on the first slot.
   const nodes = [node(2), node(3), node(4), node(5), node(6)]
   const strays = (preferred: 0 | 1) => strayNodes(nodes, preferred, devices, nowMs).map(({ id }) => id)
   assert.deepEqual(strays(0), ['node-3', 'node-6'])

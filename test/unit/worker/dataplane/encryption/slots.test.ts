@@ -16,7 +16,7 @@ test('the traffic moves to the other slot every 12 hours, on all nodes at the sa
   assert.equal(preferredSlot(startMs + 24 * hourMs), 0)
 })
 
-test('no key changes within an hour of this move, and each node has time to change its key', () => {
+test('no key changes within an hour of a slot switch, and each node has time to change its key', () => {
   for (const spread of [0, 0.5, 0.999]) {
     const hours = Array.from({ length: 12 }, (_, hour) => isRenewalTime(hour * hourMs, spread))
     assert.equal(hours[0], false)

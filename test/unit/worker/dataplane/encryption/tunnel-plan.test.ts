@@ -19,7 +19,7 @@ const host: DesiredNamespace = {
 const stray = { id: 'node-3', index: 3, addr: '10.77.0.3' }
 const plan = withTunnel(host, 2, { preferred: 1, strays: [stray] })
 
-test('encrypted packets take the preferred device, and the other one to nodes that answer only there', () => {
+test('encrypted packets use the preferred device, and the other one for nodes that respond only there', () => {
   assert.deepEqual(plan.routes, [
     { destination: '243.0.0.0/16', family: 4, device: 'skwg1' },
     { destination: '243.0.0.3/32', family: 4, device: 'skwg0' },
@@ -32,7 +32,7 @@ test('encrypted packets take the preferred device, and the other one to nodes th
 })
 
 test(
-  'the rule against plain packets is loaded before the first tables arrive',
+  'the rule that drops unencrypted packets is loaded before the first tables arrive',
   { skip: needs('nftables') },
   () => {
     const loaded = spawnSync('unshare', ['--net', 'sh', '-c', 'nft -f - && nft list ruleset'], {

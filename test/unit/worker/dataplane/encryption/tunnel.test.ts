@@ -17,7 +17,7 @@ interface FakeDevice {
   readonly peers: Map<string, { endpoint: string; allowedIps: string; handshake: number }>
 }
 
-/** The host's devices as `ip`, `wg` and `wireguard-go` see them. */
+/** Fakes `ip`, `wg` and `wireguard-go`, and keeps the state of their devices. */
 class FakeHost implements Programs {
   readonly devices = new Map<string, FakeDevice>()
   readonly commands: string[] = []
@@ -64,7 +64,7 @@ class FakeHost implements Programs {
   }
 }
 
-/** WireGuard sets some bits of each private key. */
+/** Clamps a private key, as WireGuard does. */
 function clamped(key: string): string {
   const bytes = Buffer.from(key, 'base64')
   bytes[0] = (bytes[0] ?? 0) & 0xf8
@@ -84,7 +84,7 @@ const tablesWith = (...publicKeys: readonly string[]) => ({
 
 const open = (env: SimulatedEnv, programs: FakeHost) => Tunnel.open({ env, programs, kind: 'userspace' })
 
-/** What `update` gets on a node with an encrypted network. */
+/** Returns the input of `Tunnel.update` for a node with an encrypted network. */
 const input = (tables?: NetworkTables): TunnelInput => {
   const { network } = networkTable({ id: 'safe', encrypted: true })
   return { tables, networks: new Map([[network.id, network]]), mtu: 1420 }
@@ -160,7 +160,7 @@ test('each key is replaced once a day, while the other slot carries the traffic'
   assert.deepEqual(changes, ['slot 0 in period 1', 'slot 1 in period 2', 'slot 0 in period 3'])
 })
 
-test('a key on which a peer depends stays', async () => {
+test('a key that a peer depends on is not replaced', async () => {
   const env = start()
   const host = new FakeHost()
   const tunnel = await open(env, host)
@@ -180,7 +180,7 @@ test('a key on which a peer depends stays', async () => {
   assert.deepEqual(tunnel.publicKeys, before)
 })
 
-test('a host without WireGuard says what to install, and lets no plain packets out', async () => {
+test('a host without WireGuard reports what to install, and sends no unencrypted packets', async () => {
   const tunnel = await Tunnel.open({ env: start(), programs: new FakeHost(), kind: undefined })
   assert.equal(tunnel.publicKeys, undefined)
   assert.match(tunnel.problem ?? '', /install wireguard-tools/)
@@ -190,7 +190,7 @@ test('a host without WireGuard says what to install, and lets no plain packets o
   assert.deepEqual(routes, [])
 })
 
-test('the devices end with the last encrypted network', async () => {
+test('the devices are removed with the last encrypted network', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
   await tunnel.update(input())
@@ -199,7 +199,7 @@ test('the devices end with the last encrypted network', async () => {
   assert.equal(tunnel.plan(emptyNamespace), emptyNamespace)
 })
 
-test('a peer that wg refuses fails alone', async () => {
+test('a peer that wg refuses does not affect the others', async () => {
   const host = new FakeHost()
   const tunnel = await open(start(), host)
   const keys = ['a', 'bad', 'c', 'd']

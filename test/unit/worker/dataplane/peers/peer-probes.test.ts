@@ -5,7 +5,7 @@ import type { NetworkTables } from '../../../../../src/model/data-path.js'
 import { endpoint, networkTable, networkTables } from '../../../../lib/network-tables.js'
 import { SimulatedEnv } from '../../../../lib/simulated-env.js'
 
-/** Nodes 1 to `count`; this one is the first, and each of the others runs a container. */
+/** Returns tables with nodes 1 to `count`. This node is the first, and each of the others runs a container. */
 function tablesOf(count: number): NetworkTables {
   const ids = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
   const endpoints = ids.slice(1).map((nodeId) => endpoint(`on-${nodeId}`, ['10.0.1.5'], { nodeId }))
@@ -15,7 +15,7 @@ function tablesOf(count: number): NetworkTables {
   }
 }
 
-/** Probes of which those to nodes in `dead` are never answered. */
+/** Starts `PeerProbes` with fake probes. The nodes in `dead` never respond. */
 function start(t: TestContext) {
   const env = new SimulatedEnv(1)
   const dead = new Set<number>()
@@ -31,7 +31,7 @@ function start(t: TestContext) {
   return { env, dead, asked, changes, probes }
 }
 
-test('a peer that stops answering is silent within three seconds, until it answers again', async (t) => {
+test('a peer that stops responding counts as silent within three seconds, until it responds again', async (t) => {
   const { env, dead, changes, probes } = start(t)
   probes.update(tablesOf(3))
   await env.advanceAsync(5000)
@@ -66,7 +66,7 @@ test('a silent peer whose containers are gone is forgotten', async (t) => {
   assert.equal(env.nextDueMs(), undefined, 'nobody is left to ask')
 })
 
-test('many peers are probed more rarely', async (t) => {
+test('with many peers, each is probed less often', async (t) => {
   const { env, asked, probes } = start(t)
   probes.update(tablesOf(1001))
   await env.advanceAsync(10_000)
