@@ -128,7 +128,8 @@ export class Node {
    * so scripts that see `pending` conclude that the node has lost its swarm.
    */
   async settled(): Promise<void> {
-    const maySettle = () => !this.#roles?.worker.agent.awaits && this.#env.monotonicMs() < this.#settleByMs
+    const maySettle = () =>
+      !this.#roles?.worker.agent.waitReason && this.#env.monotonicMs() < this.#settleByMs
     while (this.#state === 'pending' && maySettle()) await sleep(this.#env, pollMs)
   }
 

@@ -35,7 +35,7 @@ export function statusOf(state: LocalNodeState, error: string, roles: Roles | un
     state,
     nodeId: membership.nodeId,
     nodeAddr: nodeAddr(membership),
-    error: error || worker.agent.awaits,
+    error: error || worker.agent.waitReason,
     // Also true while the manager starts, because `docker stack deploy` gives up at once if this is false.
     controlAvailable: (state === 'active' || state === 'pending') && manager.server?.replica.hasLog === true,
     remoteManagers: membership.managers.remotes.managers,

@@ -29,7 +29,7 @@ export function containerSuite(
   open: () => Promise<RealEngine>,
   capabilities: {
     /** Set if the engine creates an empty folder when a bind mount's source does not exist. */
-    readonly makesBindSources?: boolean
+    readonly createsBindSources?: boolean
   } = {},
 ): void {
   describe(`containers of ${name}`, { skip }, () => {
@@ -246,7 +246,7 @@ export function containerSuite(
       await ipc.controller.remove(never)
     })
 
-    if (capabilities.makesBindSources !== true)
+    if (capabilities.createsBindSources !== true)
       it('are refused if a bind source does not exist', async () => {
         const controller = executor.controller(
           aTask({ Image: image, Mounts: [{ Type: 'bind', Source: '/no/such/place', Target: '/x' }] }),

@@ -33,7 +33,7 @@ after(async () => {
 })
 
 /** Makes several requests to an address, and returns the distinct responses, sorted. */
-async function answers(address: string): Promise<readonly string[]> {
+async function responses(address: string): Promise<readonly string[]> {
   return [...new Set(await client.call('requests', 12, address, port))].sort()
 }
 
@@ -71,15 +71,15 @@ test('multicast keeps a TTL of 255, which keepalived requires', { skip }, async 
 test('a virtual IP balances across all containers, which see the client’s address', { skip }, async () => {
   await lab.setTables(all)
   // A container that reaches itself sees the gateway's address as the client.
-  assert.deepEqual(await answers('10.0.2.2'), ['c11 10.0.2.1', 'c12 10.0.2.11', 'c13 10.0.2.11'])
-  assert.deepEqual(await answers('fd00:2::2'), ['c11 fd00:2::1', 'c12 fd00:2::11', 'c13 fd00:2::11'])
+  assert.deepEqual(await responses('10.0.2.2'), ['c11 10.0.2.1', 'c12 10.0.2.11', 'c13 10.0.2.11'])
+  assert.deepEqual(await responses('fd00:2::2'), ['c11 fd00:2::1', 'c12 fd00:2::11', 'c13 fd00:2::11'])
   await lab.setTables([caller, endpoint(2, 13)])
   for (const address of virtualIps) assert.match(await client.call('requestUdp', address, port), /^c13 /)
 })
 
 test('a client reaches the same container each time when balancing by source', { skip }, async () => {
   await lab.setTables(all, { options: { balancing: 'sourcehash', ingress: 'preserve', publishAddr: [] } })
-  for (const address of virtualIps) assert.equal((await answers(address)).length, 1)
+  for (const address of virtualIps) assert.equal((await responses(address)).length, 1)
 })
 
 test('a service without a serving container refuses connections at once', { skip }, async () => {
@@ -105,20 +105,20 @@ test(
   async () => {
     const started = { ...endpoint(1, 12, false), phase: 'started' } as const
     await lab.setTables([caller, started, endpoint(2, 13)])
-    assert.deepEqual(await answers('10.0.2.2'), ['c13 10.0.2.11'])
+    assert.deepEqual(await responses('10.0.2.2'), ['c13 10.0.2.11'])
     await lab.setTables([caller, started, { ...endpoint(2, 13, false), phase: 'starting' }])
-    assert.deepEqual(await answers('10.0.2.2'), ['c12 10.0.2.11'])
+    assert.deepEqual(await responses('10.0.2.2'), ['c12 10.0.2.11'])
   },
 )
 
-test('a connection survives while its container drains, but not after the container is removed', { skip }, async () => {
+test('a connection survives its container’s drain, but not its removal', { skip }, async () => {
   for (const address of virtualIps) {
     await lab.setTables([caller, endpoint(2, 13)])
     assert.match(await client.call('keep', address, port), /^c13 /)
     await lab.setTables([caller, endpoint(2, 13, false), endpoint(1, 12)])
     assert.match(await client.call('say'), /^c13 /)
     assert.deepEqual(
-      (await answers(address)).map((response) => response.slice(0, 3)),
+      (await responses(address)).map((response) => response.slice(0, 3)),
       ['c12'],
     )
     await lab.setTables([caller, endpoint(1, 12)])
@@ -129,9 +129,9 @@ test('a connection survives while its container drains, but not after the contai
 test('silent peers get new connections only when all are silent', { skip }, async () => {
   await lab.setTables([caller, endpoint(1, 12), endpoint(2, 13)])
   await lab.hosts[0]?.call('setSilentPeers', new Set(['node2']))
-  assert.deepEqual(await answers('10.0.2.2'), ['c12 10.0.2.11'])
+  assert.deepEqual(await responses('10.0.2.2'), ['c12 10.0.2.11'])
   await lab.setTables([caller, endpoint(2, 13)])
-  assert.deepEqual(await answers('10.0.2.2'), ['c13 10.0.2.11'])
+  assert.deepEqual(await responses('10.0.2.2'), ['c13 10.0.2.11'])
   await lab.hosts[0]?.call('setSilentPeers', new Set())
 })
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirectPrograms } from '../../src/worker/dataplane/apply/direct-programs.js'
 import { HostPrograms, ProgramError, type Programs } from '../../src/worker/dataplane/apply/programs.js'
-import { makeVeth, removeVeth } from '../../src/worker/dataplane/attach/veth.js'
+import { createVeth, removeVeth } from '../../src/worker/dataplane/attach/veth.js'
 import { needs } from '../lib/needs.js'
 import { enterOwnNetwork } from '../lib/own-network.js'
 
@@ -37,7 +37,7 @@ async function build(programs: Programs, local: string): Promise<readonly string
     `vx0 netns n address 02:53:00:00:00:01 type vxlan id 8388609 dstport 4789 local ${local} nolearning`,
   ])
     await programs.run('ip', ['link', 'add', ...words.split(' ')])
-  await makeVeth(programs, {
+  await createVeth(programs, {
     pair: { outer: 'out', inner: 'in' },
     outerNamespace: 'n',
     innerNamespace: 'n',
@@ -112,8 +112,8 @@ test('a failing line is named in the error, and does not block the others', { sk
 
 test('a veth pair replaces one with the same name, and can be removed twice', { skip }, async () => {
   const place = { pair: { outer: 'skg1', inner: 'skc1' } }
-  await makeVeth(direct, place)
-  await makeVeth(direct, { ...place, mtu: 1300 })
+  await createVeth(direct, place)
+  await createVeth(direct, { ...place, mtu: 1300 })
   assert.match(await real.run('ip', ['link', 'show', 'skc1']), /mtu 1300/)
   await removeVeth(direct, 'skg1', undefined)
   assert.doesNotMatch(await real.run('ip', ['link']), /sk[gc]1/)

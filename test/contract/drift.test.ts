@@ -182,7 +182,7 @@ test('IP forwarding is restored without a comparison', { skip }, async () => {
   assert.equal(lastPid(), pid)
 })
 
-test('repeated changes to a route by another program do not delay the repair of rules', { skip }, async () => {
+test('a conflict over a route does not delay the repair of rules', { skip }, async () => {
   const route = () => sh('ip route show 242.0.0.11')
   do {
     sh('ip route del 242.0.0.11')
@@ -195,7 +195,7 @@ test('repeated changes to a route by another program do not delay the repair of 
   await timers.quiet()
 })
 
-test('the previous repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
+test('all repairs leave no difference', { skip }, async () => assert.deepEqual(await dataPath.diff(), []))
 
 test('a foreign change made during one of skepd’s own is repaired', { skip }, async () => {
   const { repaired } = dataPath

@@ -22,7 +22,7 @@ before(async () => {
   client = await lab.container(1, 11)
   await (await lab.container(2, 12)).call('listen', port)
   lab.run(1, 'nft -f -', counters)
-  await tellKeys()
+  await sendKeys()
 })
 
 after(async () => {
@@ -44,7 +44,7 @@ const packets = (counter: string) =>
   Number(/packets (\d+)/.exec(lab.run(1, `nft list counter inet wire ${counter}`))?.[1])
 
 /** Sends every host the current public keys of all hosts, as the managers would. */
-async function tellKeys(...more: readonly DataPathNode[]): Promise<void> {
+async function sendKeys(...more: readonly DataPathNode[]): Promise<void> {
   const nodes = new Map(more.map((node) => [node.id, node]))
   for (const [index, node] of [...lab.nodes.values()].entries()) {
     const { publicKeys } = (await lab.hosts[index]?.call('description')) ?? {}
@@ -77,14 +77,14 @@ test('a peer whose key wg refuses does not affect the others', { skip }, async (
   const [first] = lab.hosts
   assert.ok(first !== undefined)
   const publicKeys = ['B', 'C'].map((letter) => `${letter.repeat(43)}=`)
-  await tellKeys({ id: 'evil', index: 9, addr: '10.77.0.9', publicKeys })
+  await sendKeys({ id: 'evil', index: 9, addr: '10.77.0.9', publicKeys })
   const another = { ...encrypted, id: 'second00000000000000000a', vxlanId: 8_000_004 }
   await first.call('openNetwork', another)
   await first.call('closeNetwork', another.id)
   assert.equal(await client.call('request', server, port), 'c12 10.0.2.11')
   const said = JSON.stringify(await first.call('diff'))
   assert.match(said, /no encrypted traffic goes to the node at 10\.77\.0\.9:51820: .*Key is not/)
-  await tellKeys()
+  await sendKeys()
 })
 
 /** Advances the hosts' clocks, one host after the other. */
@@ -105,7 +105,7 @@ test('connections survive a change of keys', { skip }, async () => {
     slots.add(preferredSlot((await lab.hosts[0]?.call('now')) ?? 0))
     // Advances to a time at which every node has rotated the key of its idle slot.
     await advanceAll(periodMs * (10.5 / 12))
-    await tellKeys()
+    await sendKeys()
     for (const host of lab.hosts) keys.add((await host.call('description')).publicKeys?.join() ?? '')
     await eventually('sessions with the new keys', isConnected)
   }
@@ -121,7 +121,7 @@ test('no packet leaves the host while the tunnel is missing', { skip }, async ()
   const endLoad = client.load(server, port, 'tcp', { timeoutMs: 10_000 })
   lab.run(1, `ip link del ${deviceOf(preferredSlot(nowMs))}`)
   await lab.hosts[0]?.call('reconcile')
-  await eventually('an answer', async () => (await client.call('request', server, port)).startsWith('c12 '))
+  await eventually('a response', async () => (await client.call('request', server, port)).startsWith('c12 '))
   await endLoad()
   assert.equal(packets('plain'), 0)
 })

@@ -15,4 +15,4 @@ executorSuite(
   { logTimesInSeconds: true },
 )
 
-containerSuite('Podman', needs('podman'), () => Podman.start(), { makesBindSources: true })
+containerSuite('Podman', needs('podman'), () => Podman.start(), { createsBindSources: true })

@@ -78,9 +78,9 @@ describe('published ports', { skip: needs('nftables') }, () => {
   test('containers see the address of a client outside of the cluster', async () => {
     for (const host of bed.hosts) {
       const responses = await ask('outside', 'tcp', address4(host), 8080)
-      const answers6 = await ask('outside', 'udp', address6(host), 8080)
+      const responses6 = await ask('outside', 'udp', address6(host), 8080)
       assert.deepEqual([...new Set(responses.map(clientIn))], [address4(bed.outside)])
-      assert.deepEqual([...new Set(answers6.map(clientIn))], [address6(bed.outside)])
+      assert.deepEqual([...new Set(responses6.map(clientIn))], [address6(bed.outside)])
     }
   })
 

@@ -15,7 +15,7 @@ if (skip === false) enterOwnNetwork(import.meta.url)
 const programs = new HostPrograms()
 const log = { ...silentLog, warn: (fields: object) => assert.fail(JSON.stringify(fields)) }
 
-/** Loads each body in turn without skepd's fallback to a full reload, which would hide a change that `nft` refuses. */
+/** Loads each body directly, because skepd's fallback to a full reload would hide a change that `nft` refuses. */
 async function loadEach(ruleset: Ruleset, bodies: readonly string[]): Promise<void> {
   for (const body of bodies) {
     await ruleset.load(body)

@@ -55,7 +55,7 @@ export async function startRoles(
     directory,
     images: worker.images,
     findLocalNetwork: host.findLocalNetwork,
-    isAgentAlive: () => worker.agent.isAtWork,
+    isAgentAlive: () => worker.agent.canRunTasks,
     onUnsupported,
   })
   const attachments = new ContainerAttachments(env, {

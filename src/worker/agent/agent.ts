@@ -86,8 +86,8 @@ export class Agent {
   #logs: LogPublisher | undefined
   #engineWatch: EngineWatch | undefined
   /** The engine's error, once the engine has been down for too long. The node then cannot run tasks. */
-  #engineGone: string | undefined
-  #awaits = ''
+  #engineDownReason: string | undefined
+  #waitReason = ''
   #cancelRetry: () => void = () => undefined
   #cancelDescribe: () => void = () => undefined
   #facts: NodeFacts = { description: {} }
@@ -123,35 +123,35 @@ export class Agent {
 
   /**
    * Starts the agent. If the engine is slow, or is down and not required, the start continues in the background and
-   * `awaits` returns the reason.
+   * `waitReason` returns the reason.
    * @throws {DatabaseError} when the database cannot be opened.
    * @throws {SwarmError} Unavailable when the engine is required but down.
    */
-  async startInTime(mustBeThere: boolean): Promise<void> {
+  async startInTime(isEngineRequired: boolean): Promise<void> {
     try {
       const started = this.start().then(() => true)
       if ((await inTime(this.#env, engineTimeoutMs, started)) === true) return
-      this.#awaits = 'the container engine is slow to answer'
+      this.#waitReason = 'the container engine is slow to answer'
     } catch (error) {
       if (!isTransient(error)) throw error
       // A slow engine counts as available: Podman needs seconds for its first `/info`.
-      if (mustBeThere && error.code !== 'DeadlineExceeded')
+      if (isEngineRequired && error.code !== 'DeadlineExceeded')
         throw new SwarmError('Unavailable', error.message, { cause: error })
-      this.#awaits = errorText(error)
+      this.#waitReason = errorText(error)
     }
     // Not an error: at boot, systemd starts the engine only after skepd.
-    this.#env.log.warn({ err: this.#awaits }, 'this node is waiting for its container engine')
+    this.#env.log.warn({ err: this.#waitReason }, 'this node is waiting for its container engine')
     this.#startLater()
   }
 
   /** Whether this node can run tasks now or soon. False if its engine is known to be unavailable. */
-  get isAtWork(): boolean {
-    return this.#awaits === '' && this.#engineGone === undefined
+  get canRunTasks(): boolean {
+    return this.#waitReason === '' && this.#engineDownReason === undefined
   }
 
   /** The reason why the agent cannot run tasks yet, or an empty string. */
-  get awaits(): string {
-    return this.#awaits
+  get waitReason(): string {
+    return this.#waitReason
   }
 
   #startLater(): void {
@@ -159,11 +159,11 @@ export class Agent {
       this.start().then(
         () => {
           if (this.#isAbandoned) return
-          this.#awaits = ''
+          this.#waitReason = ''
           this.#env.log.info({}, "the container engine answers; starting this node's tasks")
         },
         (error: unknown) => {
-          this.#awaits = errorText(error)
+          this.#waitReason = errorText(error)
           if (this.#stopped === undefined) this.#startLater()
         },
       )
@@ -228,7 +228,7 @@ export class Agent {
       executor,
       db,
       listener: {
-        onStatus: (taskId, status, isOnTheWay) => this.#reporter.update(taskId, status, isOnTheWay),
+        onStatus: (taskId, status, isTransient) => this.#reporter.update(taskId, status, isTransient),
         onTaskStarted: (manager) => this.#logs?.taskStarted(manager),
         onTaskGone: (taskId) => this.#reporter.forget(taskId),
       },
@@ -248,7 +248,8 @@ export class Agent {
     const session = new SessionClient(this.#env, dial, this.#facts, {
       onSession: (message) => this.#options.onSession?.(message),
       onOpen: () => {
-        if (this.#engineGone !== undefined) session.send({ type: 'leave', reason: this.#engineGone })
+        if (this.#engineDownReason !== undefined)
+          session.send({ type: 'leave', reason: this.#engineDownReason })
         this.#stopNotice?.send()
         this.#reporter.connected((message) => session.send(message))
       },
@@ -283,14 +284,14 @@ export class Agent {
     const ping = executor.ping?.bind(executor)
     if (ping === undefined) return
     this.#engineWatch = new EngineWatch(this.#env, ping, {
-      onAway: (reason) => {
+      onDown: (reason) => {
         this.#env.log.error({ reason }, 'the container engine is gone; this node reports itself as down')
-        this.#engineGone = reason
-        session.send({ type: 'leave', reason: this.#engineGone })
+        this.#engineDownReason = reason
+        session.send({ type: 'leave', reason: this.#engineDownReason })
       },
-      onBack: () => {
+      onUp: () => {
         this.#env.log.info({}, 'the container engine is back')
-        this.#engineGone = undefined
+        this.#engineDownReason = undefined
         session.renew('the container engine is back')
       },
     })
@@ -302,8 +303,8 @@ export class Agent {
     const { worker, session } = this.#parts ?? {}
     const states = [...(worker?.managers.values() ?? [])].map(({ status }) => taskStateName(status.state))
     return {
-      awaits: this.#awaits,
-      engineGone: this.#engineGone ?? '',
+      awaits: this.#waitReason,
+      engineGone: this.#engineDownReason ?? '',
       hasSession: session?.isOpen ?? false,
       tasks: countsOf(states),
     }

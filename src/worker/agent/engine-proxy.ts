@@ -18,7 +18,7 @@ const execCalls: readonly (readonly [method: string, verb: RegExp])[] = [
   ['POST', /^(start|resize)$/],
 ]
 
-interface Desired {
+interface AllowedRequest {
   readonly kind: 'containers' | 'exec'
   readonly id: string
   /** The request path, including the query but without the API version. */
@@ -91,37 +91,36 @@ export class EngineProxy {
    * Parses and authorizes a request.
    * @throws {Error} with the reason if the request is not allowed.
    */
-  async #admit(request: IncomingMessage): Promise<Desired> {
-    const desired = parse(request)
-    if (desired === undefined) {
+  async #admit(request: IncomingMessage): Promise<AllowedRequest> {
+    const allowed = parse(request)
+    if (allowed === undefined) {
       throw new Error(`other nodes may not request ${request.method ?? ''} ${request.url ?? ''}`)
     }
-    const containerId = desired.kind === 'exec' ? await this.#containerOfExec(desired.id) : desired.id
+    const containerId = allowed.kind === 'exec' ? await this.#containerOfExec(allowed.id) : allowed.id
     const taskId = this.#taskOf(containerId)
     if (taskId === undefined)
       throw new Error(`container ${containerId} does not belong to a task of this node`)
     this.#env.log.info(
-      { task: taskId, method: request.method, path: desired.path },
+      { task: taskId, method: request.method, path: allowed.path },
       'a manager sends a request to the engine',
     )
-    return desired
+    return allowed
   }
 
   async #containerOfExec(execId: string): Promise<string> {
     const { status, body } = await this.#engine.call({ method: 'GET', path: `/exec/${execId}/json` })
-    const answer: unknown = status === 200 ? JSON.parse(body.toString()) : undefined
-    if (typeof answer === 'object' && answer !== null && 'ContainerID' in answer)
-      return String(answer.ContainerID)
+    const exec: unknown = status === 200 ? JSON.parse(body.toString()) : undefined
+    if (typeof exec === 'object' && exec !== null && 'ContainerID' in exec) return String(exec.ContainerID)
     throw new Error(`No such exec instance: ${execId}`)
   }
 }
 
-function parse({ method = '', url = '' }: IncomingMessage): Desired | undefined {
+function parse({ method = '', url = '' }: IncomingMessage): AllowedRequest | undefined {
   const match = /^\/v([0-9.]+)(\/(containers|exec)\/([0-9a-f]+)\/([a-z]+)(?:\?.*)?)$/.exec(url)
   if (match === null) return undefined
   const [, apiVersion = '', path = '', kind, id = '', verb = ''] = match
   const calls = kind === 'exec' ? execCalls : containerCalls
-  if (!calls.some(([asked, verbs]) => asked === method && verbs.test(verb))) return undefined
+  if (!calls.some(([name, verbs]) => name === method && verbs.test(verb))) return undefined
   return { kind: kind === 'exec' ? 'exec' : 'containers', id, path, apiVersion }
 }
 

@@ -2,18 +2,18 @@ import { withDeadline } from '../../env/deadline.js'
 import type { Env } from '../../env/env.js'
 import { errorText } from '../../model/errors.js'
 
-const lookEveryMs = 5000
+const pingEveryMs = 5000
 /** Ping interval while pings are failing. */
-const lookAgainMs = 1000
+const pingAgainMs = 1000
 /** Timeout of one ping. It is long because an engine under load needs seconds per call. */
 const responseTimeoutMs = 10_000
 /** The longest time that a restart of the engine, or of the host's services, is expected to take. */
-const waitTimeoutMs = 15_000
+const maxOutageMs = 15_000
 
 export interface EngineWatchListener {
   /** Called once per outage, when the engine has been down for too long. */
-  onAway(reason: string): void
-  onBack(): void
+  onDown(reason: string): void
+  onUp(): void
 }
 
 /** Pings the engine periodically and reports outages, except short ones. */
@@ -22,8 +22,8 @@ export class EngineWatch {
   readonly #ping: (signal: AbortSignal) => Promise<void>
   readonly #listener: EngineWatchListener
   /** Monotonic time at which the first of the consecutive failed pings began. */
-  #awaySinceMs: number | undefined
-  #isGone = false
+  #downSinceMs: number | undefined
+  #isDown = false
   #stopped = false
   #cancel: () => void = () => undefined
 
@@ -34,7 +34,7 @@ export class EngineWatch {
   }
 
   start(): void {
-    this.#later(lookEveryMs)
+    this.#later(pingEveryMs)
   }
 
   stop(): void {
@@ -43,31 +43,31 @@ export class EngineWatch {
   }
 
   #later(delayMs: number): void {
-    if (!this.#stopped) this.#cancel = this.#env.after(delayMs, () => void this.#look())
+    if (!this.#stopped) this.#cancel = this.#env.after(delayMs, () => void this.#check())
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const beganMs = this.#env.monotonicMs()
     try {
-      await this.#answers()
-      this.#awaySinceMs = undefined
+      await this.#pingInTime()
+      this.#downSinceMs = undefined
     } catch (error) {
-      this.#awaySinceMs ??= beganMs
-      const isLong = this.#env.monotonicMs() - this.#awaySinceMs >= waitTimeoutMs
-      if (isLong && !this.#isGone && !this.#stopped) {
-        this.#isGone = true
-        this.#listener.onAway(errorText(error))
+      this.#downSinceMs ??= beganMs
+      const isLong = this.#env.monotonicMs() - this.#downSinceMs >= maxOutageMs
+      if (isLong && !this.#isDown && !this.#stopped) {
+        this.#isDown = true
+        this.#listener.onDown(errorText(error))
       }
     }
-    if (this.#awaySinceMs === undefined && this.#isGone && !this.#stopped) {
-      this.#isGone = false
-      this.#listener.onBack()
+    if (this.#downSinceMs === undefined && this.#isDown && !this.#stopped) {
+      this.#isDown = false
+      this.#listener.onUp()
     }
-    this.#later(this.#awaySinceMs === undefined ? lookEveryMs : lookAgainMs)
+    this.#later(this.#downSinceMs === undefined ? pingEveryMs : pingAgainMs)
   }
 
   /** Pings the engine. Rejects after a timeout, even if the ping ignores its abort signal. */
-  #answers(): Promise<void> {
+  #pingInTime(): Promise<void> {
     return withDeadline(this.#env, responseTimeoutMs, (signal) =>
       Promise.race([
         this.#ping(signal),

@@ -68,7 +68,7 @@ export class LogFeed {
   /** Streams a log as it is written, concurrently with other logs. */
   follow(log: TaskLog): void {
     const pump = async () => {
-      const name = naming(log)
+      const name = sourceLabeler(log)
       for await (const messages of log.messages) {
         for (const message of messages) {
           this.#put(name(message))
@@ -163,7 +163,7 @@ class TaskLogReader {
   constructor(log: TaskLog, errors: string[]) {
     this.#taskId = log.taskId
     this.#messages = log.messages[Symbol.asyncIterator]()
-    this.#name = naming(log)
+    this.#name = sourceLabeler(log)
     this.#errors = errors
   }
 
@@ -189,7 +189,7 @@ class TaskLogReader {
  * Returns a function that adds the source to each message. It reuses source objects, because each takes space in a
  * frame.
  */
-function naming({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
+function sourceLabeler({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
   return ({ stream, attrs, timestampNs, data }) => {
     let source = sources[stream]

@@ -12,7 +12,7 @@ export type ReadLog = Controller['logs']
 /** A reader that reconnects has rarely missed more messages than this. */
 const nearMessages = 10_000
 /** A request for more messages than this reads the whole log. */
-const mostTail = 100_000_000
+const maxTail = 100_000_000
 /** Initial number of extra messages to read before the requested tail, to find a timestamp to start from. */
 const firstMargin = 100
 
@@ -27,38 +27,38 @@ export async function findTail(
   signal: AbortSignal,
 ): Promise<LogPosition> {
   const all = { sinceNs: sinceNs(options), skip: 0 }
-  if (tail > mostTail) return all
+  if (tail > maxTail) return all
   for (let margin = firstMargin; ; margin *= 10) {
     const asked = tail + margin
     let firstNs: bigint | undefined
     /** The earliest timestamp for which the engine returned all messages. */
     let markNs: bigint | undefined
     /** Message counts (all, and those in the requested streams): before `markNs`, in total, and within the tail. */
-    const before = { count: 0, desired: 0 }
-    const seen = { count: 0, desired: 0 }
+    const before = { count: 0, selected: 0 }
+    const seen = { count: 0, selected: 0 }
     const last = new Uint8Array(tail)
     for await (const messages of read(
       { ...options, stdout: true, stderr: true, follow: false, tail: asked },
       signal,
     )) {
       for (const { timestampNs, stream } of messages) {
-        const desired = options[stream] ? 1 : 0
+        const selected = options[stream] ? 1 : 0
         firstNs ??= timestampNs
         if (markNs === undefined && timestampNs > firstNs) markNs = timestampNs
         if (markNs === undefined || timestampNs < markNs) {
           before.count++
-          before.desired += desired
+          before.selected += selected
         }
-        if (tail > 0) last[seen.count % tail] = desired
+        if (tail > 0) last[seen.count % tail] = selected
         seen.count++
-        seen.desired += desired
+        seen.selected += selected
       }
     }
-    const skip = seen.desired - last.reduce((sum, desired) => sum + desired, 0)
+    const skip = seen.selected - last.reduce((sum, selected) => sum + selected, 0)
     // Fewer messages than requested means that the engine returned the whole log.
     if (seen.count < asked || signal.aborted) return { ...all, skip }
     if (markNs !== undefined && before.count <= seen.count - tail)
-      return { sinceNs: markNs, skip: skip - before.desired }
+      return { sinceNs: markNs, skip: skip - before.selected }
   }
 }
 

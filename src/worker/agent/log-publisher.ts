@@ -96,8 +96,8 @@ export class LogPublisher {
   /** Returns the task's log if the subscription selects the task, or else an empty list. */
   #join({ message, abort, feed, starts }: Subscription, manager: TaskManager): TaskLog[] {
     const { id, serviceId = '', nodeId = '' } = manager.task
-    const isDesired = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
-    if (!isDesired) return []
+    const isSelected = message.taskIds.includes(id) || message.serviceIds.includes(serviceId)
+    if (!isSelected) return []
     const onBegin = (position: LogPosition) => feed.begin(id, position)
     const messages = readLog(manager, message.options, starts.get(id), onBegin, abort.signal)
     return [{ taskId: id, serviceId, nodeId, messages }]
@@ -120,7 +120,7 @@ async function* readLog(
   if (state < TaskState.Starting || state === TaskState.Rejected) return
   const controller = manager.resolve()
   if (controller === undefined) return
-  const read: ReadLog = (desired, until) => controller.logs(desired, until)
+  const read: ReadLog = (...args) => controller.logs(...args)
   if (start === undefined) {
     yield* read(options, signal)
     return

@@ -53,7 +53,7 @@ export function nextStep(observed: TaskState, desired: TaskState): Step {
 }
 
 /** Whether the observed state is transient, so that the next state normally follows soon. */
-export function isPassing(observed: TaskState, desired: TaskState): boolean {
+export function isTransientState(observed: TaskState, desired: TaskState): boolean {
   return observed < TaskState.Running && nextStep(observed, desired).kind !== 'idle'
 }
 

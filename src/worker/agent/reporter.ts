@@ -6,7 +6,7 @@ import { maxUpdatesPerReport, type AgentMessage } from '../../wire/index.js'
 /** Maximum size of a status report, far below the limit that managers accept. */
 const maxReportBytes = 512 * 1024
 /** A transient status is reported only after this delay. Most tasks are RUNNING by then, which saves a write. */
-const onTheWayMs = 500
+const transientMs = 500
 /**
  * Maximum number of unacknowledged reports. A partial report also waits for the previous acknowledgement, unless a task
  * has ended: the managers must learn of that at once to stop a failing update.
@@ -42,18 +42,18 @@ export class Reporter {
 
   /**
    * Queues a task's status.
-   * @param isOnTheWay the status is transient, so it is held back in case the next one replaces it.
+   * @param isTransient the status is transient, so it is held back in case the next one replaces it.
    */
-  update(taskId: string, status: TaskStatus, isOnTheWay: boolean): void {
+  update(taskId: string, status: TaskStatus, isTransient: boolean): void {
     this.#pending.set(taskId, status)
-    if (!isOnTheWay) {
+    if (!isTransient) {
       if (status.state > TaskState.Running) this.#hasEnded = true
       this.#release(taskId)
       return
     }
     this.#unsent.delete(taskId)
-    if (!this.#held.has(taskId)) this.#held.set(taskId, this.#env.monotonicMs() + onTheWayMs)
-    this.#releaseLater(onTheWayMs)
+    if (!this.#held.has(taskId)) this.#held.set(taskId, this.#env.monotonicMs() + transientMs)
+    this.#releaseLater(transientMs)
   }
 
   /** Drops the pending status of a task that no longer belongs to this node. */
@@ -166,7 +166,7 @@ export class Reporter {
     let bytes = 0
     for (const taskId of this.#unsent) {
       const status = this.#pending.get(taskId)
-      bytes += status === undefined ? 0 : mostBytes(status)
+      bytes += status === undefined ? 0 : maxBytesOf(status)
       if (taken.size === maxUpdatesPerReport || (taken.size > 0 && bytes > maxReportBytes)) break
       if (status !== undefined) taken.set(taskId, status)
       this.#unsent.delete(taskId)
@@ -176,6 +176,6 @@ export class Reporter {
 }
 
 /** Upper bound of a status's size in JSON, where one character can take six bytes. */
-function mostBytes({ message, err = '', ports = [] }: TaskStatus): number {
+function maxBytesOf({ message, err = '', ports = [] }: TaskStatus): number {
   return 6 * (message.length + err.length) + 128 * ports.length + 512
 }

@@ -59,7 +59,7 @@ interface Live {
   position: number | undefined
   cancelTimer: () => void
   /** Closes the session from the agent's side. */
-  readonly give: (code: number, reason: string) => void
+  readonly close: (code: number, reason: string) => void
 }
 
 interface End {
@@ -84,7 +84,7 @@ export class SessionClient {
   #running: Promise<void> | undefined
   /** The period over which nodes spread their reconnects after they lose their manager. */
   #reconnectSpreadMs = 0
-  #waitTimeoutMs = responseTimeoutMs
+  #connectTimeoutMs = responseTimeoutMs
   #whenOpen: () => void = () => undefined
   #isRemoved = false
 
@@ -142,7 +142,7 @@ export class SessionClient {
 
   /** Closes the session and opens a new one, which makes the manager mark the node as ready. */
   renew(reason: string): void {
-    this.#live?.give(CloseCode.GoingAway, reason)
+    this.#live?.close(CloseCode.GoingAway, reason)
   }
 
   /** Sends a changed description. */
@@ -162,12 +162,14 @@ export class SessionClient {
           this.#isRemoved = true
           this.#listener.onRemoved(reason)
         }
-        this.#waitTimeoutMs = wasOpen ? responseTimeoutMs : Math.min(2 * this.#waitTimeoutMs, maxTimeoutMs)
+        this.#connectTimeoutMs = wasOpen
+          ? responseTimeoutMs
+          : Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
         if (wasOpen) backoffMs = Math.max(0, (this.#reconnectSpreadMs - initialBackoffMs) / 2)
         this.#env.log.info({ code, reason }, 'the session with the manager ended')
       } catch (error) {
         if (signal.aborted) return
-        this.#waitTimeoutMs = Math.min(2 * this.#waitTimeoutMs, maxTimeoutMs)
+        this.#connectTimeoutMs = Math.min(2 * this.#connectTimeoutMs, maxTimeoutMs)
         this.#env.log.info({ err: errorText(error) }, 'no session with a manager')
       }
       backoffMs = Math.min(initialBackoffMs + 2 * backoffMs, maxBackoffMs)
@@ -189,7 +191,7 @@ export class SessionClient {
         sessionId: '',
         position: undefined,
         cancelTimer: () => undefined,
-        give: (code, reason) => {
+        close: (code, reason) => {
           connection.close(code, reason)
           // Ends the session without waiting for the manager, which may be down.
           end(code, reason)
@@ -205,27 +207,27 @@ export class SessionClient {
         resolve({ wasOpen, code, reason })
       }
       this.#live = live
-      this.#cancelConnect = () => live.give(CloseCode.GoingAway, 'the agent stops')
+      this.#cancelConnect = () => live.close(CloseCode.GoingAway, 'the agent stops')
       if (this.#stopping.signal.aborted) {
         this.#cancelConnect()
         return
       }
       connection.onClose(end)
-      this.#await(live, 'the manager does not answer the greeting', this.#waitTimeoutMs)
-      connection.onMessage((data) => this.#take(live, data))
+      this.#expectResponse(live, 'the manager does not answer the greeting', this.#connectTimeoutMs)
+      connection.onMessage((data) => this.#decode(live, data))
       const hello: AgentMessage = { type: 'hello', protocol: protocolVersion, build, ...live.greeting }
       connection.send(encodeMessage(hello))
     })
   }
 
-  #take(live: Live, data: string | Buffer): void {
+  #decode(live: Live, data: string | Buffer): void {
     if (this.#live !== live) return
     try {
       const message = typeof data === 'string' ? decodeManagerMessage(data) : undefined
       if (message !== undefined) this.#receive(live, message)
     } catch (error) {
       if (!(error instanceof SwarmError)) throw error
-      live.give(CloseCode.BadMessage, error.message)
+      live.close(CloseCode.BadMessage, error.message)
     }
   }
 
@@ -236,7 +238,7 @@ export class SessionClient {
         break
       case 'heartbeat':
         live.cancelTimer()
-        live.cancelTimer = this.#env.after(message.periodMs, () => this.#beat(live))
+        live.cancelTimer = this.#env.after(message.periodMs, () => this.#sendHeartbeat(live))
         break
       case 'assignments':
         this.#assign(live, message)
@@ -258,7 +260,7 @@ export class SessionClient {
     if (isOtherLeader) this.#listener.onLost()
     // Resends the description to a new leader, or if it has changed since `hello`.
     if (isOtherLeader || live.greeting !== this.#facts) this.describe(this.#facts)
-    this.#beat(live)
+    this.#sendHeartbeat(live)
     this.#listener.onOpen()
     this.#whenOpen()
   }
@@ -273,14 +275,14 @@ export class SessionClient {
     this.#listener.onAssignments(message)
   }
 
-  #beat(live: Live): void {
+  #sendHeartbeat(live: Live): void {
     live.connection.send(encodeMessage({ type: 'heartbeat' }))
-    this.#await(live, 'the manager is silent')
+    this.#expectResponse(live, 'the manager is silent')
   }
 
-  #await(live: Live, text: string, timeoutMs = responseTimeoutMs): void {
+  #expectResponse(live: Live, text: string, timeoutMs = responseTimeoutMs): void {
     live.cancelTimer()
-    live.cancelTimer = this.#env.after(timeoutMs, () => live.give(CloseCode.Silent, text))
+    live.cancelTimer = this.#env.after(timeoutMs, () => live.close(CloseCode.Silent, text))
   }
 
   /** Dials a manager with a timeout. Closes a connection that opens after the timeout. */
@@ -292,7 +294,7 @@ export class SessionClient {
         cancelTimer()
         reject(new Error(text))
       }
-      const timeoutMs = this.#waitTimeoutMs
+      const timeoutMs = this.#connectTimeoutMs
       const cancelTimer = this.#env.after(timeoutMs + dialGraceMs, () => giveUp('no manager answers'))
       this.#cancelConnect = () => giveUp('the agent stops')
       this.#dial(timeoutMs).then(

@@ -9,7 +9,7 @@ import type { ContainerStatus, TaskStatus } from '../../model/objects.js'
 import { TaskState } from '../../model/task-state.js'
 import { cutText, maxStatusTextLength } from '../../wire/index.js'
 import { ListeningWatch, type ListeningResult } from './listening.js'
-import { failedState, isPassing, isSameStep, nextStep, type Step } from './next-step.js'
+import { failedState, isTransientState, isSameStep, nextStep, type Step } from './next-step.js'
 
 type Act = Extract<Step, { readonly kind: 'act' }>
 
@@ -20,8 +20,8 @@ export interface TaskManagerHost {
    * @throws any error of the executor. The task is then rejected.
    */
   controller(task: AssignedTask): Controller
-  /** Stores and reports the status. `isOnTheWay` marks a transient status, which the next one normally replaces soon. */
-  onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void
+  /** Stores and reports the status. `isTransient` marks a transient status, which the next one normally replaces soon. */
+  onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /** Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts. */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
 }
@@ -60,7 +60,7 @@ export class TaskManager {
     this.#task = task
     this.#status = status
     this.#isAdopted = status.state >= TaskState.Preparing
-    this.#listening = new ListeningWatch(env, (result) => this.#serves(result))
+    this.#listening = new ListeningWatch(env, (result) => this.#reportServing(result))
   }
 
   get task(): AssignedTask {
@@ -74,16 +74,16 @@ export class TaskManager {
   /** Resolves when the task is in `state` or past it; rejects with the signal's reason. */
   reached(state: TaskState, signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
-      const look = () => {
+      const check = () => {
         if (!signal.aborted && this.#status.state < state) return
-        this.#watchers = this.#watchers.filter((other) => other !== look)
-        signal.removeEventListener('abort', look)
+        this.#watchers = this.#watchers.filter((other) => other !== check)
+        signal.removeEventListener('abort', check)
         if (signal.aborted) reject(signal.reason as Error)
         else resolve()
       }
-      this.#watchers = [...this.#watchers, look]
-      signal.addEventListener('abort', look)
-      look()
+      this.#watchers = [...this.#watchers, check]
+      signal.addEventListener('abort', check)
+      check()
     })
   }
 
@@ -197,9 +197,9 @@ export class TaskManager {
       // After an agent restart, the watch for listening sockets must be started again.
       const mayListenLater = this.#status.serving === false || this.#status.portless === true
       if (step.action === 'wait' && mayListenLater) this.#awaitListening()
-      if (step.action === 'wait' && this.#isAdopted) this.#noteIsolation()
+      if (step.action === 'wait' && this.#isAdopted) this.#reportIsolation()
       if (step.action === 'prepare' || step.action === 'start') await this.#host.whenReady(this.#task, signal)
-      if (this.#lacksLocalMounts(step)) await this.#noteLocalMounts(signal)
+      if (this.#lacksLocalMounts(step)) await this.#reportLocalMounts(signal)
       await this.resolve()?.[step.action](signal)
     } catch (error) {
       // The step was aborted in favour of another one, which will set the status.
@@ -215,7 +215,7 @@ export class TaskManager {
   /** Records the new state. Avoids a promise while there is no container, which is true for most steps of a new task. */
   #reach({ state, message }: Pick<Act, 'state' | 'message'>): Promise<void> | undefined {
     if (state >= TaskState.Starting) return this.#enter(state, message)
-    this.#note({ state, message })
+    this.#record({ state, message })
     return undefined
   }
 
@@ -225,7 +225,7 @@ export class TaskManager {
     if (isRunning) this.#awaitListening()
     const container = await this.#container()
     const ports = isRunning ? await this.#ports() : undefined
-    this.#note({
+    this.#record({
       state,
       message,
       ...(container === undefined ? {} : { container }),
@@ -241,7 +241,7 @@ export class TaskManager {
   }
 
   /** Tells the managers which mounts tie the task's slot to this node. */
-  async #noteLocalMounts(signal: AbortSignal): Promise<void> {
+  async #reportLocalMounts(signal: AbortSignal): Promise<void> {
     const found = await this.#controller?.localMounts?.(signal).catch((error: unknown) => {
       signal.throwIfAborted()
       this.#env.log.warn(
@@ -260,11 +260,11 @@ export class TaskManager {
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     if (isInNetwork && this.#controller !== undefined) this.#listening.start(this.#controller)
-    else this.#serves('listening')
+    else this.#reportServing('listening')
   }
 
   /** Reports the container as isolated if it started before this node had a data path. */
-  #noteIsolation(): void {
+  #reportIsolation(): void {
     this.#isAdopted = false
     if (this.#status.isolated === true || this.resolve()?.isIsolated?.() !== true) return
     this.#amend({ isolated: true }, this.#status.timestampMs)
@@ -274,18 +274,18 @@ export class TaskManager {
    * Reports that the container can receive connections. Keeps the status's timestamp, which rolling updates measure
    * from.
    */
-  #serves(result: ListeningResult): void {
+  #reportServing(result: ListeningResult): void {
     const { serving, portless = false, timestampMs, ...status } = this.#status
     const isPortless = result === 'portless'
     if (status.state !== TaskState.Running || (serving === undefined && portless === isPortless)) return
-    this.#note({ ...status, ...(isPortless && { portless: true }) }, timestampMs)
+    this.#record({ ...status, ...(isPortless && { portless: true }) }, timestampMs)
   }
 
   async #fail(error: unknown): Promise<void> {
     const known = this.#status.state < TaskState.Starting ? undefined : await this.#container()
     const exitCode = error instanceof TaskError ? error.exitCode : undefined
     const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode }
-    this.#note({
+    this.#record({
       state: failedState(this.#status.state),
       message: this.#status.message,
       err: errorText(error),
@@ -328,10 +328,10 @@ export class TaskManager {
   /** Records the current status with the given changes. */
   #amend(changes: Partial<TaskStatus>, timestampMs?: number): void {
     const { timestampMs: _known, ...status } = this.#status
-    this.#note({ ...status, ...changes }, timestampMs)
+    this.#record({ ...status, ...changes }, timestampMs)
   }
 
-  #note(status: Omit<TaskStatus, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
+  #record(status: Omit<TaskStatus, 'timestampMs'>, timestampMs = this.#env.nowMs()): void {
     if (status.state > TaskState.Running) this.#listening.stop()
     this.#status = {
       timestampMs,
@@ -341,9 +341,9 @@ export class TaskManager {
       message: cutText(status.message, maxStatusTextLength),
       ...(status.err === undefined ? {} : { err: cutText(status.err, maxStatusTextLength) }),
     }
-    const isOnTheWay = status.err === undefined && isPassing(status.state, this.#task.desiredState)
-    this.#host.onStatus(this.#task.id, this.#status, isOnTheWay)
-    for (const look of this.#watchers) look()
+    const isTransient = status.err === undefined && isTransientState(status.state, this.#task.desiredState)
+    this.#host.onStatus(this.#task.id, this.#status, isTransient)
+    for (const check of this.#watchers) check()
   }
 }
 

@@ -19,10 +19,10 @@ const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 
 export interface WorkerListener {
   /**
-   * Called with a status that must be reported. `isOnTheWay` marks a transient one, which the next normally replaces
+   * Called with a status that must be reported. `isTransient` marks a transient one, which the next normally replaces
    * soon.
    */
-  onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void
+  onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /** Called when the managers have assigned a new task. */
   onTaskStarted(manager: TaskManager): void
   /** Called when a task no longer belongs to this node. */
@@ -138,10 +138,10 @@ export class Worker implements TaskManagerHost {
     return this.#executor.controller(task, this.#dependencies.of(task))
   }
 
-  onStatus(taskId: string, status: TaskStatus, isOnTheWay: boolean): void {
-    this.#listener.onStatus(taskId, status, isOnTheWay)
+  onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void {
+    this.#listener.onStatus(taskId, status, isTransient)
     // Transient statuses are not stored: after a restart, the task simply repeats those steps.
-    if (isOnTheWay) return
+    if (isTransient) return
     this.#db.putStatus(taskId, status).catch((error: unknown) => {
       // Only logs the error: steps are idempotent, so after a restart the task can resume from an older state.
       this.#env.log.error({ task: taskId, err: errorText(error) }, 'could not store the task status')
@@ -199,7 +199,7 @@ export class Worker implements TaskManagerHost {
     for (const task of tasks) {
       const manager = this.#managers.get(task.id)
       if (manager === undefined) {
-        this.#take(task)
+        this.#startTask(task)
         continue
       }
       manager.update(task)
@@ -207,7 +207,7 @@ export class Worker implements TaskManagerHost {
     }
   }
 
-  #take(task: AssignedTask): void {
+  #startTask(task: AssignedTask): void {
     const { appliedAtMs: _at, appliedBy: _by, ...status } = task.status
     const manager = new TaskManager(this.#env, this, task, status)
     this.#managers.set(task.id, manager)

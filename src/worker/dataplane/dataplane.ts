@@ -4,7 +4,7 @@ import type { Env } from '../../env/env.js'
 import { SerialQueue } from '../../env/serial-queue.js'
 import type { DataPathDescription, DataPathNetwork, NetworkTables } from '../../model/data-path.js'
 import { errorText, SwarmError } from '../../model/errors.js'
-import { forgetUnanswered } from './apply/connections.js'
+import { forgetUnaccepted } from './apply/connections.js'
 import { findHostAddresses, type HostAddresses } from './apply/host-addresses.js'
 import { firewallWarning, foreignFirewalls, type HostFacts } from './apply/probe.js'
 import { firstError, type Programs } from './apply/programs.js'
@@ -66,10 +66,10 @@ export class KernelDataPath implements DataPath {
   readonly #tunnel: Tunnel
   readonly #file: BootFile<LocalState>
   readonly #release: () => Promise<void>
-  readonly #hostLooks = new SerialQueue()
+  readonly #hostReads = new SerialQueue()
   #addresses: HostAddresses
   /** The query that produced `#addresses`. */
-  #lookedFor: HostQuery | undefined
+  #lastQuery: HostQuery | undefined
   #warnings: readonly string[] = []
   #tables: NetworkTables | undefined
   /** Caches the result of `usableNodes` for the latest node table. */
@@ -126,7 +126,7 @@ export class KernelDataPath implements DataPath {
     const { networks, endpoints } = (await this.#file.read()) ?? { networks: [], endpoints: [] }
     for (const network of networks) this.#networks.set(network.id, network)
     for (const endpoint of endpoints) this.#endpoints.set(endpoint.id, endpoint)
-    await this.#lookAtHost()
+    await this.#readHost()
     this.#watch.start()
     void this.#updateDns()
   }
@@ -164,7 +164,7 @@ export class KernelDataPath implements DataPath {
     const before = this.#tables
     const addrOf = (tables: NetworkTables | undefined) => tables?.nodes.get(tables.nodeId)?.addr
     if (addrOf(before) === addrOf(tables)) this.#tables = tables
-    else await this.#lookAtHost(tables)
+    else await this.#readHost(tables)
     const isSame = haveSameNodes(before, tables)
     const changed = [...this.#networks.keys()].filter(
       (id) => !isSame || before?.networks.get(id) !== tables.networks.get(id),
@@ -183,7 +183,7 @@ export class KernelDataPath implements DataPath {
       const addresses = behind.flatMap((endpoint) =>
         network.ingress ? meshAddresses(network, endpoint, this.#facts.hostIpv6) : endpoint.addresses,
       )
-      await forgetUnanswered(this.#programs, network.ingress ? undefined : namespaceOf(id), addresses)
+      await forgetUnaccepted(this.#programs, network.ingress ? undefined : namespaceOf(id), addresses)
     }
   }
 
@@ -351,7 +351,7 @@ export class KernelDataPath implements DataPath {
 
   async reconcile(): Promise<readonly Drift[]> {
     if (this.#isUnused) return []
-    await this.#lookAtHost()
+    await this.#readHost()
     return this.#parts.repair(this.#partIds())
   }
 
@@ -377,7 +377,7 @@ export class KernelDataPath implements DataPath {
   }
 
   async remove(): Promise<void> {
-    await this.#hostLooks.idle()
+    await this.#hostReads.idle()
     const open = [...this.#networks.keys()]
     this.#tables = undefined
     this.#usable = undefined
@@ -401,15 +401,15 @@ export class KernelDataPath implements DataPath {
    * @param next new tables, which take effect together with the result: a plan from new tables and an old address would
    * delete the VXLAN devices.
    */
-  #lookAtHost(next?: NetworkTables): Promise<void> {
-    return this.#hostLooks.run(async () => {
+  #readHost(next?: NetworkTables): Promise<void> {
+    return this.#hostReads.run(async () => {
       const query = this.#hostQuery(next ?? this.#tables)
       const [addresses, firewalls] = await Promise.all([
         findHostAddresses(this.#programs, query.own, query.peer),
         foreignFirewalls(this.#programs),
       ])
       this.#addresses = addresses
-      this.#lookedFor = query
+      this.#lastQuery = query
       this.#tables = next ?? this.#tables
       this.#warnings = firewalls.map(firewallWarning)
     })
@@ -429,9 +429,9 @@ export class KernelDataPath implements DataPath {
     if (this.#isUnused) return
     const { underlay } = this.#addresses
     try {
-      await this.#lookAtHost()
+      await this.#readHost()
     } catch (error) {
-      this.#lookedFor = undefined
+      this.#lastQuery = undefined
       throw error
     }
     // Published ports depend on all of the host's addresses, but overlay networks depend only on the underlay.
@@ -444,7 +444,7 @@ export class KernelDataPath implements DataPath {
     for (const [id, { untilMs }] of this.#failedOpens)
       if (untilMs <= this.#env.nowMs()) this.#failedOpens.delete(id)
     if (this.#isUnused) return
-    if (!isDeepStrictEqual(this.#lookedFor, this.#hostQuery(this.#tables))) this.#watch.doubtHost()
+    if (!isDeepStrictEqual(this.#lastQuery, this.#hostQuery(this.#tables))) this.#watch.doubtHost()
     const isDue = this.#tunnel.isNeeded || this.#ports.warnings.length > 0 || !(await this.#proxy.isIntact())
     if (isDue) await this.#parts.apply([hostPart])
   }

@@ -69,7 +69,7 @@ export class NodeNetwork {
 
   /** The nodes to whose containers this node sends connections, and whether each has stopped responding to probes. */
   get peers(): readonly { readonly addr: string; readonly isSilent: boolean }[] {
-    return [...this.#probes.asked].map((id) => ({
+    return [...this.#probes.probed].map((id) => ({
       addr: this.#tables?.nodes.get(id)?.addr ?? '',
       isSilent: this.#probes.silent.has(id),
     }))

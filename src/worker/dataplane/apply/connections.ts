@@ -12,7 +12,7 @@ const all: readonly Kind[] = [[]]
  * Selects TCP handshakes and all UDP flows. A UDP client that keeps sending would otherwise stay with an unreachable
  * container.
  */
-const unanswered: readonly Kind[] = [
+const unaccepted: readonly Kind[] = [
   ['-p', 'tcp', '--state', 'SYN_SENT'],
   ['-p', 'udp'],
 ]
@@ -21,12 +21,12 @@ const unanswered: readonly Kind[] = [
  * Deletes the conntrack entries of connections that containers on an unreachable peer have not accepted. Otherwise the
  * client's retries, and later connections from the same port, would go to that peer again.
  */
-export function forgetUnanswered(
+export function forgetUnaccepted(
   programs: Programs,
   name: string | undefined,
   addresses: readonly string[],
 ): Promise<void> {
-  return forgetConnections(programs, name, addresses, unanswered)
+  return forgetConnections(programs, name, addresses, unaccepted)
 }
 
 /**

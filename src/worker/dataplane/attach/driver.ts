@@ -20,7 +20,7 @@ import {
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { purposeOf, type NetworkPurpose, type NetworkRecords } from './network-records.js'
 import { overlayRoutes } from './routes.js'
-import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
+import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 
 /** Endpoint option with the ID of the container's task. The engine passes endpoint options to the driver. */
 export const taskOption = 'skep.task'
@@ -198,12 +198,12 @@ export class NetworkDriver {
     await this.#remove(endpoint.id)
     const pair = vethNames(endpoint.id, purpose.kind === 'gateway')
     if (purpose.kind === 'gateway') {
-      await makeVeth(this.#programs, { pair })
+      await createVeth(this.#programs, { pair })
     } else {
       // Opens the network again, because after a reboot the engine still has it but the kernel does not.
       await this.#dataPath.openNetwork(purpose.network)
       const mtu = this.#dataPath.mtu(purpose.network)
-      await makeVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
+      await createVeth(this.#programs, { pair, outerNamespace: namespaceOf(purpose.network.id), mtu })
     }
     await this.#dataPath.attach(endpoint)
   }

@@ -38,8 +38,8 @@ export async function chooseHostPorts(
       return !used.some((other) => collide(other, candidate))
     })
     if (hostPort === undefined) {
-      const place = `${port.hostAddr ?? '0.0.0.0'}:${from}`
-      throw new SwarmError('AlreadyExists', `Bind for ${place} failed: port is already allocated`)
+      const address = `${port.hostAddr ?? '0.0.0.0'}:${from}`
+      throw new SwarmError('AlreadyExists', `Bind for ${address} failed: port is already allocated`)
     }
     chosen.push({ ...port, hostPort })
   }

@@ -10,7 +10,7 @@ import { gatewayNetworkId, type LocalEndpoint } from '../local-endpoint.js'
 import { chooseHostPorts, type DesiredHostPort } from './host-ports.js'
 import { chooseGatewayAddresses } from './gateway-addresses.js'
 import { overlayRoutes, type ContainerRoute } from './routes.js'
-import { macOf, makeVeth, removeVeth, vethNames } from './veth.js'
+import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 
 /** Describes the network namespace in which a task's container starts. */
 export interface NamespaceSpec {
@@ -101,7 +101,7 @@ export class NamedNamespaces {
     }
     if (hasGateway(spec)) interfaces.push(await this.#gatewayEndpoint(spec))
     for (const { name, endpoint, mtu } of interfaces) {
-      await makeVeth(this.#programs, {
+      await createVeth(this.#programs, {
         pair: { inner: name, outer: endpoint.device },
         innerNamespace: nameOf(taskId),
         outerNamespace: outerNamespaceOf(endpoint),

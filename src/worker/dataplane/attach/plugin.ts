@@ -26,13 +26,13 @@ export interface PluginOptions extends Pick<DriverOptions, 'env' | 'dataPath'> {
 /** Serves the network driver to Docker. The socket must exist before the engine starts. */
 export class NetworkPlugin {
   readonly #server: Server
-  readonly #unanswered = new Set<ServerResponse>()
+  readonly #pending = new Set<ServerResponse>()
 
   private constructor(server: Server) {
     this.#server = server
     server.on('request', (_, response) => {
-      this.#unanswered.add(response)
-      response.once('close', () => this.#unanswered.delete(response))
+      this.#pending.add(response)
+      response.once('close', () => this.#pending.delete(response))
     })
   }
 
@@ -48,7 +48,7 @@ export class NetworkPlugin {
     const records = await NetworkRecords.open(env, recordsPath)
     const driver = new NetworkDriver({ env, dataPath, records, programs })
     const server = createServer((request, response) => {
-      void answer(driver, request).then(
+      void respond(driver, request).then(
         (body) => send(response, body),
         (error: unknown) => {
           env.log.warn({ call: request.url, error: errorText(error) }, 'network driver: request failed')
@@ -77,13 +77,13 @@ export class NetworkPlugin {
   async stop(): Promise<void> {
     const closed = once(this.#server, 'close')
     this.#server.close()
-    for (const response of this.#unanswered) await once(response, 'close')
+    for (const response of this.#pending) await once(response, 'close')
     this.#server.closeAllConnections()
     await closed
   }
 }
 
-async function answer(driver: NetworkDriver, request: IncomingMessage): Promise<object> {
+async function respond(driver: NetworkDriver, request: IncomingMessage): Promise<object> {
   const name = request.url?.slice(1) ?? ''
   const call = Object.hasOwn(driver.calls, name) ? driver.calls[name] : undefined
   const body = await readCall(request)

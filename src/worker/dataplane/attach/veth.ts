@@ -29,7 +29,7 @@ export function macOf(address: string): string {
   return ['02', '42', ...bytes].join(':')
 }
 
-export interface VethPlace {
+export interface VethSpec {
   readonly pair: VethPair
   /** The namespaces of the two ends. Undefined means the host's namespace. */
   readonly innerNamespace?: string | undefined
@@ -39,8 +39,8 @@ export interface VethPlace {
 }
 
 /** Creates a veth pair and brings its outer end up. Replaces a pair that an interrupted call left behind. */
-export async function makeVeth(programs: Programs, place: VethPlace): Promise<void> {
-  const { pair, outerNamespace, innerNamespace, mtu } = place
+export async function createVeth(programs: Programs, spec: VethSpec): Promise<void> {
+  const { pair, outerNamespace, innerNamespace, mtu } = spec
   const end = (name: string, namespace: string | undefined) => [
     'name',
     name,
@@ -65,9 +65,9 @@ export async function removeVeth(
   outer: string,
   outerNamespace: string | undefined,
 ): Promise<void> {
-  const place = outerNamespace === undefined ? [] : ['-n', outerNamespace]
+  const options = outerNamespace === undefined ? [] : ['-n', outerNamespace]
   try {
-    await programs.run('ip', [...place, 'link', 'delete', 'dev', outer])
+    await programs.run('ip', [...options, 'link', 'delete', 'dev', outer])
   } catch (error) {
     if (!isGone(error)) throw error
   }

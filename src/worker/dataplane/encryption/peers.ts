@@ -59,9 +59,9 @@ export function strayNodes(
   devices: ReadonlyMap<string, DeviceState>,
   nowMs: number,
 ): readonly DataPathNode[] {
-  const answers = ({ publicKeys }: DataPathNode, slot: KeySlot) =>
+  const responds = ({ publicKeys }: DataPathNode, slot: KeySlot) =>
     isConnected(devices.get(deviceOf(slot))?.peers.get(publicKeys?.[slot] ?? ''), nowMs)
-  return nodes.filter((node) => slots.every((slot) => answers(node, slot) === (slot !== preferred)))
+  return nodes.filter((node) => slots.every((slot) => responds(node, slot) === (slot !== preferred)))
 }
 
 export interface PeerState {

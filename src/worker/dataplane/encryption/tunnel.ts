@@ -42,7 +42,7 @@ export class Tunnel {
   readonly #spread: number
   readonly #keys: [SlotKey, SlotKey]
   /** The names of the devices that were created or adopted, and so should exist. */
-  readonly #made: Set<string>
+  readonly #created: Set<string>
   #mtu = 0
   #index: number | undefined
   #isNeeded = false
@@ -56,7 +56,7 @@ export class Tunnel {
     this.#kind = kind
     this.#spread = env.randomInt(1000) / 1000
     this.#routing = { preferred: preferredSlot(env.nowMs()), strays: [] }
-    this.#made = new Set(slots.map(deviceOf).filter((name) => devices.has(name)))
+    this.#created = new Set(slots.map(deviceOf).filter((name) => devices.has(name)))
     const keyIn = (slot: KeySlot): SlotKey => {
       const device = devices.get(deviceOf(slot))
       return device === undefined || device.privateKey === '(none)'
@@ -112,7 +112,7 @@ export class Tunnel {
     this.#isNeeded = hasEncrypted(tables, networks)
     if (this.#kind === undefined) return
     try {
-      await (this.#isNeeded ? this.#makeDevices(input) : this.#removeDevices())
+      await (this.#isNeeded ? this.#createDevices(input) : this.#removeDevices())
       this.#problem = undefined
     } catch (error) {
       this.#problem = `cannot set up WireGuard: ${errorText(error)}`
@@ -128,14 +128,14 @@ export class Tunnel {
 
   async #removeDevices(): Promise<void> {
     this.#refused = []
-    if (this.#made.size === 0) return
+    if (this.#created.size === 0) return
     const devices = await readDevices(this.#programs)
-    for (const name of this.#made)
+    for (const name of this.#created)
       if (devices.has(name)) await this.#programs.run('ip', ['link', 'del', name])
-    this.#made.clear()
+    this.#created.clear()
   }
 
-  async #makeDevices({ tables, mtu }: TunnelInput): Promise<void> {
+  async #createDevices({ tables, mtu }: TunnelInput): Promise<void> {
     const nowMs = this.#env.nowMs()
     const devices = await readDevices(this.#programs)
     const nodes = tables === undefined ? [] : peerNodes(tables)
@@ -148,9 +148,9 @@ export class Tunnel {
       const name = deviceOf(slot)
       const device = devices.get(name)
       if (device === undefined) {
-        if (this.#made.has(name))
+        if (this.#created.has(name))
           this.#env.log.warn({ device: name }, 'encryption: device is missing; creating it again')
-        await this.#makeDevice(name)
+        await this.#createDevice(name)
       }
       if (device === undefined || this.#mtu !== mtu) {
         await this.#programs.run('ip', ['link', 'set', name, 'mtu', String(mtu), 'up'])
@@ -158,7 +158,7 @@ export class Tunnel {
       await this.#setKey(slot, device)
       // Until the first tables arrive, keeps the peers that the previous skepd configured.
       if (tables !== undefined) refused.push(...(await this.#setPeers(slot, device, nodes, nowMs)))
-      this.#made.add(name)
+      this.#created.add(name)
     }
     this.#mtu = mtu
     for (const what of refused)
@@ -177,7 +177,7 @@ export class Tunnel {
   }
 
   /** Creates a WireGuard device. `wireguard-go` daemonizes itself, and exits when its device is deleted. */
-  async #makeDevice(name: string): Promise<void> {
+  async #createDevice(name: string): Promise<void> {
     if (this.#kind === 'kernel') await this.#programs.run('ip', ['link', 'add', name, 'type', 'wireguard'])
     else await this.#programs.run('wireguard-go', [name])
   }

@@ -1,7 +1,7 @@
 import type { Env } from '../../../env/env.js'
 import type { NetworkTables } from '../../../model/data-path.js'
 
-export type ProbeState = 'pending' | 'answered' | 'failed'
+export type ProbeState = 'pending' | 'responded' | 'failed'
 
 /**
  * Starts a liveness probe of a node over the data path. The caller polls the result, so that a response causes no
@@ -71,7 +71,7 @@ export class PeerProbes {
   }
 
   /** The IDs of the nodes that are being probed. */
-  get asked(): Iterable<string> {
+  get probed(): Iterable<string> {
     return this.#peers.keys()
   }
 
@@ -101,7 +101,7 @@ export class PeerProbes {
     if (state === 'pending' && ++open.ticks < timeoutTicks) return true
     open.probe.close()
     // A local error counts as a miss too, because it would also block the containers' packets.
-    open.peer.missed = state === 'answered' ? 0 : open.peer.missed + 1
+    open.peer.missed = state === 'responded' ? 0 : open.peer.missed + 1
     return false
   }
 

@@ -28,7 +28,7 @@ export function probeWith(libc: Libc | undefined): Probe {
       try {
         fd ??= socket(AF_INET, SOCK_STREAM_NONBLOCK_CLOEXEC, 0)
         const result = connect(fd, address, address.length)
-        return result === 0 || result === -ECONNREFUSED ? 'answered' : 'pending'
+        return result === 0 || result === -ECONNREFUSED ? 'responded' : 'pending'
       } catch (error) {
         if (error instanceof SystemCallError) return 'failed'
         throw error
@@ -44,9 +44,9 @@ export function probeWith(libc: Libc | undefined): Probe {
 
 const probeWithNode: Probe = (index) => {
   let state: ProbeState = 'pending'
-  const socket = connect({ host: nodeAddress(index), port: probePort }, () => (state = 'answered'))
+  const socket = connect({ host: nodeAddress(index), port: probePort }, () => (state = 'responded'))
   socket.on('error', ({ code }: NodeJS.ErrnoException) => {
-    if (state === 'pending') state = code === 'ECONNREFUSED' ? 'answered' : 'failed'
+    if (state === 'pending') state = code === 'ECONNREFUSED' ? 'responded' : 'failed'
   })
   return { state: () => state, close: () => socket.destroy() }
 }

@@ -23,8 +23,8 @@ export function targetsOf(
   const serving = real.filter((endpoint) => endpoint.serving)
   // If no container is serving yet, uses the started ones, which may already listen on some of their ports.
   const ready = serving.length > 0 ? serving : real.filter(({ phase }) => phase === 'started')
-  const answering = ready.filter(({ nodeId }) => !silent.has(nodeId))
-  return (answering.length > 0 ? answering : ready).toSorted(byId)
+  const responsive = ready.filter(({ nodeId }) => !silent.has(nodeId))
+  return (responsive.length > 0 ? responsive : ready).toSorted(byId)
 }
 
 export const byId = (a: { readonly id: string }, b: { readonly id: string }): number => (a.id < b.id ? -1 : 1)

@@ -27,9 +27,7 @@ export function firewallRules(
   published: readonly PublishedContainer[],
   proxied: readonly ProxiedPort[],
 ): readonly string[] {
-  const isolated = gatewayEndpoints
-    .filter((gatewayEndpoint) => gatewayEndpoint.isolated)
-    .map(({ device }) => `"${device}"`)
+  const isolated = gatewayEndpoints.filter((endpoint) => endpoint.isolated).map(({ device }) => `"${device}"`)
   const targets = published.map((container) => targetsOf(container))
   const acceptTargets = families.map(
     ({ ip, name }) => `${ip} daddr . meta l4proto . th dport @${name('sk_targets')} accept`,

@@ -14,7 +14,7 @@ import { byFamily, families } from './families.js'
 import { idleRules } from './idle-timeout.js'
 import { loopbackRules } from './loopback.js'
 import { entryMark, isEntryMark } from './mesh-replies.js'
-import type { Mesh, MeshPeer, MeshTask } from './mesh-nodes.js'
+import { isLocalTask, type Mesh, type MeshPeer, type MeshTask } from './mesh-nodes.js'
 import { nftChain, nftMap, nftSet } from './nft.js'
 import { proxyRules } from './proxy-rules.js'
 import { hiddenClientMark, publishedRules, publishedTimeouts } from './published-rules.js'
@@ -36,13 +36,9 @@ const largestHeaders = 60
 export function meshRules(input: MeshRulesInput): string {
   const { mesh, ports, held, proxied } = input
   const tasks = mesh?.tasks ?? []
-  const here = tasks
-    .filter(({ gatewayEndpoint }) => gatewayEndpoint !== undefined)
-    .map((task) => toOwnGatewayEndpoint(task))
+  const here = tasks.filter(isLocalTask).map((task) => localTranslations(task))
   const serves = here.some(({ ip, ip6 }) => ip.length + ip6.length > 0)
-  const returning = tasks
-    .filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined)
-    .map((task) => meetsItself(task))
+  const returning = tasks.filter((task) => !isLocalTask(task)).map((task) => hairpinPairs(task))
   return [
     ...new Set([...publishedTimeouts(ports), ...idleTasks(mesh).map(({ object }) => object)]),
     publishedRules(ports, held, proxied),
@@ -142,7 +138,7 @@ const entriesMap = remember((peers: readonly MeshPeer[]) =>
 const hex = (value: number) => `0x${value.toString(16)}`
 
 /** Returns the map elements that translate a task's mesh addresses to those of its gateway endpoint. */
-const toOwnGatewayEndpoint = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
+const localTranslations = remember(({ addresses, gatewayEndpoint }: MeshTask) =>
   byFamily(
     addresses.flatMap((address) => {
       const own = gatewayEndpoint?.addresses.find((other) => isIpv6(other) === isIpv6(address))
@@ -155,7 +151,7 @@ const toOwnGatewayEndpoint = remember(({ addresses, gatewayEndpoint }: MeshTask)
  * Pairs a task's mesh addresses with its node's addresses. If that node is the client, replies would bypass the entry
  * node, so such connections need SNAT.
  */
-const meetsItself = remember(({ addresses, node }: MeshTask) =>
+const hairpinPairs = remember(({ addresses, node }: MeshTask) =>
   byFamily(
     [node.addr, ...(node.otherAddrs ?? [])].flatMap((client) =>
       addresses
@@ -188,6 +184,6 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
  */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
-    .filter(({ gatewayEndpoint, idleMs }) => gatewayEndpoint !== undefined && idleMs !== undefined)
+    .filter((task) => isLocalTask(task) && task.idleMs !== undefined)
     .flatMap(({ addresses, idleMs }) => idleRules(idleMs, addresses, 'iifname "skmesh"'))
 }

@@ -52,6 +52,8 @@ export interface MeshTask {
   readonly idleMs?: number
 }
 
+export const isLocalTask = (task: MeshTask): boolean => task.gatewayEndpoint !== undefined
+
 /**
  * Returns this node's view of the routing mesh. Undefined if there is no ingress network, or the tables lack this node.
  */
@@ -68,7 +70,7 @@ export function meshOf(
   const local = network.encrypted ? underlayOf(network, self) : underlay.address
   const tasks = tasksOf(tables, ingress, gatewayEndpoints, ipv6)
   // A node with published containers needs all nodes as peers, because a client may enter at any of them.
-  const serves = tasks.some(({ gatewayEndpoint }) => gatewayEndpoint !== undefined)
+  const serves = tasks.some(isLocalTask)
   return {
     self,
     network,
@@ -121,12 +123,10 @@ function tasksOf(
   gatewayEndpoints: readonly GatewayEndpoint[],
   ipv6: boolean,
 ): readonly MeshTask[] {
-  const gatewayEndpointByTask = new Map(
-    gatewayEndpoints.map((gatewayEndpoint) => [gatewayEndpoint.taskId, gatewayEndpoint]),
-  )
+  const byTask = new Map(gatewayEndpoints.map((endpoint) => [endpoint.taskId, endpoint]))
   return [...endpoints.values()].flatMap((endpoint) => {
     const node = nodes.get(endpoint.nodeId)
-    const gatewayEndpoint = endpoint.nodeId === nodeId ? gatewayEndpointByTask.get(endpoint.id) : undefined
+    const gatewayEndpoint = endpoint.nodeId === nodeId ? byTask.get(endpoint.id) : undefined
     if (node === undefined || node.simulated === true) return []
     if (endpoint.nodeId === nodeId && gatewayEndpoint === undefined) return []
     const idleMs = services.get(endpoint.serviceId ?? '')?.options.idleMs
@@ -160,7 +160,7 @@ export function meshEntries({ self, peers, tasks }: Mesh, ipv6: boolean): readon
       routes: [nodeSubnet, ...(ipv6 ? [nodeSubnet6] : [])].map((subnet) => routeTo(subnet, meshDevice)),
     },
     peerEntries(peers, ipv6),
-    ...tasks.filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined).map((task) => taskEntries(task)),
+    ...tasks.filter((task) => !isLocalTask(task)).map((task) => taskEntries(task)),
   ]
 }
 

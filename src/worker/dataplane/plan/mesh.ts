@@ -11,7 +11,7 @@ import { firewallIptables, firewallRules, type PublishedContainer } from './fire
 import { replyRoutes } from './mesh-replies.js'
 import { meshRules } from './mesh-filter.js'
 import { gatewayEndpointsOf, type GatewayEndpoint } from './gateway-endpoints.js'
-import { meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
+import { isLocalTask, meshDevice, meshEntries, meshOf, routeTo } from './mesh-nodes.js'
 import { proxyIptables } from './proxy-rules.js'
 import { publishedUdp } from './published-rules.js'
 import { isPort, protocolOf, publishedPorts, type HeldPorts, type PublishedPort } from './published.js'
@@ -67,10 +67,10 @@ function publishedContainers(
   ingress: NetworkTable | undefined,
   gatewayEndpoints: readonly GatewayEndpoint[],
 ): readonly PublishedContainer[] {
-  return gatewayEndpoints.flatMap((gatewayEndpoint) =>
+  return gatewayEndpoints.flatMap((endpoint) =>
     publishedOf(
-      gatewayEndpoint,
-      ingress?.services.get(ingress.endpoints.get(gatewayEndpoint.taskId ?? '')?.serviceId ?? ''),
+      endpoint,
+      ingress?.services.get(ingress.endpoints.get(endpoint.taskId ?? '')?.serviceId ?? ''),
     ),
   )
 }
@@ -113,7 +113,7 @@ export function planMesh(
   const { gatewayEndpoints, ingress, ports, published } = basisOf(input)
   const mesh =
     tables === undefined ? undefined : meshOf(tables, ingress, gatewayEndpoints, input.underlay, ipv6)
-  const serves = mesh?.tasks.some(({ gatewayEndpoint }) => gatewayEndpoint !== undefined) === true
+  const serves = mesh?.tasks.some(isLocalTask) === true
   const hasTables = tables !== undefined
   return {
     name: undefined,
@@ -129,13 +129,13 @@ export function planMesh(
     forwarding: [],
     rules: [],
     groups: [
-      ...gatewayEndpoints.map((gatewayEndpoint) => gatewayEndpointEntries(gatewayEndpoint, ipv6, hasTables)),
+      ...gatewayEndpoints.map((endpoint) => endpointEntries(endpoint, ipv6, hasTables)),
       ...(mesh === undefined ? [] : meshEntries(mesh, ipv6)),
       ...(serves ? [replyRoutes(mesh.peers, ipv6)] : []),
     ],
     targets: [
       ...published.map(({ gatewayEndpoint }) => gatewayEndpoint),
-      ...(mesh?.tasks ?? []).filter(({ gatewayEndpoint }) => gatewayEndpoint === undefined),
+      ...(mesh?.tasks ?? []).filter((task) => !isLocalTask(task)),
     ].flatMap(({ addresses }) => addresses),
     nftables: [
       meshRules({ mesh, ports, held, proxied, isDockerGatewayFree }),
@@ -155,7 +155,7 @@ const gatewayAddresses = (device: string, ipv6: boolean) =>
     address: hostPrefix(address),
   }))
 
-const gatewayEndpointEntries = remember(
+const endpointEntries = remember(
   (
     { device, mac, addresses }: GatewayEndpoint,
     ipv6: boolean,

@@ -54,10 +54,7 @@ export interface PublishedInput extends Peers {
 
 /** Returns the host-mode ports of local containers, followed by the ingress ports that all nodes publish. */
 export function publishedPorts(input: PublishedInput): readonly PublishedPort[] {
-  return [
-    ...input.gatewayEndpoints.flatMap((gatewayEndpoint) => hostModePorts(gatewayEndpoint)),
-    ...ingressPorts(input),
-  ]
+  return [...input.gatewayEndpoints.flatMap((endpoint) => hostModePorts(endpoint)), ...ingressPorts(input)]
 }
 
 export const claimOf = ({ protocol, hostPort, hostAddr }: PortMapping): HostPortClaim => ({
@@ -96,13 +93,11 @@ function ingressPorts(input: PublishedInput): readonly PublishedPort[] {
   const { ingress } = input
   if (ingress === undefined) return []
   const byService = groupBy(ingress.endpoints.values(), ({ serviceId }) => serviceId)
-  const gatewayEndpoints = new Map(
-    input.gatewayEndpoints.map((gatewayEndpoint) => [gatewayEndpoint.taskId, gatewayEndpoint]),
-  )
+  const localByTask = new Map(input.gatewayEndpoints.map((endpoint) => [endpoint.taskId, endpoint]))
   return [...ingress.services.values()].sort(byId).flatMap((service) => {
     const targets = serviceTargets(
       input,
-      gatewayEndpoints,
+      localByTask,
       ingress.network,
       service,
       byService.get(service.id) ?? [],
@@ -140,18 +135,18 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
  */
 function serviceTargets(
   input: PublishedInput,
-  gatewayEndpointsByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,
+  localByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,
   network: DataPathNetwork,
   { options }: DataPathService,
   endpoints: readonly DataPathEndpoint[],
 ): readonly string[] {
   const { nodeId, ipv6 } = input
   const reachable = endpoints.filter((endpoint) =>
-    endpoint.nodeId === nodeId ? gatewayEndpointsByTask.has(endpoint.id) : options.ingress !== 'local',
+    endpoint.nodeId === nodeId ? localByTask.has(endpoint.id) : options.ingress !== 'local',
   )
   return targetsOf(reachable, input).flatMap((endpoint) =>
     endpoint.nodeId === nodeId
-      ? (gatewayEndpointsByTask.get(endpoint.id)?.addresses ?? [])
+      ? (localByTask.get(endpoint.id)?.addresses ?? [])
       : meshAddresses(network, endpoint, ipv6),
   )
 }

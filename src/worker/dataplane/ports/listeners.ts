@@ -17,7 +17,7 @@ const batchSize = 8
 type ListSockets = (sandbox: string, withUdp: boolean) => Promise<readonly ListeningSocket[]>
 
 interface Watched {
-  readonly gatewayEndpoint: ProxyCandidate['gatewayEndpoint']
+  readonly endpoint: ProxyCandidate['gatewayEndpoint']
   /** Whether the container has a published UDP port. */
   readonly hasUdp: boolean
   readonly sinceMs: number
@@ -50,7 +50,7 @@ export class ContainerListeners {
    * @returns whether the container has published ports.
    */
   doubt(taskId: string): boolean {
-    const found = [...this.#watched.values()].find((one) => one.gatewayEndpoint.taskId === taskId)
+    const found = [...this.#watched.values()].find((one) => one.endpoint.taskId === taskId)
     if (found !== undefined) found.dueMs = -Infinity
     return found !== undefined
   }
@@ -60,19 +60,18 @@ export class ContainerListeners {
     const devices = new Set(containers.map(({ gatewayEndpoint }) => gatewayEndpoint.device))
     for (const device of this.#watched.keys()) if (!devices.has(device)) this.#watched.delete(device)
     const nowMs = this.#env.monotonicMs()
-    for (const { gatewayEndpoint, ports } of containers) {
+    for (const { gatewayEndpoint: endpoint, ports } of containers) {
       const hasUdp = ports.some(({ protocol }) => protocol === 'udp')
-      const known = this.#watched.get(gatewayEndpoint.device)
+      const known = this.#watched.get(endpoint.device)
       if (known === undefined)
-        this.#watched.set(gatewayEndpoint.device, {
-          gatewayEndpoint,
+        this.#watched.set(endpoint.device, {
+          endpoint,
           hasUdp,
           sinceMs: nowMs,
           dueMs: nowMs,
           ipv4Only: new Set(),
         })
-      else if (hasUdp && !known.hasUdp)
-        this.#watched.set(gatewayEndpoint.device, { ...known, hasUdp, dueMs: nowMs })
+      else if (hasUdp && !known.hasUdp) this.#watched.set(endpoint.device, { ...known, hasUdp, dueMs: nowMs })
     }
     await this.#checkDue()
     return containers.map(({ gatewayEndpoint, ports }) => {
@@ -117,9 +116,9 @@ export class ContainerListeners {
 
   async #check(watched: Watched): Promise<boolean> {
     try {
-      const sockets = await this.#list(watched.gatewayEndpoint.sandbox, watched.hasUdp)
+      const sockets = await this.#list(watched.endpoint.sandbox, watched.hasUdp)
       const before = watched.ipv4Only
-      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.gatewayEndpoint.addresses, before)
+      watched.ipv4Only = ipv4OnlyPorts(sockets, watched.endpoint.addresses, before)
       return !isDeepStrictEqual(before, watched.ipv4Only)
     } catch (error) {
       // `ss` fails if the engine has not created the namespace yet, or has just removed it.

@@ -10,16 +10,16 @@ export type Interfaces = ReturnType<typeof networkInterfaces>
  * @param places limits the result to these addresses, subnets and interface names. Empty means no limit.
  */
 export function localAddresses(interfaces: Interfaces, places: readonly string[]): readonly string[] {
-  const desired = places.flatMap((place) => subnetIn(place) ?? [])
-  const isDesired = (device: string, text: string) => {
+  const subnets = places.flatMap((place) => subnetIn(place) ?? [])
+  const isSelected = (device: string, text: string) => {
     const address = parseIpSubnet(hostPrefix(text))
     if (address === undefined || text.startsWith('fe80:') || reservedSubnetIn(address) !== undefined)
       return false
     if (places.length === 0 || places.includes(device)) return true
-    return desired.some((subnet) => isSubnetWithin(subnet, address))
+    return subnets.some((subnet) => isSubnetWithin(subnet, address))
   }
   const listed = Object.entries(interfaces).flatMap(([device, infos = []]) =>
-    infos.map(({ address }) => address).filter((address) => isDesired(device, address)),
+    infos.map(({ address }) => address).filter((address) => isSelected(device, address)),
   )
   // Adds requested loopback addresses, because the host owns all of 127.0.0.0/8 but lists only one address in it.
   return [...new Set([...listed, ...places.filter((place) => /^127(\.\d+){3}$/.test(place))])]

@@ -33,7 +33,7 @@ const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
  */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
-const lookingAtHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
+const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
 
 /** The operations that `DriftWatch` triggers. `DriftWatch` logs their failures. */
 export interface DriftTarget {
@@ -71,7 +71,7 @@ export class DriftWatch implements PartObserver {
   /** IDs of the parts whose missing notifications have already been logged. */
   readonly #unwatchable = new Set<string>()
   readonly #iptablesCheck: Paced
-  readonly #hostLook: Paced
+  readonly #hostRead: Paced
   readonly #timers = new Map<string, () => void>()
   #polledTurn = 0
   #comparedTurn = 0
@@ -85,7 +85,7 @@ export class DriftWatch implements PartObserver {
     this.#iptables = new Iptables(programs)
     this.#legacy = libc && new LegacyIptables(libc)
     this.#iptablesCheck = this.#paced(checkingIptables, () => this.#checkIptables())
-    this.#hostLook = this.#paced(lookingAtHost, () => target.refreshHost())
+    this.#hostRead = this.#paced(readingHost, () => target.refreshHost())
   }
 
   start(): void {
@@ -95,7 +95,7 @@ export class DriftWatch implements PartObserver {
 
   /** Schedules a new read of the host's addresses, because they may have changed. */
   doubtHost(): void {
-    this.#hostLook.request()
+    this.#hostRead.request()
   }
 
   observe(id: string, { name, iptables, isIncomplete }: DesiredNamespace, { transactions }: Applied): void {
@@ -133,7 +133,7 @@ export class DriftWatch implements PartObserver {
     this.#isClosed = true
     for (const cancel of this.#timers.values()) cancel()
     this.#iptablesCheck.stop()
-    this.#hostLook.stop()
+    this.#hostRead.stop()
     for (const id of this.#watched.keys()) this.forget(id)
   }
 

@@ -7,13 +7,13 @@ import { check } from './check.js'
 const ofInfo =
   (judge: (info: EngineInfo, engine: EngineState) => Verdict) =>
   (engine: EngineState): Verdict | readonly Verdict[] =>
-    'problem' in engine.answer ? [] : judge(engine.answer, engine)
+    'problem' in engine.response ? [] : judge(engine.response, engine)
 
 export const engineChecks = [
-  check('engine', 'engine', ({ description, answer }) =>
-    'problem' in answer
+  check('engine', 'engine', ({ description, response }) =>
+    'problem' in response
       ? fail(
-          `${description} does not answer: ${answer.problem}`,
+          `${description} does not answer: ${response.problem}`,
           `Start it: \`systemctl start ${description.startsWith('Podman') ? 'podman.socket' : 'docker'}\``,
         )
       : ok(description),

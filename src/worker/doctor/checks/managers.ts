@@ -19,11 +19,11 @@ const lateRenewal = 0.85
 const lagWarnEntries = 1000
 
 /** Wraps a check so that it sees only the reachable managers, and is skipped if there are none. */
-const ofAnswers =
+const ofReachable =
   (judge: (links: readonly ManagerLink[]) => Verdict | readonly Verdict[]) =>
   (links: readonly ManagerLink[]): Verdict | readonly Verdict[] => {
-    const answering = links.filter(({ error }) => error === undefined)
-    return answering.length === 0 ? [] : judge(answering)
+    const reachable = links.filter(({ error }) => error === undefined)
+    return reachable.length === 0 ? [] : judge(reachable)
   }
 
 export const managerChecks = [
@@ -51,7 +51,7 @@ export const managerChecks = [
   check(
     'path MTU',
     'managers',
-    ofAnswers((links) => {
+    ofReachable((links) => {
       const narrow = links.filter(({ largestPacket, mtu }) => largestPacket < mtu)
       return narrow.length === 0
         ? ok(`packets of ${Math.min(...links.map(({ mtu }) => mtu))} bytes arrive`)
@@ -66,7 +66,7 @@ export const managerChecks = [
   check(
     'clock',
     'managers',
-    ofAnswers((links) => {
+    ofReachable((links) => {
       const clocks = links.flatMap(({ addr, aheadMs }) => (aheadMs === undefined ? [] : [{ addr, aheadMs }]))
       const [worst] = clocks.toSorted((a, b) => Math.abs(b.aheadMs) - Math.abs(a.aheadMs))
       if (worst === undefined) return []

@@ -5,10 +5,10 @@ import type { EngineState } from '../facts.js'
 
 /** @param url empty for the simulated engine. */
 export async function engineState(engine: HostEngine, url: string): Promise<EngineState> {
-  return { description: engine.description, url, answer: await infoOf(engine) }
+  return { description: engine.description, url, response: await infoOf(engine) }
 }
 
-async function infoOf(engine: HostEngine): Promise<EngineState['answer']> {
+async function infoOf(engine: HostEngine): Promise<EngineState['response']> {
   try {
     const { status, body, isOld } = await engine.ask('/info')
     if (status !== 200) return { problem: `status ${status} for GET /info` }

@@ -79,7 +79,7 @@ export function* dataRanges(fd: number): Generator<readonly [start: number, end:
 }
 
 /** Creates a FIFO, socket or device. */
-export function makeSpecialFile(path: string, mode: number, device: number): void {
+export function createSpecialFile(path: string, mode: number, device: number): void {
   mknod(cString(path), mode, device)
 }
 

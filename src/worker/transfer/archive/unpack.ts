@@ -18,7 +18,7 @@ import { reservedBytes } from './limits.js'
 import { scan } from './pack.js'
 import {
   bytesOf,
-  makeSpecialFile,
+  createSpecialFile,
   setTimes,
   startWriteback,
   syncFileSystem,
@@ -104,7 +104,7 @@ class TreeWriter {
     if (type === S_IFDIR) mkdirSync(bytesOf(path), 0o700)
     else if (type === S_IFREG) fd = openSync(bytesOf(path), 'wx', 0o600)
     else if (type === S_IFLNK) symlinkSync(bytesOf(entry.target), bytesOf(path))
-    else makeSpecialFile(path, type, entry.device)
+    else createSpecialFile(path, type, entry.device)
     this.#open.push({ path, entry, fd })
     if (entry.linkId !== undefined) this.#linkPaths.set(entry.linkId, path)
   }

@@ -334,11 +334,11 @@ test('an agent starts while its engine hangs, and adopts its tasks when the engi
   const started = node.agent.startInTime(true)
   await node.run(4000)
   await started
-  assert.match(node.agent.awaits, /engine is slow/)
+  assert.match(node.agent.waitReason, /engine is slow/)
   assert.equal(node.managers.length, 0)
-  for (const answer of responses) answer()
+  for (const respond of responses) respond()
   await node.run(2000)
-  assert.equal(node.agent.awaits, '')
+  assert.equal(node.agent.waitReason, '')
   assert.equal(node.managers.length, 1)
   await node.stop()
 })
@@ -350,10 +350,13 @@ test('a node starts without its engine, and resumes its tasks when the engine is
   await assert.rejects(node.agent.startInTime(true), { code: 'Unavailable', message: 'no engine' })
   await node.agent.startInTime(false)
   await node.run(5000)
-  assert.deepEqual([node.agent.awaits, node.agent.isAtWork, node.managers.length], ['no engine', false, 0])
+  assert.deepEqual(
+    [node.agent.waitReason, node.agent.canRunTasks, node.managers.length],
+    ['no engine', false, 0],
+  )
   node.engine.describe = describe
   await node.run(1100)
-  assert.deepEqual([node.agent.awaits, node.agent.isAtWork, node.managers.length], ['', true, 1])
+  assert.deepEqual([node.agent.waitReason, node.agent.canRunTasks, node.managers.length], ['', true, 1])
   await node.stop()
   const other = new Fixture()
   other.engine.describe = () => Promise.reject(new Error('a fault of skepd'))
@@ -425,18 +428,18 @@ test('an agent stops and leaves while its engine hangs, and does nothing when th
         { executor: before.engine, openStorage: () => Promise.resolve(before.disk) },
         before.env,
       )
-      let answer: () => void = () => undefined
-      before.engine[call] = () => new Promise<never>((resolve) => (answer = resolve as () => void))
+      let respond: () => void = () => undefined
+      before.engine[call] = () => new Promise<never>((resolve) => (respond = resolve as () => void))
       void node.agent.startInTime(false)
       await node.run(4000)
       const ended = node.agent[end]()
       await node.run(30_000)
       await ended
       const calls = [...before.engine.calls]
-      answer()
+      respond()
       await node.run(10_000)
       assert.deepEqual(before.engine.calls, calls, `${end} during ${call}`)
-      assert.equal(node.agent.isAtWork, false)
+      assert.equal(node.agent.canRunTasks, false)
       assert.equal(node.managers.length, 0)
       assert.equal(node.env.nextDueMs(), undefined)
     }
@@ -600,7 +603,7 @@ test('a node can run tasks if its engine responds at once', async () => {
   const started = node.agent.startInTime(true)
   await node.run(10)
   await started
-  assert.deepEqual([node.agent.awaits, node.agent.isAtWork, node.managers.length], ['', true, 1])
+  assert.deepEqual([node.agent.waitReason, node.agent.canRunTasks, node.managers.length], ['', true, 1])
   await node.stop()
 })
 
@@ -640,11 +643,11 @@ test('a stop does not wait for unavailable managers', async () => {
 test('a stop schedules no further description after the one in progress', async () => {
   const node = new Fixture()
   await node.open()
-  let answer: () => void = () => undefined
-  node.engine.describe = () => new Promise((resolve) => (answer = () => resolve({})))
+  let respond: () => void = () => undefined
+  node.engine.describe = () => new Promise((resolve) => (respond = () => resolve({})))
   await node.run(20_000)
   await node.stop()
-  answer()
+  respond()
   await node.run(10)
   assert.equal(node.env.nextDueMs(), undefined)
 })

@@ -37,9 +37,9 @@ test('a node reports once that its engine is down, and recovers with it', async 
   const { executor, node } = aNode()
   const manager = await node.open()
   executor.reason = 'no engine'
-  assert.equal(node.agent.isAtWork, true)
+  assert.equal(node.agent.canRunTasks, true)
   await node.run(60_000)
-  assert.equal(node.agent.isAtWork, false)
+  assert.equal(node.agent.canRunTasks, false)
   assert.deepEqual(manager.of('leave'), [{ type: 'leave', reason: 'no engine' }])
   manager.link.cut()
   const second = await node.reconnect()
@@ -55,7 +55,7 @@ test('a node reports once that its engine is down, and recovers with it', async 
   third.open()
   await node.run(30_000)
   assert.deepEqual(third.of('leave'), [])
-  assert.equal(node.agent.isAtWork, true)
+  assert.equal(node.agent.canRunTasks, true)
   await node.stop()
 })
 
@@ -94,8 +94,8 @@ function aWatch(ping: () => Promise<void>) {
   const env = new SimulatedEnv(1)
   const heard: string[] = []
   const watch = new EngineWatch(env, ping, {
-    onAway: (reason) => heard.push(reason),
-    onBack: () => heard.push('back'),
+    onDown: (reason) => heard.push(reason),
+    onUp: () => heard.push('back'),
   })
   watch.start()
   return { env, heard, watch }
@@ -117,18 +117,18 @@ test('an engine counts as down 15 s after the first ping that failed', async () 
 
 test('a stopped watch reports nothing, whatever the engine responds', async () => {
   for (const isBack of [true, false]) {
-    let answer: (() => void) | undefined
+    let respond: (() => void) | undefined
     const { env, heard, watch } = aWatch(() =>
       env.monotonicMs() < (isBack ? 21_000 : 20_000)
         ? Promise.reject(new Error('no engine'))
-        : new Promise((resolve, reject) => (answer = isBack ? resolve : () => reject(new Error('gone')))),
+        : new Promise((resolve, reject) => (respond = isBack ? resolve : () => reject(new Error('gone')))),
     )
     await runFor(env, 21_000)
     const before = [...heard]
     assert.deepEqual(before, isBack ? ['no engine'] : [])
     watch.stop()
-    assert.ok(answer !== undefined)
-    answer()
+    assert.ok(respond !== undefined)
+    respond()
     await runFor(env, 60_000)
     assert.deepEqual(heard, before)
     assert.equal(env.nextDueMs(), undefined)

@@ -22,7 +22,7 @@ function logOf(count: number, atMs: (number: number) => number = (number) => 100
 
 /** Returns the messages that a reader gets if it starts at the last `tail` messages. */
 async function tailOf(log: FakeLog, tail: number, options = both): Promise<number[]> {
-  const read: ReadLog = (...desired) => log.read(...desired)
+  const read: ReadLog = (...args) => log.read(...args)
   const position = await findTail(read, options, tail, signal)
   const numbers: number[] = []
   for await (const messages of readFrom(read, options, position, signal))
@@ -64,7 +64,7 @@ test('a tail longer than any log returns the whole log without a search', async 
 
 test('a reader that reconnects much later resumes at its position', async () => {
   const log = logOf(20_000)
-  const read: ReadLog = (...desired) => log.read(...desired)
+  const read: ReadLog = (...args) => log.read(...args)
   const from = async (number: number, skip: number) => {
     const position = { sinceNs: BigInt(1000 + number) * 1_000_000n, skip }
     const counts: number[] = []

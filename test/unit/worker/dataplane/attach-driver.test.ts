@@ -52,7 +52,10 @@ describe('the network driver for Docker', () => {
       NetworkID: 'overlay',
       Options: generic(driverOptions({ kind: 'overlay', network })),
     })
-    await driver('CreateNetwork', { NetworkID: 'legs', Options: generic(driverOptions({ kind: 'gateway' })) })
+    await driver('CreateNetwork', {
+      NetworkID: 'gateway',
+      Options: generic(driverOptions({ kind: 'gateway' })),
+    })
   })
   afterEach(async () => {
     await plugin.stop()
@@ -60,7 +63,7 @@ describe('the network driver for Docker', () => {
   })
 
   const overlayEnd = { NetworkID: 'overlay', EndpointID: 'end1' }
-  const gatewayEndpoint = { NetworkID: 'legs', EndpointID: 'leg1' }
+  const gatewayEndpoint = { NetworkID: 'gateway', EndpointID: 'gateway1' }
   const joinOverlay = async () => {
     const created = await driver('CreateEndpoint', {
       ...overlayEnd,
@@ -133,7 +136,7 @@ describe('the network driver for Docker', () => {
     await joinOverlay()
     const { Gateway } = await joinGatewayEndpoint()
     assert.equal(Gateway, '242.0.0.1')
-    const { taskId, networkId, dnsServers, device } = dataPath.attached.get('leg1') ?? {}
+    const { taskId, networkId, dnsServers, device } = dataPath.attached.get('gateway1') ?? {}
     assert.deepEqual(
       { taskId, networkId, dnsServers },
       {
@@ -142,7 +145,7 @@ describe('the network driver for Docker', () => {
         dnsServers: ['10.9.9.9', '10.9.9.8'],
       },
     )
-    assert.match(device ?? '', /^skg/, 'firewalls know legs by this')
+    assert.match(device ?? '', /^skg/, 'firewall rules recognize gateway endpoints by this prefix')
   })
 
   it('accepts repeated requests, and requests for missing objects', async () => {
@@ -185,14 +188,14 @@ describe('the network driver for Docker', () => {
     const { Err } = await publish({ ...web, HostPort: 8080, HostPortEnd: 8080 })
     assert.equal(Err, 'Bind for 0.0.0.0:8080 failed: port is already allocated')
     await publish({ ...web, HostPort: 8080, HostPortEnd: 8081 }, { Proto: 17, Port: 53, HostPort: 8080 }, web)
-    const ports = dataPath.attached.get('leg1')?.hostPorts ?? []
+    const ports = dataPath.attached.get('gateway1')?.hostPorts ?? []
     assert.deepEqual(ports.slice(0, 2), [
       { protocol: 'tcp', containerPort: 80, hostPort: 8081 },
       { protocol: 'udp', containerPort: 53, hostPort: 8080 },
     ])
     assert.ok((ports[2]?.hostPort ?? 0) >= 32768)
     await driver('RevokeExternalConnectivity', gatewayEndpoint)
-    assert.equal(dataPath.attached.get('leg1')?.hostPorts, undefined)
+    assert.equal(dataPath.attached.get('gateway1')?.hostPorts, undefined)
   })
 
   it('refuses unknown requests with a reason', async () => {

@@ -5,8 +5,8 @@ import { ProgramError, type Programs } from '../../../../src/worker/dataplane/ap
 import { needs } from '../../../lib/needs.js'
 
 /** Returns fake programs whose output a callback computes from the program's name and input. */
-const host = (answer: (program: string, input: string) => string): Programs => ({
-  run: async (program, _args, input = '') => answer(program, input),
+const host = (output: (program: string, input: string) => string): Programs => ({
+  run: async (program, _args, input = '') => output(program, input),
 })
 
 const everything = 'vxlan bridge veth nftables ipv6 nftables6 timeouts broadcast rules wireguard'.replaceAll(
@@ -56,11 +56,11 @@ test('a container without privileges cannot create namespaces', { skip }, async 
 test('only failed checks are repeated before the next boot', { skip }, async () => {
   const file = bootFile()
   const tried: string[] = []
-  const programs = (answer: string) =>
+  const programs = (output: string) =>
     host((program, input) => {
       if (program !== 'unshare') return ''
       tried.push(...[...input.matchAll(/then echo (\w+);/g)].map(([, name = '']) => name))
-      return answer
+      return output
     })
   await probeHost(programs(everything.replace('vxlan', '-vxlan no')), file)
   tried.length = 0

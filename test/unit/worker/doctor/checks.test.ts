@@ -38,7 +38,7 @@ const withRules = (...rules: readonly string[]) => ({
 })
 
 const healthy: Facts = {
-  engine: { ...engine, answer: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
+  engine: { ...engine, response: { CgroupVersion: '2', CgroupDriver: 'systemd', MemoryLimit: true } },
   leftovers: new Map(),
   network,
   ...withRules(),
@@ -107,26 +107,29 @@ test('a healthy node has no faults, and every check reports what it measured', a
 const faults: Readonly<
   Record<string, readonly (readonly [facts: Partial<Facts>, said: readonly RegExp[]])[]>
 > = {
-  'an engine that does not answer is one fault, not four': [
+  'an engine that does not respond is one fault, not four': [
     [
-      { engine: { ...engine, answer: { problem: 'ECONNREFUSED' } } },
+      { engine: { ...engine, response: { problem: 'ECONNREFUSED' } } },
       [/^fail engine: Docker 28.2.2 .* does not answer: ECONNREFUSED -> .*`systemctl start docker`/],
     ],
     [
-      { engine: { description: 'Podman 5 at unix:///x', url: 'unix:///x', answer: { problem: 'ENOENT' } } },
+      { engine: { description: 'Podman 5 at unix:///x', url: 'unix:///x', response: { problem: 'ENOENT' } } },
       [/^fail engine: .*`systemctl start podman.socket`/],
     ],
   ],
   'an engine in swarm mode': [
     [
-      { engine: { ...engine, answer: { Swarm: { LocalNodeState: 'active' } } } },
+      { engine: { ...engine, response: { Swarm: { LocalNodeState: 'active' } } } },
       [
         /^fail engine swarm mode: .*\(active\).*`docker --host unix:\/\/\/run\/docker.sock swarm leave --force`/,
       ],
     ],
   ],
   'an engine that cannot limit containers': [
-    [{ engine: { ...engine, answer: { MemoryLimit: false } } }, [/^warn cgroups: .*cannot limit memory -> /]],
+    [
+      { engine: { ...engine, response: { MemoryLimit: false } } },
+      [/^warn cgroups: .*cannot limit memory -> /],
+    ],
   ],
   'containers of other swarms, by node': [
     [
@@ -153,7 +156,7 @@ const faults: Readonly<
   'an API that is open to all': [
     [{ openListeners: ['tcp://0.0.0.0:2375'] }, [/^warn API: .*tcp:\/\/0.0.0.0:2375 .*`--tlsverify /]],
   ],
-  'a host that cannot carry networks': [
+  'a host that does not support overlay networks': [
     [
       { network: { ...network, missingPackages: ['nftables'], problem: 'nft not found' } },
       [/^fail kernel and programs: .*`apt-get install -y nftables && systemctl restart skepd`/],
@@ -163,7 +166,7 @@ const faults: Readonly<
       [/^fail kernel and programs: .*lacks VXLAN devices -> .*`systemctl restart skepd`/],
     ],
   ],
-  'ports that other programs have': [
+  'ports that other programs use': [
     [
       { clusterPort: { port: 2377, isNeeded: false, holder: { program: 'perl', pid: 7 } } },
       [/^warn cluster port: perl \(process 7\) uses TCP port 2377.*`kill 7`/],
@@ -228,7 +231,7 @@ const faults: Readonly<
       ],
     ],
   ],
-  'a network with addresses of the host': [
+  'a network that overlaps with a route of the host': [
     [
       { clashes: [{ network: 'shop', subnet: '10.0.1.0/24', route: '10.0.0.0/16', device: 'eth0' }] },
       [/^warn subnets: network shop \(10.0.1.0\/24\) overlaps with 10.0.0.0\/16 on eth0, /],
@@ -261,7 +264,7 @@ const faults: Readonly<
     [{ certificate: { ...certificate, nowMs: 80 * day } }, [/^warn certificate: not renewed yet/]],
     [{ certificate: { ...certificate, nowMs: 90 * day } }, [/^fail certificate: expired at 1970-04-01/]],
   ],
-  'managers that may not fail': [
+  'a quorum that is at risk or lost': [
     [
       { quorum: { ...quorum, reachable: 2, spare: 0, silent: ['c'] } },
       [/^warn quorum: 2 of 3 managers answer, and the swarm can lose none of them -> Start skepd on c: /],
@@ -283,7 +286,7 @@ const faults: Readonly<
   'a manager that is behind': [
     [{ quorum: { ...quorum, lags: new Map([['b', 5000]]) } }, [/^warn raft lag: manager b is 5000 entries /]],
   ],
-  'a backup is made every day, and a new swarm has one day for the first': [
+  'a backup is due every day, and a new swarm has one day for the first': [
     [{ backup: { nowMs: 0.9 * day, swarmCreatedMs: 0 } }, []],
     [
       { backup: { nowMs: 3.5 * day, swarmCreatedMs: 0 } },
@@ -295,7 +298,7 @@ const faults: Readonly<
     ],
   ],
 
-  'a node outside of a swarm has nothing more to be checked': [
+  'a node outside of a swarm needs no further checks': [
     [{ certificate: undefined, quorum: undefined, managers: [], peers: [], backup: undefined }, []],
   ],
 }

@@ -56,7 +56,7 @@ export class DnsForwarder {
     }
     // Responds with SERVFAIL if dialing fails: the container may have no upstream server, or may have exited.
     const askInTurn = () => void this.#askInTurn(transport, message).then(finish, () => finish())
-    if (this.#shared?.takes(message) !== true) {
+    if (this.#shared?.accepts(message) !== true) {
       askInTurn()
       return
     }

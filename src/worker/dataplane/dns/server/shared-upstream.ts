@@ -40,7 +40,7 @@ export class SharedUpstream {
   }
 
   /** Whether the socket can send this query: it is open, and no pending query has the same ID. */
-  takes(query: Buffer): boolean {
+  accepts(query: Buffer): boolean {
     return this.#isOpen && !this.#pending.has(query.readUInt16BE(0))
   }
 

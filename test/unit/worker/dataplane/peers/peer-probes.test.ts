@@ -23,7 +23,7 @@ function start(t: TestContext) {
   const changes: string[][] = []
   const probe: Probe = (index) => {
     asked.push(index)
-    const state = dead.has(index) ? 'pending' : 'answered'
+    const state = dead.has(index) ? 'pending' : 'responded'
     return { state: () => state, close: () => undefined }
   }
   const probes = new PeerProbes(env, probe, (silent) => changes.push([...silent]))
