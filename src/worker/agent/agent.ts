@@ -193,8 +193,7 @@ export class Agent {
         // A leaving leader has just transferred leadership, so it must first connect to the new leader.
         await withDeadline(this.#env, lastSessionMs, (signal) => session.opened(signal))
         session.send({ type: 'leave' })
-        // Sends a stop notice too: `leave` is not acknowledged, and if it were lost, the leader would wait for a
-        // restart.
+        // Also sends a stop notice, because `leave` can get lost and the leader would then wait for a restart.
         if (session.isOpen) this.#stopNotice = new StopNotice(session, 'host')
         await Promise.all([
           this.#stopNotice?.deliver(this.#env),

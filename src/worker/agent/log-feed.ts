@@ -185,10 +185,7 @@ class TaskLogReader {
   }
 }
 
-/**
- * Returns a function that adds the source to each message. It reuses source objects, because each takes space in a
- * frame.
- */
+/** Returns a function that adds the source to each message. Sources are reused, because each enlarges a frame. */
 function sourceLabeler({ nodeId, serviceId, taskId }: TaskLocation): (message: LogMessage) => TaskLogMessage {
   const sources: Partial<Record<LogMessage['stream'], LogSource>> = {}
   return ({ stream, attrs, timestampNs, data }) => {

@@ -140,10 +140,7 @@ export class NetworkTablesKeeper {
     this.#isApplying = false
   }
 
-  /**
-   * Waits before a retry. New tables end the wait, because they may apply cleanly and other nodes await their
-   * acknowledgement.
-   */
+  /** Waits before a retry. New tables end the wait, because they may work and other nodes are waiting for them. */
   async #pause(delayMs: number): Promise<void> {
     const pause = new AbortController()
     this.#retryNow = () => pause.abort()
@@ -152,10 +149,7 @@ export class NetworkTablesKeeper {
     )
   }
 
-  /**
-   * Writes the tables without an initial delay, because the host may crash right after a change and restart with no
-   * manager available.
-   */
+  /** Starts writing the tables at once, because the host may crash and then restart with no manager available. */
   async #saveAll(): Promise<void> {
     const { signal } = this.#closing
     while (this.#saved !== this.#tables && !signal.aborted) {

@@ -20,7 +20,7 @@ export interface TaskManagerHost {
    * @throws any error of the executor. The task is then rejected.
    */
   controller(task: AssignedTask): Controller
-  /** Stores and reports the status. `isTransient` marks a transient status, which the next one normally replaces soon. */
+  /** Stores and reports the status. A transient one is normally replaced by the next one soon. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /** Resolves when the task's dependencies are available to `prepare` and `start`. Rejects if the signal aborts. */
   whenReady(task: AssignedTask, signal: AbortSignal): Promise<void>
@@ -253,10 +253,7 @@ export class TaskManager {
     this.#amend({ localMounts }, this.#status.timestampMs)
   }
 
-  /**
-   * Waits for the container to listen, but only if it is in a network: other containers get no connections from other
-   * nodes.
-   */
+  /** Waits for the container to listen, unless it is in no network and so gets no connections from other nodes. */
   #awaitListening(): void {
     const isInNetwork = this.#task.networks.some(({ addresses }) => addresses.length > 0)
     if (isInNetwork && this.#controller !== undefined) this.#listening.start(this.#controller)
@@ -270,10 +267,7 @@ export class TaskManager {
     this.#amend({ isolated: true }, this.#status.timestampMs)
   }
 
-  /**
-   * Reports that the container can receive connections. Keeps the status's timestamp, which rolling updates measure
-   * from.
-   */
+  /** Reports that the container accepts connections. Keeps the timestamp, which rolling updates measure from. */
   #reportServing(result: ListeningResult): void {
     const { serving, portless = false, timestampMs, ...status } = this.#status
     const isPortless = result === 'portless'

@@ -18,10 +18,7 @@ import { TaskManager, type TaskManagerHost } from './task-manager.js'
 const removeBackoff = { firstMs: 1000, maxMs: 60_000 }
 
 export interface WorkerListener {
-  /**
-   * Called with a status that must be reported. `isTransient` marks a transient one, which the next normally replaces
-   * soon.
-   */
+  /** Called with a status to report. A transient one is normally replaced by the next one soon. */
   onStatus(taskId: string, status: TaskStatus, isTransient: boolean): void
   /** Called when the managers have assigned a new task. */
   onTaskStarted(manager: TaskManager): void

@@ -17,10 +17,7 @@ export const loopbackSubnet = '127.0.0.0/8'
 /** The address of the DNS server inside every container, as in Docker. */
 export const resolverAddress = '127.0.0.11'
 
-/**
- * The usual subnet of Docker's `docker_gwbridge`, and the host's address in it. Many monitoring stacks hard-code that
- * address.
- */
+/** The usual subnet and host address of Docker's `docker_gwbridge`. Many monitoring stacks hard-code the address. */
 export const dockerGatewaySubnet = '172.18.0.0/16'
 export const dockerGateway = '172.18.0.1'
 
@@ -48,10 +45,7 @@ export const taskAddress6 = (offset: number): string =>
 /** The subnet of all published tasks' addresses on the data path. */
 export const taskSubnet = '241.0.0.0/8'
 
-/**
- * The TCP port that peers probe on `nodeAddress`. Each node refuses connections to it, which proves that it is
- * reachable.
- */
+/** The TCP port that peers probe. Each node refuses connections to it, which proves that it is reachable. */
 export const probePort = 9
 
 /** The subnet of all nodes' addresses inside the WireGuard tunnel. */

@@ -1,9 +1,6 @@
 import { SerialQueue } from '../../env/serial-queue.js'
 
-/**
- * Runs `work` without overlap. All calls made during one run share the next run, which sees every change made before it
- * starts.
- */
+/** Runs `work` without overlap. All calls made during one run are served together by the next run. */
 export class Coalescer<T> {
   readonly #work: () => Promise<T>
   readonly #queue = new SerialQueue()

@@ -147,9 +147,7 @@ export class KernelDataPath implements DataPath {
     return mtuOf(network, this.#addresses.underlay)
   }
 
-  /**
-   * Returns the nodes that can be peers. Caches the map, because a new one makes `setTables` plan every network again.
-   */
+  /** Returns the nodes that can be peers. The map is cached, because a new one would replan every network. */
   #usableNodes(sent: NetworkTables): NetworkTables['nodes'] {
     if (this.#usable?.of === sent.nodes) return this.#usable.nodes
     const known = this.#usable?.faults ?? []
@@ -196,8 +194,7 @@ export class KernelDataPath implements DataPath {
       await Promise.all([this.#parts.apply([network.id, ...this.#hostIf(!isSame)]), isSame || this.#save()])
       this.#failedOpens.delete(network.id)
     } catch (error) {
-      // Cleans up here, because the engine never closes a network that failed to open. `failures` reports a failed
-      // cleanup.
+      // Cleans up, because the engine never closes a network that failed to open. `failures` reports any error.
       if (!wasOpen) await Promise.allSettled([this.closeNetwork(network.id)])
       const reason = `network ${network.name}: ${firstError(error)}`
       if (!wasOpen && !this.#parts.failures.has(hostPart)) this.#reportFailedOpen(network.id, reason)
@@ -269,8 +266,7 @@ export class KernelDataPath implements DataPath {
       await deleteDevice()
       this.#endpoints.delete(endpointId)
     })
-    // Not awaited: changes to a namespace are applied in order, so a container that reuses the addresses waits for this
-    // one.
+    // Not awaited: a namespace's changes run in order, so a container that reuses the addresses waits for this.
     update().catch((error: unknown) => this.#logRetry(error))
     await this.#save()
   }
@@ -284,10 +280,7 @@ export class KernelDataPath implements DataPath {
     return [...(this.#networks.has(networkId) ? [networkId] : []), ...this.#hostIf(hasGatewayEndpoint)]
   }
 
-  /**
-   * Returns the host part if it has changed or has failed before, because no container may start without the host's
-   * rules.
-   */
+  /** Returns the host part if it has changed or failed, because no container may start without the host's rules. */
   #hostIf(isChanged: boolean): readonly string[] {
     return isChanged || this.#parts.failures.has(hostPart) ? [hostPart] : []
   }
@@ -417,8 +410,7 @@ export class KernelDataPath implements DataPath {
 
   #hostQuery(tables: NetworkTables | undefined): HostQuery {
     const { nodes, nodeId } = tables ?? { nodes: new Map<string, never>(), nodeId: '' }
-    // Uses the oldest peer, so that a new node cannot influence this node's source address by reporting an unusual
-    // address.
+    // Uses the oldest peer, so that a new node with an unusual address cannot change this node's source address.
     const [peer] = [...nodes.values()]
       .filter(({ id, simulated }) => id !== nodeId && simulated !== true)
       .sort((a, b) => a.index - b.index)

@@ -22,10 +22,7 @@ export interface LocalEndpoint {
   readonly hostPorts?: readonly PortMapping[]
   /** The user's DNS servers for names outside the swarm. If absent, the host's servers are used. */
   readonly dnsServers?: readonly string[]
-  /**
-   * Set if the routing mesh sends traffic to the container, which then needs a gateway endpoint even in an internal
-   * network.
-   */
+  /** Set if the routing mesh reaches the container, which then needs a gateway endpoint even in internal networks. */
   readonly isPublished?: true
   /** Set if the engine runs its own DNS resolver in the sandbox. */
   readonly hasEngineResolver?: true

@@ -14,10 +14,7 @@ import { ProbeResponder } from './peers/host-probe.js'
 import { PeerProbes } from './peers/peer-probes.js'
 import { probeWith } from './peers/probe.js'
 
-/**
- * Ties together a daemon's networking: the data path, the DNS server, the engine's network plugin and the probes of
- * peers.
- */
+/** Combines a daemon's data path, DNS server, network plugin for the engine, and probes of other nodes. */
 export class NodeNetwork {
   readonly dataPath: DataPath
   readonly #plugin: NetworkPlugin | undefined

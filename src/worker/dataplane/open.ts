@@ -10,9 +10,7 @@ import type { DataPath } from './interface.js'
 import { loadLibc } from './netlink/libc.js'
 import { NoDataPath } from './no-data-path.js'
 
-/**
- * Opens this host's data path. If the host cannot have one, returns a stand-in whose description contains the reason.
- */
+/** Opens this host's data path. If that is impossible, returns a stand-in whose description has the reason. */
 export async function openDataPath(options: KernelDataPathOptions): Promise<DataPath> {
   const { env, addr, stateDir } = options
   const programs = new DirectPrograms()

@@ -7,10 +7,7 @@ import type { LocalEndpoint } from './local-endpoint.js'
 import { Coalescer } from './coalescer.js'
 import type { DesiredNamespace } from './plan/desired.js'
 
-/**
- * The ID of the part that is the host's namespace. Every other part is a network's namespace, and has that network's
- * ID.
- */
+/** The part ID of the host's namespace. Every other part is a network's namespace, and has that network's ID. */
 export const hostPart = 'host'
 
 interface Part {

@@ -41,9 +41,7 @@ export class DirectPrograms implements Programs {
   }
 }
 
-/**
- * Resolves to an error text for each part of a command that failed. Undefined if the real program must run the command.
- */
+/** Resolves to the errors of a command's failed parts. Undefined if the real program must run the command. */
 type Work = Promise<readonly string[]> | undefined
 
 function changeLinks({ routes }: Kernel, command: string, input: string): Work {

@@ -63,10 +63,7 @@ export class Iptables {
     return compared.flat()
   }
 
-  /**
-   * Lists the current rules. Returns undefined if the program is not installed, in which case Skep needs no rules
-   * there.
-   */
+  /** Lists the current rules. Returns undefined if iptables is not installed, so that Skep needs no rules there. */
   async #read(program: string): Promise<readonly string[] | undefined> {
     try {
       return (await this.#programs.run(program, ['-w', lockSeconds, '-S'])).split('\n')
@@ -118,9 +115,7 @@ const describe = ({ program, missing, foreign }: Comparison): readonly string[] 
   ...foreign.map((line) => `foreign ${program} rule ${line}`),
 ]
 
-/**
- * Normalizes a rule for comparison: `iptables -S` reorders options, adds `-m tcp` or `-m udp`, and adds prefix lengths.
- */
+/** Normalizes a rule, because `iptables -S` reorders options, and adds `-m tcp`, `-m udp` and prefix lengths. */
 const canonical = (line: string) =>
   line
     .split(/ (?=-)/)

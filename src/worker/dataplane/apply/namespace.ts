@@ -58,10 +58,7 @@ export class Namespace {
   #absent = new Set<string>()
   /** True if an absent device exists again, so that even unchanged groups may lack entries in the kernel. */
   #isDeviceBack = false
-  /**
-   * The `bridge` commands that failed in the last repair, with their errors. Each adds the forwarding entry of one
-   * peer.
-   */
+  /** The `bridge` commands for peers' forwarding entries that failed in the last repair, with their errors. */
   #refused: ReadonlyMap<string, string> = new Map()
 
   /**
@@ -115,10 +112,7 @@ export class Namespace {
     if (this.#absent.delete(device)) this.#isDeviceBack = true
   }
 
-  /**
-   * Records that skepd has deleted the interface of the container with these addresses. Later plans must not include
-   * it.
-   */
+  /** Records that skepd has deleted a container's interface. Later plans must not include it. */
   dropDevice(device: string, addresses: readonly string[]): void {
     this.#known?.dropDevice(device)
     this.#stale.addGone(addresses)
@@ -205,8 +199,7 @@ export class Namespace {
       await this.#file?.remove()
       return
     }
-    // Deletes the devices first: an open socket keeps a namespace alive, and a VXLAN device in it would keep its ID in
-    // use.
+    // Deletes the devices first, because an open socket can keep the namespace, and so its VXLAN ID, in use.
     const { devices, entries } = await readKernel(this.#programs, this.#name, [])
     const ours = this.#file === undefined ? [...devices].filter(isOurHostDevice) : [...entries.links.keys()]
     await this.#ip(ours.map((name) => `link del ${name}`))

@@ -7,10 +7,7 @@ const AF_UNIX = 1
 const SOCK_STREAM_CLOEXEC = 1 | 0x8_0000
 const POSIX_SPAWN_SETSIGDEF_SETSIGMASK = 4 | 8
 const WNOHANG = 1
-/**
- * Buffer size for opaque C types: larger than `posix_spawnattr_t`, `posix_spawn_file_actions_t` and `sigset_t` in glibc
- * and musl.
- */
+/** A size that fits `posix_spawnattr_t`, `posix_spawn_file_actions_t` and `sigset_t` in both glibc and musl. */
 const opaqueBytes = 512
 
 export interface SpawnRequest {

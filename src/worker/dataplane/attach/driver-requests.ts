@@ -32,10 +32,7 @@ export const OfEndpoint = Type.Object(endpoint)
 export const ProgramExternalConnectivity = Type.Object({ ...endpoint, Options })
 
 const Port = Type.Integer({ minimum: 0, maximum: 65535 })
-/**
- * `Proto` is the IP protocol number. The driver may pick any port from `HostPort` to `HostPortEnd`; 0 means any free
- * port.
- */
+/** `Proto` is the IP protocol number. The host port may be any from `HostPort` to `HostPortEnd`; 0 means any port. */
 const DriverPortBinding = Type.Object({
   Proto: Type.Integer(),
   Port,

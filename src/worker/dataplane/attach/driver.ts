@@ -26,10 +26,7 @@ import { macOf, createVeth, removeVeth, vethNames } from './veth.js'
 export const taskOption = 'skep.task'
 /** Endpoint option that is set if the routing mesh sends traffic to the task. */
 export const publishedOption = 'skep.published'
-/**
- * Endpoint option with comma-separated CIDR addresses, IPv4 first. Used in networks where the engine assigns no
- * addresses.
- */
+/** Endpoint option with comma-separated CIDR addresses, IPv4 first, for networks where the engine assigns none. */
 export const addressOption = 'skep.address'
 /** Endpoint option with the user's MAC address, which Docker 28 loses if it connects a stopped container. */
 export const macOption = 'skep.mac'
@@ -208,10 +205,7 @@ export class NetworkDriver {
     await this.#dataPath.attach(endpoint)
   }
 
-  /**
-   * Copies the task ID and DNS servers from the sandbox's other endpoints, because the engine omits them for the
-   * gateway endpoint.
-   */
+  /** Reads the task ID and DNS servers from the sandbox's other endpoints, because gateway requests lack them. */
   #ofSandbox(sandbox: string): Pick<LocalEndpoint, 'taskId' | 'dnsServers'> {
     const others = this.#dataPath.endpoints().filter((other) => other.sandbox === sandbox)
     const taskId = others.find((other) => other.taskId !== undefined)?.taskId
@@ -232,10 +226,7 @@ export class NetworkDriver {
     await this.#dataPath.detach(endpointId, () => removeVeth(this.#programs, device, namespace))
   }
 
-  /**
-   * Publishes a container's host ports. Docker calls this for the endpoint that has the default route: the gateway
-   * endpoint.
-   */
+  /** Publishes a container's host ports. Docker calls this for the gateway endpoint, which has the default route. */
   async #publish(request: unknown): Promise<object> {
     const { EndpointID, Options } = checkPublish(request)
     const desired = (checkBindings(Options?.[portMap]) ?? []).flatMap(desiredPort)

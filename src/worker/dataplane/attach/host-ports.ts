@@ -4,9 +4,7 @@ import type { Programs } from '../apply/programs.js'
 import type { PortMapping } from '../local-endpoint.js'
 import { collide, protocolOf, type HostSocket } from '../plan/published.js'
 
-/**
- * A container port to publish on the host. Any host port from `from` to `to` is acceptable; 0 to 0 means any free port.
- */
+/** A container port to publish on any host port from `from` to `to`. A range of 0 to 0 means any free port. */
 export interface DesiredHostPort extends Omit<PortMapping, 'hostPort'> {
   readonly from: number
   readonly to: number

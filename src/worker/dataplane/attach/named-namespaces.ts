@@ -38,10 +38,7 @@ interface Interface {
   readonly mtu?: number
 }
 
-/**
- * Prepares a task's network namespace before its container is created, for engines that start containers in a named
- * namespace.
- */
+/** Prepares a task's network namespace in advance, for engines that start containers in a named namespace. */
 export class NamedNamespaces {
   readonly #env: Env
   readonly #dataPath: DataPath

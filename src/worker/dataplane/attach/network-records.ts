@@ -17,9 +17,7 @@ const DataPathNetworkSchema = Type.Object({
   mtu: Type.Optional(Type.Integer()),
 })
 
-/**
- * The purpose of a network on the engine: it carries either an overlay network of the swarm or the gateway endpoints.
- */
+/** The purpose of a network on the engine: it carries either a swarm overlay network or the gateway endpoints. */
 const PurposeSchema = Type.Union([
   Type.Object({
     kind: Type.Literal('overlay'),

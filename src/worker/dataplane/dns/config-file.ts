@@ -15,9 +15,7 @@ const slackBytes = 64 * 1024
 export class DnsConfigFile {
   readonly #path: string
   readonly #file: BootFile<DnsConfig>
-  /**
-   * Bytes that may be appended before the file is compacted. Zero if the end of the file may be damaged or is unknown.
-   */
+  /** Bytes that may be appended before the file is compacted. Zero if the state of the file's end is unknown. */
   #roomBytes = 0
   /** True if the file has appended changes, or is missing one. */
   #needsRewrite = false

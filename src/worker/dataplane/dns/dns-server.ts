@@ -9,10 +9,7 @@ import { chroot, trimMalloc } from './libc.js'
 import type { DialRequest, DialResponse, DnsServerRequest } from './protocol.js'
 import { DnsServer } from './server/server.js'
 
-/**
- * The unprivileged half of the DNS server. It has no access to files or the network, except the sockets that the
- * monitor sends.
- */
+/** The unprivileged half of the DNS server. It can access only the sockets that the monitor sends it. */
 
 const nobody = 65_534
 

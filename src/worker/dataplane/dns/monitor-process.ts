@@ -14,10 +14,7 @@ import { nodeFlags, type MonitorRequest, type MonitorStatus } from './protocol.j
 const program = fileURLToPath(new URL('./dns-monitor.js', import.meta.url))
 const processName = 'skep-dns'
 const pingEveryMs = 2000
-/**
- * The monitor counts as hung after this many unanswered pings. Counting, unlike a timeout, ignores pauses of skepd
- * itself.
- */
+/** The monitor counts as hung after this many missed pings. A timeout would also fire if skepd itself pauses. */
 const maxOpenPings = 3
 const maxOpenPingsAtStart = 30
 const killAfterMs = 60_000
@@ -128,10 +125,7 @@ export function retireMonitor(pid: number, configPath: string): void {
   signal(pid, configPath, 'SIGCONT')
 }
 
-/**
- * Returns the PIDs of the monitors for this configuration file. Searches command lines, because a crash can leave a PID
- * file stale.
- */
+/** Finds the PIDs of this file's monitors by their command lines, because a crash can leave a PID file stale. */
 export async function findMonitors(configPath: string): Promise<readonly number[]> {
   const found: number[] = []
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
@@ -146,9 +140,7 @@ function isMonitor(commandLine: string, configPath: string): boolean {
   return commandLine.endsWith(`/${basename(program)}\0${configPath}\0`)
 }
 
-/**
- * Signals a monitor. Checks its command line again first, because it may have exited and its PID may have been reused.
- */
+/** Signals a monitor after checking its command line again, because its PID may have been reused meanwhile. */
 function signal(pid: number, configPath: string, name: NodeJS.Signals): void {
   try {
     if (isMonitor(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), configPath)) process.kill(pid, name)

@@ -13,8 +13,7 @@ const keyLength = 32
 
 export function newKeyPair(env: Pick<Env, 'randomBytes'>): KeyPair {
   const key = env.randomBytes(keyLength)
-  // Clamps the key as WireGuard does (RFC 7748, section 5), so that the device reports exactly the key that it was
-  // given.
+  // Clamps the key as WireGuard does (RFC 7748, section 5), so that the device reports back the same key.
   key.writeUInt8(key.readUInt8(0) & 0xf8, 0)
   key.writeUInt8((key.readUInt8(31) & 0x7f) | 0x40, 31)
   return keyPairOf(key.toString('base64'))

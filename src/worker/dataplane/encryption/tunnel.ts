@@ -77,9 +77,7 @@ export class Tunnel {
     }
   }
 
-  /**
-   * The public key of each slot, for other nodes. One changes per period. Undefined if this host cannot use WireGuard.
-   */
+  /** Each slot's public key, for other nodes. One changes per period. Undefined if this host lacks WireGuard. */
   get publicKeys(): readonly string[] | undefined {
     return this.#kind === undefined ? undefined : this.#keys.map(({ publicKey }) => publicKey)
   }

@@ -44,10 +44,7 @@ export function peerChanges(
   }
 }
 
-/**
- * Returns the input for `wg addconf`. Keepalives keep the sessions of both slots ready, and keep stateful firewalls
- * open.
- */
+/** Returns the input for `wg addconf`. Keepalives keep both slots' sessions ready, and stateful firewalls open. */
 export function peerConfig(peers: readonly TunnelPeer[]): string {
   return peers
     .map(

@@ -94,9 +94,7 @@ const forms: readonly (readonly [RegExp, (words: Words, numbers: KernelNumbers) 
   ],
 ]
 
-/**
- * Parses an `ip` or `bridge` command. Returns undefined if it is not supported, so that the real program must run it.
- */
+/** Parses an `ip` or `bridge` command. Returns undefined if only the real program supports it. */
 export function parseIpCommand(line: string): IpCommand | undefined {
   for (const [pattern, encode] of forms) {
     const words = pattern.exec(line)?.groups

@@ -51,10 +51,7 @@ function bindAll(koffi: typeof Koffi) {
   }
   return {
     bind,
-    /**
-     * Binds a C function that runs in libuv's thread pool. The call resolves to the raw return value, even one that
-     * means failure.
-     */
+    /** Binds a C function that runs in libuv's thread pool. A call resolves to the raw result, even on failure. */
     bindAsync(this: void, result: string, name: string, parameters: string) {
       const call = libc.func(`${result} ${name}(${parameters})`)
       return (...args: readonly unknown[]) =>
@@ -73,8 +70,7 @@ function bindAll(koffi: typeof Koffi) {
      */
     inNamespace<T>(path: string | undefined, work: () => T): T {
       if (path === undefined) return work()
-      // Saves the current namespace, which is not always the host's: the DNS monitor enters containers' namespaces to
-      // create sockets.
+      // Saves the current namespace, which may not be the host's: the DNS monitor also enters those of containers.
       const previous = openSync('/proc/thread-self/ns/net', 'r')
       try {
         enter(path)

@@ -1,9 +1,6 @@
 import { formatIp } from '../../../model/ip.js'
 
-/**
- * Encodes and decodes netlink messages (`man 7 netlink`). Headers are little-endian, like all processors that Skep runs
- * on.
- */
+/** Encodes and decodes netlink messages (`man 7 netlink`). Assumes little-endian, as on all supported processors. */
 
 export interface NetlinkMessage {
   readonly type: number

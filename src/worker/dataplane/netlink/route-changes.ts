@@ -110,10 +110,7 @@ export class RouteChanges {
   }
 }
 
-/**
- * Looks up interface indexes by device name. Avoids `SIOCGIFINDEX`, which needs no lock but runs `modprobe` for a
- * missing device.
- */
+/** Looks up interface indexes by name. Avoids `SIOCGIFINDEX`, which runs `modprobe` for a missing device. */
 async function indexesOf(
   socket: NetlinkSocket,
   commands: readonly IpCommand[],

@@ -3,10 +3,7 @@ import type { NetworkTables } from '../../../model/data-path.js'
 
 export type ProbeState = 'pending' | 'responded' | 'failed'
 
-/**
- * Starts a liveness probe of a node over the data path. The caller polls the result, so that a response causes no
- * wakeup.
- */
+/** Starts a liveness probe of a node. The caller polls the result, so that a response causes no wakeup. */
 export type Probe = (nodeIndex: number) => { state(): ProbeState; close(): void }
 
 const intervalMs = 500
@@ -25,9 +22,7 @@ interface Peer {
 interface OpenProbe {
   readonly peer: Peer
   readonly probe: ReturnType<Probe>
-  /**
-   * The probe's age in ticks. Counting ticks instead of time ensures that a pause of skepd is not blamed on the peer.
-   */
+  /** The probe's age. It counts ticks instead of time, so that a pause of skepd is not blamed on the peer. */
   ticks: number
 }
 

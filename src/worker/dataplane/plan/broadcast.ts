@@ -22,8 +22,7 @@ export function broadcastRules(local: readonly Pick<LocalEndpoint, 'device' | 'a
     ]) +
     nftChain('sk_broadcast_ttl', [
       'type filter hook output priority -450; policy accept;',
-      // Restores the TTL that copying decremented, because VRRP accepts only 255 as proof that the sender is on the
-      // same link.
+      // Restores the TTL that copying decremented, because VRRP accepts only 255, which proves a local sender.
       'ip ttl 254 ip ttl set 255',
     ])
   )

@@ -5,23 +5,16 @@
 export interface DesiredNamespace extends DesiredEntries {
   /** The namespace's name in `/run/netns`, or undefined for the host's namespace. */
   readonly name: string | undefined
-  /**
-   * True until the managers send tables. Nothing is removed meanwhile, so the previous skepd's entries stay in effect.
-   */
+  /** True until the managers send tables. Nothing is removed meanwhile, so an earlier skepd's entries stay. */
   readonly isIncomplete?: boolean
-  /**
-   * The network's own devices. Containers' veth pairs are not included: they are created when a container is attached.
-   */
+  /** The network's own devices, without containers' veth pairs, which are created when a container is attached. */
   readonly links: readonly DesiredLink[]
   /**
    * Additional entries, in groups. `apply` skips a group that is the same object as in the last plan. If two groups
    * have an entry for the same destination, the newer one wins.
    */
   readonly groups?: readonly Partial<DesiredEntries>[]
-  /**
-   * Container addresses to which `nftables` may send connections. Their conntrack entries are deleted with the
-   * container.
-   */
+  /** Container addresses that `nftables` sends connections to. Their conntrack entries end with the container. */
   readonly targets?: readonly string[]
   /** Body of `table inet skep`: sets, maps and chains in the syntax of `nft`. */
   readonly nftables: string
@@ -95,10 +88,7 @@ export interface ProxiedPort {
 export interface DesiredIptablesRule {
   readonly family: 4 | 6
   readonly chain: 'INPUT' | 'FORWARD' | 'DOCKER-ISOLATION-STAGE-1'
-  /**
-   * `first` inserts the rule before other programs' rules, so that they cannot override it. `last` appends it, so that
-   * they can.
-   */
+  /** `first` puts the rule before other programs' rules, so that it wins. `last` lets their rules override it. */
   readonly position: 'first' | 'last'
   /** The rule's arguments, such as `-i skg+ -j ACCEPT`. It is skipped if the host lacks its chain or its target. */
   readonly rule: string

@@ -77,8 +77,7 @@ export function firewallRules(
       'iifname "skg*" iifname != @sk_internal accept',
       'drop',
     ]),
-    // The output hook sees the interface chosen before DNAT, so the host's connections to published ports pass the
-    // first rule.
+    // This hook sees the interface from before DNAT, so host connections to published ports pass the first rule.
     nftChain('sk_guard-out', [
       'type filter hook output priority 0; policy accept;',
       `oifname != ${toContainers} accept`,

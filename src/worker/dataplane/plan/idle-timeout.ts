@@ -5,10 +5,7 @@ import { nftTimeout, type NftName } from './nft.js'
 export interface IdleTimeout {
   readonly name: string
   readonly object: string
-  /**
-   * The statement that assigns the timeout. Its rule must see a connection's first packet, before the kernel confirms
-   * it.
-   */
+  /** The statement that assigns the timeout. It must run on a connection's first packet, before it is confirmed. */
   readonly statement: string
 }
 

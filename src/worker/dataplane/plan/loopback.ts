@@ -17,13 +17,9 @@ export const leaveLoopback = `ip saddr ${loopbackSubnet} ${borrowAddress}`
 const isTranslated = 'ct status dnat'
 const isReply = `ct direction reply ${isTranslated} ct original ip saddr ${loopbackSubnet}`
 
-/**
- * The chains that swap the loopback address in a connection's later packets, and guard against such packets from
- * outside.
- */
+/** The chains that swap the loopback address in a connection's later packets, and block it from outside. */
 export const loopbackRules: readonly string[] = [
-  // Skips DNAT for incoming packets with a loopback address, so that they keep it and the kernel drops them when
-  // routing.
+  // Skips DNAT for incoming packets with a loopback address, so that the kernel drops them when it routes them.
   nftChain(
     'sk_guard-loopback',
     ['daddr', 'saddr'].map((field) => `ip ${field} ${loopbackSubnet} accept`),

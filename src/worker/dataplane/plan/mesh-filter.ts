@@ -92,8 +92,7 @@ export function meshRules(input: MeshRulesInput): string {
     ]),
     nftChain('sk_out', [
       'type nat hook output priority -105; policy accept;',
-      // Skips ::1, because IPv6 packets from that address cannot leave the loopback device. A socket in skepd forwards
-      // them instead.
+      // Skips ::1, whose packets cannot leave the loopback device. A socket in skepd forwards them instead.
       'ip6 daddr ::1 return',
       'fib daddr type local meta l4proto . th dport vmap @sk_published',
     ]),
@@ -161,9 +160,7 @@ const hairpinPairs = remember(({ addresses, node }: MeshTask) =>
   ),
 )
 
-/**
- * Returns the SNAT rules for connections to published ports whose replies would otherwise not return through this node.
- */
+/** Returns the SNAT rules for connections to published ports whose replies would otherwise bypass this node. */
 function sourceRules(self: DataPathNode | undefined): readonly string[] {
   const own = self === undefined ? gatewayAddress : nodeAddress(self.index)
   const own6 = self === undefined ? gatewayAddress6 : nodeAddress6(self.index)
@@ -179,9 +176,7 @@ function sourceRules(self: DataPathNode | undefined): readonly string[] {
   ]
 }
 
-/**
- * Returns the idle timeout rules for local tasks. An entry node sets its timeouts in the chains of the published ports.
- */
+/** Returns the idle timeout rules for local tasks. Entry nodes set their timeouts in each published port's chain. */
 function idleTasks(mesh: Mesh | undefined) {
   return (mesh?.tasks ?? [])
     .filter((task) => isLocalTask(task) && task.idleMs !== undefined)

@@ -24,9 +24,7 @@ import type { DesiredEntries, DesiredLink, DesiredRoute } from './desired.js'
 /** The VXLAN device between the hosts, which carries connections to published ports. */
 export const meshDevice = 'skmesh'
 
-/**
- * This node's view of the routing mesh: the tasks with published ports, and the nodes through which they are reached.
- */
+/** This node's view of the routing mesh: the tasks with published ports, and the nodes that they run on. */
 export interface Mesh {
   readonly self: DataPathNode
   /** The ingress network. */
@@ -54,9 +52,7 @@ export interface MeshTask {
 
 export const isLocalTask = (task: MeshTask): boolean => task.gatewayEndpoint !== undefined
 
-/**
- * Returns this node's view of the routing mesh. Undefined if there is no ingress network, or the tables lack this node.
- */
+/** Returns this node's view of the routing mesh. Undefined if the tables lack the ingress network or this node. */
 export function meshOf(
   tables: NetworkTables,
   ingress: NetworkTable | undefined,
@@ -114,9 +110,7 @@ const peersOf = remember(
   },
 )
 
-/**
- * Returns the published containers of non-simulated nodes. Local ones are included once they have a gateway endpoint.
- */
+/** Returns the published containers of non-simulated nodes. Local ones count once they have a gateway endpoint. */
 function tasksOf(
   { nodes, nodeId }: NetworkTables,
   { network, endpoints, services }: NetworkTable,

@@ -162,8 +162,7 @@ const endpointEntries = remember(
     hasTables: boolean,
   ): Partial<DesiredEntries> => ({
     sysctls: deviceSysctls(device, ipv6, hasTables),
-    // Each veth gets the gateway address too, because with arp_ignore=1 a device responds to ARP only for its own
-    // addresses.
+    // Each veth gets the gateway address too: with arp_ignore=1, a device replies to ARP only for its own address.
     addresses: gatewayAddresses(device, ipv6),
     routes: addresses.map((address) => routeTo(address, device)),
     neighbours: addresses.map((address) => ({ device, address, mac })),

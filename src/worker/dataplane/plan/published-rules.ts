@@ -63,9 +63,7 @@ const chainsOf = remember((first: PortRules, ...others: readonly PortRules[]) =>
   return { translate: chainOf('to', 'translate'), refuse: chainOf('no', 'refuse') }
 })
 
-/**
- * Returns the nftables condition that matches a port's reserved addresses, or undefined if it has none in this family.
- */
+/** Returns the nftables condition for a port's reserved addresses, or undefined if it has none in this family. */
 function reaches({ ip, nfproto, is }: Family, held: HeldAddresses): string | undefined {
   if (held === 'all' || held.filter(is).some(isWildcard)) return `meta nfproto ${nfproto}`
   const addresses = held.filter(is)
@@ -110,10 +108,7 @@ function onlyThrough(places: readonly string[]): readonly string[] {
   return [`meta iif != 0 iifname != { ${[...names].join(', ')} } drop`]
 }
 
-/**
- * Returns rules that reject connections to a port without containers. The socket that reserves the port would otherwise
- * accept them.
- */
+/** Returns rules that reject connections to a port without containers, which skepd's own socket would accept. */
 function refusals({ protocol, targets }: PublishedPort, held: HeldAddresses): readonly string[] {
   return families.flatMap((family) => {
     const condition = reaches(family, held)

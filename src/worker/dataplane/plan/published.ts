@@ -129,10 +129,7 @@ const servicePorts = remember((service: DataPathService, joined: string): readon
   )
 })
 
-/**
- * Returns a service's target addresses: gateway endpoint addresses for local containers, mesh addresses for remote
- * ones.
- */
+/** Returns a service's targets: the gateway endpoints of local containers, and the mesh addresses of remote ones. */
 function serviceTargets(
   input: PublishedInput,
   localByTask: ReadonlyMap<string | undefined, GatewayEndpoint>,

@@ -16,10 +16,7 @@ const vxlanOverhead = { 4: 50, 6: 70 }
 /** Bytes that WireGuard adds over IPv6, the worst case. `wg-quick` uses the same value. */
 const tunnelOverhead = 80
 
-/**
- * Returns the address to which VXLAN packets for a node are sent: its WireGuard tunnel address if the network is
- * encrypted.
- */
+/** Returns the address to send a node's VXLAN packets to: its tunnel address if the network is encrypted. */
 export function underlayOf(network: DataPathNetwork, node: DataPathNode): string {
   return network.encrypted ? tunnelAddress(node.index) : node.addr
 }

@@ -57,8 +57,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
       'type filter hook postrouting priority 105; policy accept;',
       `${isNotOurDevice} oifname "skwg*" drop`,
       ...lowerTtl.map((rule) => `${isNotOurDevice} ${rule}`),
-      // Drops containers' flows that leave the host from the VXLAN port, because peers' packets would then reach them
-      // as replies.
+      // Drops container flows that leave from the VXLAN port, because peers' packets would count as their replies.
       `udp sport ${port} ct direction original ct status snat oifname != { "skg*", "${meshDevice}" } drop`,
     ]),
     nftChain('sk_guard-vxlan-in', [
@@ -68,8 +67,7 @@ export function vxlanSenderRules(tables: NetworkTables, underlay: Underlay): rea
     ]),
     nftChain('sk_vxlan', [
       `meta priority set ${strangerTag}`,
-      // Checks the input interface, because local containers and users can forge a node's address but not the
-      // interface.
+      // Checks the input interface, because local containers and users can forge only a node's address.
       'iifname "skwg*" jump sk_tag',
       ...(underlay.device === undefined ? [] : [`iifname "${underlay.device}" jump sk_tag`]),
       'iifname != "lo" fib saddr . iif oif exists jump sk_tag',

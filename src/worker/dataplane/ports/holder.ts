@@ -113,8 +113,7 @@ export class PortHolder {
       holding.problems = new Map()
       if ((await this.#open(holding, hasIpv6 ? any6 : any4, '127.0.0.1')) === undefined) return 'all'
     }
-    // Binds each address separately. If another program has the port on one address, as DNS servers often do, Skep gets
-    // the others.
+    // Binds each address separately, because another program, such as a DNS server, may have the port on one.
     const addresses = addressesOf(claim, interfaces)
     for (const [address, socket] of sockets) {
       if (addresses.includes(address)) continue
@@ -173,9 +172,7 @@ const any4 = '0.0.0.0'
 const addressesOf = ({ at, container }: HostPortClaim, interfaces: () => Interfaces): readonly string[] =>
   container === undefined ? localAddresses(interfaces(), at) : at
 
-/**
- * Returns the addresses for an SCTP port without reserving it. Node.js has no SCTP sockets, so conflicts go undetected.
- */
+/** Returns an SCTP port's addresses. Node.js has no SCTP sockets to reserve it with, so conflicts go undetected. */
 function sctpAddresses(holding: Holding, interfaces: () => Interfaces): HeldAddresses | undefined {
   const { at } = holding.claim
   if (existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_established')) {

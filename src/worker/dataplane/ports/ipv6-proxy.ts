@@ -69,9 +69,7 @@ export class Ipv6Proxy {
     return this.#proxied ?? []
   }
 
-  /**
-   * Returns false if an `update` is needed, because the last one failed or the proxy has died. May overlap other calls.
-   */
+  /** False if an `update` is needed, because the last one failed or the proxy has died. May overlap other calls. */
   async isIntact(): Promise<boolean> {
     if (this.#problem !== undefined) return false
     return (this.#proxied?.length ?? 0) === 0 || isListening(join(this.#folder, controlSocket))

@@ -27,10 +27,7 @@ const partsAtOnce = 20
 const judging: Pace = { delayMs: 50, burst: 1, perSecond: 1000 }
 /** The pace for repairs. If another program keeps undoing them, they slow down to one per sweep. */
 const repairing: Pace = { delayMs: 0, burst: 10, perSecond: 1000 / sweepMs }
-/**
- * The pace for restoring sysctls, which runs no program. On some hosts, udev changes them for each new container
- * interface.
- */
+/** The pace for restoring sysctls, which is cheap. On some hosts, udev changes them for each new interface. */
 const restoringSysctls: Pace = { delayMs: 0, burst: 10, perSecond: 2 }
 const checkingIptables: Pace = { delayMs: 50, burst: 10, perSecond: 2 }
 const readingHost: Pace = { delayMs: 100, burst: 5, perSecond: 1000 / sweepMs }
@@ -115,8 +112,7 @@ export class DriftWatch implements PartObserver {
     const part = this.#watched.get(id)
     if (part === undefined) return
     part.desired = { ...(iptables && { iptables }), isIncomplete: isIncomplete === true }
-    // Evaluates even without notifications, so that one of skepd's transactions that changed nothing cannot mask a
-    // later foreign one.
+    // Checks even without notifications, so that a no-op transaction by skepd cannot mask a later foreign one.
     part.judge.request()
   }
 

@@ -7,10 +7,7 @@ import type { EntryEvent, LinkEvent } from './route-events.js'
 /** Whether a device is Skep's own or a container's veth end. Such devices appear and disappear with each container. */
 const isOfContainer = (device: string) => /^(veth|skc)/.test(device) || isOurHostDevice(device)
 
-/**
- * Whether a link event can affect how the host reaches other nodes. A new link cannot, until it gets an address or a
- * route.
- */
+/** Whether a link event affects how the host reaches other nodes. A new link does not until it has an address. */
 export function changesUplink(link: LinkEvent, before: LinkEvent | undefined): boolean {
   if (before === undefined || isOfContainer(link.name)) return false
   // Gaining a carrier matters, because Node.js lists a link's addresses only while it has one.
@@ -42,10 +39,7 @@ export function changesIptables(event: NftEvent): boolean {
   return event.kind === 'table' || /^(INPUT$|FORWARD$|DOCKER-ISOLATION-)/.test(event.chain)
 }
 
-/**
- * Whether a change may alter the result of `foreignFirewalls`. Ignores iptables' chains, recognized by their upper-case
- * names.
- */
+/** Whether a change may alter the result of `foreignFirewalls`. Ignores iptables' chains, which are upper-case. */
 export function changesFirewall(event: NftEvent): boolean {
   if (event.kind === 'commit' || event.kind === 'other' || / skep(_probe)?$/.test(event.table)) return false
   return !(/^ip6? (filter|nat|raw|mangle)$/.test(event.table) && /^[A-Z]/.test(event.chain))

@@ -39,10 +39,7 @@ export class LegacyIptables {
     return this.#used.length > 0
   }
 
-  /**
-   * Finds the legacy tables that exist. Reading a missing one would create it, and iptables-nft would then print
-   * warnings.
-   */
+  /** Finds the legacy tables that exist. Reading a missing one would create it, and make iptables-nft warn. */
   findTables(): void {
     this.#used = families.filter(({ names }) => {
       const path = `/proc/thread-self/net/${names}`

@@ -10,10 +10,7 @@ import { nftEventOf, nftGroups, notificationBytes, TransactionCounter } from './
 import { routeEventOf, routeGroups, type LinkEvent } from './route-events.js'
 import { deviceOfSysctl, isNotified, Sysctls } from './sysctls.js'
 
-/**
- * The subject of a notification. `own` means Skep's objects. The others are other programs' objects, and occur only on
- * the host.
- */
+/** The subject of a notification: `own` for Skep's objects, or else a kind of foreign object on the host. */
 export type ChangeTopic = 'own' | 'iptables' | 'firewall' | 'routing'
 
 /**

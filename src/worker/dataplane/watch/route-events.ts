@@ -19,10 +19,7 @@ import { attributeIp, attributeText, decodeAttributes, type NetlinkMessage } fro
 
 /** Decodes rtnetlink notifications (`man 7 rtnetlink`) into the key and value format of `Entries`. */
 
-/**
- * The `RTNLGRP_…` multicast groups for links and neighbours, and for IPv4 and IPv6 addresses, routes, rules and
- * settings.
- */
+/** The `RTNLGRP_…` multicast groups for links, neighbours, and IPv4 and IPv6 addresses, routes, rules and sysctls. */
 export const routeGroups = [1, 3, 5, 7, 8, 24, 9, 11, 19, 25]
 
 export interface LinkEvent {
@@ -183,9 +180,7 @@ const FRA = { goto: 4, priority: 6, mark: 10, table: 15, mask: 16, protocol: 21 
 const FR_ACT = { table: 1, goto: 2 }
 const FIB_RULE_INVERT = 2
 
-/**
- * Decodes a routing rule event. Its header `fib_rule_hdr` holds family, six bytes that Skep ignores, action and flags.
- */
+/** Decodes a routing rule event. Its header `fib_rule_hdr` holds family, six unused bytes, action and flags. */
 function ruleOf(payload: Buffer, isDeleted: boolean): EntryEvent | undefined {
   const family = familyOf(payload)
   if (family === undefined) return undefined

@@ -9,9 +9,7 @@ export const deviceOfSysctl = (key: string): string => key.split('.')[3] ?? 'all
 
 const buffer = Buffer.alloc(64)
 
-/**
- * Reads the sysctls of one network namespace. Keeps the files open, because opening one costs far more than reading it.
- */
+/** Reads a network namespace's sysctls. Keeps the files open, because opening costs far more than reading. */
 export class Sysctls {
   readonly #inNamespace: (open: () => number) => number
   readonly #files = new Map<string, number>()

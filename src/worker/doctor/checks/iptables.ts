@@ -37,10 +37,7 @@ interface Mistake {
   readonly effect: string
   /** A rule that does what the user meant. */
   readonly corrected: string
-  /**
-   * Set if the corrected rule replaces the user's. Otherwise the user's rule stays, because it may apply to other
-   * containers too.
-   */
+  /** Set if the corrected rule replaces the user's. Otherwise that stays too, for other containers. */
   readonly replaces?: true
 }
 

@@ -5,14 +5,9 @@ import { check } from './check.js'
 
 const second = 1000
 const day = 24 * 3600 * second
-/**
- * Clock offset above which logs and events from different nodes appear out of order. The measurement is accurate to
- * about 1 s.
- */
+/** Clock offset above which logs and events of different nodes appear out of order. It is measured to about 1 s. */
 const clockWarnMs = 5 * second
-/**
- * Managers backdate certificates by an hour. A node whose clock is further behind rejects a new one as not yet valid.
- */
+/** Managers backdate certificates by an hour. A node that is further behind rejects new ones as not yet valid. */
 const clockFailMs = 3600 * second
 /** Fraction of a certificate's lifetime after which its renewal is overdue. Nodes normally renew before 80 %. */
 const lateRenewal = 0.85

@@ -51,10 +51,7 @@ interface Route {
 /** Matches the names of Skep's own network devices. */
 const ownDevice = /^sk/
 
-/**
- * Finds the networks whose subnets overlap with the host's routes, so that their containers cannot reach those
- * addresses.
- */
+/** Finds the networks that overlap with the host's routes, so that their containers cannot reach those addresses. */
 export async function findClashes(
   programs: Programs,
   networks: readonly { readonly name: string; readonly subnets: readonly string[] }[],

@@ -8,10 +8,7 @@ import { sharedInode, walk, type Visit } from './walk.js'
 /** Receives one archive record. `data` is valid only during the call. */
 type Emit = (record: ArchiveRecord, data?: Buffer) => void
 
-/**
- * Writes the archive of a directory tree. If the tree is unreadable or changes meanwhile, the archive ends with an
- * error record.
- */
+/** Writes a directory tree's archive. It ends with an error record if the tree is unreadable or changes meanwhile. */
 export function pack(root: string, fd: number): void {
   try {
     const before = changeTimes(root)

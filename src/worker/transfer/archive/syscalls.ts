@@ -47,10 +47,7 @@ export const bytesOf = (path: string): Buffer => Buffer.from(path, 'latin1')
 const cString = (text: string) => bytesOf(`${text}\0`)
 const scratch = Buffer.alloc(XATTR_SIZE_MAX)
 
-/**
- * Returns a file's extended attributes, which include ACLs and capabilities. They are sorted by name, with values in
- * base64.
- */
+/** Returns a file's extended attributes, including ACLs and capabilities, sorted by name with values in base64. */
 export function readAttributes(path: string): [name: string, value: string][] {
   const file = cString(path)
   const length = llistxattr(file, scratch, scratch.length)

@@ -27,10 +27,7 @@ import {
 
 const { S_IFMT, S_IFDIR, S_IFREG, S_IFLNK } = constants
 
-/**
- * Writeback starts after this many bytes. Gigabytes of dirty pages would delay every fsync on the disk, including the
- * Raft log's.
- */
+/** Writeback starts after this many bytes, because many dirty pages would delay the fsync of the Raft log. */
 const writebackBytes = 8 * 1024 * 1024
 /** The minimum disk space that an entry or a write is assumed to use. */
 const pageBytes = 4096

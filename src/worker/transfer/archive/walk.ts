@@ -8,10 +8,7 @@ export interface Visit {
   readonly stats: BigIntStats
 }
 
-/**
- * Visits a directory tree depth first, sorted by name. Does not follow symbolic links, and skips files that are deleted
- * meanwhile.
- */
+/** Visits a tree depth first, sorted by name. Does not follow symbolic links, and skips files that vanish. */
 export function* walk(path: string, name = 'root', depth = 0): Generator<Visit> {
   const stats = lstatSync(bytesOf(path), { bigint: true, throwIfNoEntry: depth === 0 })
   if (stats === undefined) return

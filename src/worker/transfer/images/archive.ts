@@ -7,10 +7,7 @@ import { readTar, tarFile, type TarFile } from '../../engine/tar.js'
 import { collectBuffers } from '../../../env/buffer-garbage.js'
 import { Shape } from '../../../model/shape.js'
 
-/**
- * Reads the archives of `docker save`. Each engine has its own layout, but all store the config and the layers as
- * files.
- */
+/** Reads the archives of `docker save`. Their layout varies by engine, but config and layers are always files. */
 
 const maxJsonBytes = 4 * 1024 * 1024
 const maxFiles = 10_000
@@ -90,10 +87,7 @@ export async function configDigestIn(archive: AsyncIterable<Buffer>): Promise<st
   return `sha256:${hex}`
 }
 
-/**
- * Hashes a file while it is streamed. Decompresses it first, because an image config identifies layers by their
- * uncompressed digest.
- */
+/** Hashes a file's uncompressed content while it streams, because image configs identify layers by that digest. */
 class HashedFile {
   /** The file's digest. Empty until the whole file has been streamed. */
   digest = ''

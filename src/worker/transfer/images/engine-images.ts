@@ -85,10 +85,7 @@ export class EngineImages {
     }))
   }
 
-  /**
-   * True for Docker's classic image store and for Podman. The containerd store uses the digest of a manifest or an
-   * index as ID.
-   */
+  /** True for Docker's classic image store and Podman. The containerd store uses a manifest or index digest as ID. */
   async usesConfigDigestsAsIds(): Promise<boolean> {
     if (this.#engine.kind === 'simulated') return false
     if (this.#engine.kind === 'podman') return true

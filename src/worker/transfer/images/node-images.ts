@@ -12,15 +12,11 @@ import { EngineImages, type ListedImage } from './engine-images.js'
 import { imageCalls } from '../../../wire/transfer/image-calls.js'
 import { planRemoval, taggedDigest, type Removal } from './removal.js'
 
-/**
- * Images used within this time are never removed, because a sweep's list of used images may predate a new deployment.
- */
+/** Images used within this time are kept, because a sweep's list of used images may predate a new deployment. */
 const recentUseMs = 30_000
 const exportTimeoutMs = 10 * 60_000
 
-/**
- * Manages this node's local images: looks them up for the API, and handles the leader's calls to copy and remove them.
- */
+/** Manages this node's images: looks them up for the API, and handles the leader's calls to copy and remove them. */
 export class NodeImages {
   readonly handlers: readonly Handler[] = [
     handle(imageCalls.check, async ({ digest }) => ({ result: await this.#check(digest) })),
@@ -39,9 +35,7 @@ export class NodeImages {
   readonly #images: EngineImages
   /** Serializes tagging and removal, so that an image cannot be removed between being inspected and being tagged. */
   readonly #tagging = new SerialQueue()
-  /**
-   * Caches config digests by image ID, because the containerd store reveals them only in an export of the whole image.
-   */
+  /** Caches config digests by image ID, because the containerd store reveals them only in a full export. */
   readonly #configDigests = new Map<string, string>()
   /** The monotonic time of each image's last use, by digest. */
   readonly #lastUseMs = new Map<string, number>()
@@ -88,10 +82,7 @@ export class NodeImages {
     return digest
   }
 
-  /**
-   * Whether this node has the image. Adds Skep's tag if it is missing, because a user may have loaded the image by
-   * hand.
-   */
+  /** Whether this node has the image. Adds Skep's tag if needed, because a user may have loaded it by hand. */
   #check(digest: string): Promise<boolean> {
     this.#noteUse(digest)
     return this.#tagging.run(async () => {
@@ -118,8 +109,7 @@ export class NodeImages {
       archive.destroy()
     }
     this.#noteUse(digest)
-    // Adds the tag that tasks wait for only now, because the containerd store shows an archive's tags before unpacking
-    // its layers.
+    // Adds the tag that tasks wait for last, because the containerd store shows an archive's tags too early.
     await this.#tagging.run(() => this.#images.tag(copyTag, tag))
   }
 

@@ -1,10 +1,7 @@
 import { builtImageLabel, localImageTag, ownRegistry } from '../../../model/local-images.js'
 import type { ListedImage } from './engine-images.js'
 
-/**
- * How long an unused build is kept. After `docker stack rm`, the next build may find it in the cache and deploy it
- * again.
- */
+/** How long an unused build is kept, because the next build may find it in the cache and deploy it again. */
 const latestBuildGraceMs = 5 * 60_000
 /** How long a built but undeployed image is kept. It may be waiting for the builds of the stack's other services. */
 const undeployedGraceMs = 60 * 60_000
@@ -14,9 +11,7 @@ export interface Removal {
   readonly graceMs: number
   /** A tag to add before the removal, so that the image itself is kept. */
   readonly addTag?: string
-  /**
-   * The tags or the ID to remove, in order. Skep's tags come last, so that the next sweep finds an interrupted removal.
-   */
+  /** The tags or ID to remove, in order. Skep's tags come last, so that a sweep can resume an interrupted removal. */
   readonly remove: readonly string[]
 }
 

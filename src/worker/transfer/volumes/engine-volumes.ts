@@ -17,10 +17,7 @@ export interface VolumeUser {
   readonly volumes: readonly string[]
 }
 
-/**
- * Whether a volume is an ordinary local folder: it has the `local` driver and no options, except Podman's for the
- * owner.
- */
+/** Whether a volume is an ordinary folder: it has the `local` driver and no options except Podman's owner. */
 export function isPlain({ Driver, Options }: Pick<EngineVolume, 'Driver' | 'Options'>): boolean {
   const isOwner = ([key, value]: [string, string]) =>
     key === 'UID' || key === 'GID' || (key === 'o' && /^([ug]id=\d+,?)+$/.test(value))
@@ -79,9 +76,7 @@ export class EngineVolumes {
     }))
   }
 
-  /**
-   * Describes how the engine maps container users to file owners, such as `none`, `rootless` or `userns-remap UID.GID`.
-   */
+  /** Describes how the engine maps container users to file owners: `none`, `rootless` or `userns-remap UID.GID`. */
   async userMapping(): Promise<string> {
     if (this.#engine.kind === 'simulated') return 'simulated engine'
     const { body } = await this.#call({ method: 'GET', path: '/info' })

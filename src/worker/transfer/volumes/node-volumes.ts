@@ -19,10 +19,7 @@ const stagingName = ({ moveId, name }: Copy) => `skep-move-${moveId.slice(0, 12)
 const backupName = ({ moveId, name }: Copy) => `${name}-before-${moveId.slice(0, 12)}`
 const refusal = (message: string) => new SwarmError('FailedPrecondition', message)
 
-/**
- * Handles the leader's calls to list and move this node's volumes. It never deletes any files except those of staging
- * volumes.
- */
+/** Handles the leader's calls to list and move this node's volumes. It deletes files only in staging volumes. */
 export class NodeVolumes {
   readonly #env: Env
   readonly #volumes: EngineVolumes
@@ -122,9 +119,7 @@ export class NodeVolumes {
     return null
   }
 
-  /**
-   * Installs the verified copy under the volume's name. Moves any existing files of that volume into a backup volume.
-   */
+  /** Installs the verified copy under the volume's name, and moves any existing files into a backup volume. */
   async #install(args: ArgsOf<'install'>): Promise<{ backup?: string }> {
     const staging = await this.#staging(args)
     const state = await this.#files.stateOf(staging.Mountpoint)
@@ -134,8 +129,7 @@ export class NodeVolumes {
       await this.#mustBeUnused(args.name)
       const old = await this.#volumeToReplace(args)
       const { Mountpoint } = await this.#volumes.ensure(args.name, staging.Labels)
-      // Moves directories instead of recreating the volume, because the engine cannot remove one that stopped
-      // containers refer to.
+      // Swaps the directories, because the engine cannot remove a volume that stopped containers refer to.
       if (old !== undefined)
         await this.#files.setAside(Mountpoint, (await this.#volumes.ensure(backup, {})).Mountpoint)
       await this.#files.install(staging.Mountpoint, Mountpoint)
@@ -185,16 +179,12 @@ export class NodeVolumes {
     )
     if (users.length === 0) return
     const message = `volume ${name} is in use by container ${users.map((user) => user.name).join(', ')}`
-    // A retry can succeed if only tasks use the volume, because the agent is about to stop them. Standalone containers
-    // keep running.
+    // Use by tasks is temporary, because the agent is about to stop them. Standalone containers keep running.
     if (users.every(({ isTask }) => isTask)) throw new SwarmError('Unavailable', message)
     throw refusal(`${message}: stop it first`)
   }
 
-  /**
-   * Runs `work` after aborting the previous call for the same copy, because a dead leader's tunnel can appear open for
-   * a long time.
-   */
+  /** Aborts the previous call for the same copy first, because a dead leader's tunnel can still appear open. */
   async #alone<T>(
     copy: Copy,
     { signal }: CallContext,

@@ -71,10 +71,7 @@ export const simulatedFiles: VolumeFiles = {
   setAside: () => Promise.resolve(),
 }
 
-/**
- * Renames a directory and syncs both parents. It cannot destroy data, because the kernel refuses to replace a non-empty
- * directory.
- */
+/** Renames a directory durably. It cannot destroy data, because the kernel never replaces a non-empty directory. */
 async function renameDurably(from: string, to: string): Promise<void> {
   await rename(from, to)
   await systemFiles.syncFolder(dirname(to))

@@ -14,10 +14,7 @@ import { ServedSandbox, type SandboxTools } from './sandbox.js'
 import { addressesIn, bindUdp, connectTcp, hostNamespace } from './sockets.js'
 import { upstreamsOf } from './upstreams.js'
 
-/**
- * Number of sandboxes that are updated concurrently. Changes must not be queued, because `standBy` could not cancel
- * them.
- */
+/** Number of sandboxes that are updated concurrently. A queue is avoided, because `standBy` could not cancel it. */
 const batchSize = 8
 
 /** Does all privileged work on behalf of the DNS server. It never reads a DNS message. */

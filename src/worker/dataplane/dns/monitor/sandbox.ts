@@ -66,10 +66,7 @@ export class ServedSandbox {
     return this.desired !== undefined && this.#tools.env.monotonicMs() < (this.#appearByMs ?? 0)
   }
 
-  /**
-   * Opens or closes the sockets and the redirect to match `desired`. Does not wait for a missing namespace. Never
-   * rejects.
-   */
+  /** Makes the sockets and the redirect match `desired`. Does not wait for a missing namespace. Never rejects. */
   reconcile(): Promise<void> {
     return this.#work.run()
   }

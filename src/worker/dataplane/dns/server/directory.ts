@@ -8,10 +8,7 @@ export interface Directory {
   readonly addresses: ReadonlyMap<string, readonly string[]>
   /** PTR records, such as `5.1.0.10.in-addr.arpa` → `web.1.x8s….mynet`. */
   readonly pointers: ReadonlyMap<string, string>
-  /**
-   * The names of each task's own `dnsrr` service, by task ID. A task looks these up to find its peers, not to balance
-   * load.
-   */
+  /** The names of each task's own `dnsrr` service, by task ID. Tasks use them to find peers, not to balance load. */
   readonly peerNames: ReadonlyMap<string, ReadonlySet<string>>
   /**
    * The service names that resolve to the asking task itself while no task of its service is healthy, by task ID. The
@@ -59,8 +56,7 @@ function namesIn({ endpoints, services }: Zone): Omit<Directory, 'pointers'> {
     for (const task of started.length === 0 ? tasks : [])
       if (task.phase === 'starting') ownNames.set(task.id, { names, addresses: task.addresses })
   }
-  // A service name takes priority over an equal container hostname, which would bypass the virtual IP and reach
-  // draining containers.
+  // A service name wins over an equal hostname, which would bypass the virtual IP and reach draining containers.
   for (const [name, containers] of ofContainers) {
     if ((addresses.get(name) ?? []).length === 0) addresses.set(name, containerAddresses(containers))
   }

@@ -66,10 +66,7 @@ export class DnsForwarder {
     })
   }
 
-  /**
-   * Drops the shared socket, so that the monitor chooses the upstream again. Call it when the container's networks
-   * change.
-   */
+  /** Drops the shared socket, so that the upstream is chosen again. Call it when the container's networks change. */
   forgetUpstream(): void {
     if (this.#generation !== undefined) this.#generation++
     this.#shared?.close()
@@ -98,10 +95,7 @@ export class DnsForwarder {
   }
 }
 
-/**
- * False for SERVFAIL and REFUSED, where another server may do better. NXDOMAIN is final, as in libnetwork's
- * `forwardExtDNS`.
- */
+/** False for SERVFAIL and REFUSED, which another server may avoid. NXDOMAIN is final, as in libnetwork. */
 function isUseful(response: Buffer): boolean {
   const code = codeOf(response)
   return code !== rcode.serverFailure && code !== rcode.refused

@@ -49,10 +49,7 @@ const internetClass = 1
 /** A compression pointer to the name in the question. */
 const questionPointer = 0xc000 | headerLength
 
-/**
- * TTL of all records, in seconds. It is zero, not Docker's 600, because a container's records are removed just before
- * it stops.
- */
+/** TTL in seconds. It is zero, not Docker's 600, because a container's records are removed just before it stops. */
 const ttl = 0
 
 /**
@@ -84,10 +81,7 @@ export function readQuery(message: Buffer): DnsQuery | Buffer | undefined {
   }
 }
 
-/**
- * Returns the client's maximum UDP size. An OPT record (RFC 6891) has an empty name, its type, and this size in the
- * class field.
- */
+/** Returns the client's maximum UDP size, which an OPT record (RFC 6891) stores in its class field. */
 function udpSizeIn(record: Buffer): number {
   const isOpt = record.length >= 5 && record[0] === 0 && record.readUInt16BE(1) === optType
   return isOpt ? Math.min(Math.max(record.readUInt16BE(3), minUdpSize), maxUdpSize) : minUdpSize
@@ -136,10 +130,7 @@ function encodeResponse(head: Buffer, flags: number, records: readonly Buffer[] 
   return response
 }
 
-/**
- * Encodes a name. Returns undefined if it is invalid in DNS, which can happen because engines allow longer container
- * names.
- */
+/** Encodes a name. Returns undefined if it is invalid in DNS, because engines allow longer container names. */
 function encodeName(name: string): Buffer | undefined {
   const labels = name.split('.').map((label) => Buffer.from(label))
   if (labels.some(({ length }) => length === 0 || length > maxLabelLength)) return undefined

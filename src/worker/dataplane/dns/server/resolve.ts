@@ -34,8 +34,7 @@ export function resolve(
 ): Resolution {
   if (type === 'PTR') return pointer(client.zones, name)
   const looksLikeService = /^(tasks\.)?[^.]+$/.test(name)
-  // Forwards other record types, because an alias can be a public domain whose TXT and SOA records an ACME client
-  // needs.
+  // Forwards other record types, because an alias can be a public domain whose TXT records an ACME client needs.
   if (type === 'other' && !looksLikeService) return 'unknown'
 
   const linked = client.links?.find((link) => link.endsWith(`:${name}`))?.split(':')[0]
@@ -72,10 +71,7 @@ function lookUp({ zones, taskId = '' }: DnsClient, name: string): Resolution {
   return result
 }
 
-/**
- * Yields each way to split a name into host and network: `a.b.c` in any network, `a.b` in network `c`, `a` in network
- * `b.c`.
- */
+/** Yields each split into host and network: `a.b.c` in any network, `a.b` in network `c`, `a` in network `b.c`. */
 function* readings(name: string): Iterable<readonly [host: string, network?: string]> {
   yield [name]
   for (let dot = name.lastIndexOf('.'); dot > 0; dot = name.lastIndexOf('.', dot - 1)) {
