@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { loadProgram } from '../../src/cli/program.js'
 import { containerLabelNames, serviceLabelNames, swarmSettingLabels } from '../../src/model/skep-labels.js'
 
 const pages = [
@@ -48,12 +49,12 @@ test('docs/README.md lists every page for operators', () => {
   assert.deepEqual(missing, forDevelopers)
 })
 
-test('docs/cli.md names every command of skep', () => {
+test('docs/cli.md names every command of skep', async () => {
   const page = readFileSync('docs/cli.md', 'utf8')
-  const commands = [...readFileSync('src/cli/main.ts', 'utf8').matchAll(/^ {2}\['(\w+)', /gm)]
+  const commands = (await loadProgram()).commands.map((command) => command.name())
   assert.ok(commands.length > 0)
   assert.deepEqual(
-    commands.flatMap(([, name = '']) => (new RegExp(`\`(skep )?${name}\\b`).test(page) ? [] : name)),
+    commands.filter((name) => !new RegExp(`\`(skep )?${name}\\b`).test(page)),
     [],
   )
 })
