@@ -11,7 +11,6 @@ export interface RankingView {
   readonly seed: string
 }
 
-
 /** Returns the nodes of a leaf one at a time, best first. */
 export interface Ranking {
   /** Returns the best node with room for one more task. Call `used` for it before calling `next` again. */
@@ -19,4 +18,3 @@ export interface Ranking {
   /** Reports that a task was placed on the node that `next` returned. */
   used(state: NodeInfo): void
 }
-
