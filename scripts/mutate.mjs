@@ -7,16 +7,20 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Stryker } from '@stryker-mutator/core'
 
-const pureFolders = [
+const defaultFolders = [
   ...['scheduler', 'dispatcher', 'orchestrator', 'allocator', 'control'].map((name) => `manager/${name}`),
   'worker/agent',
+  'worker/dataplane',
+  'cli/compose',
+  'store',
+  'node',
 ]
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { lines: { type: 'string', default: '12' }, seed: { type: 'string', default: '1' } },
 })
 
-for (const target of positionals.length === 0 ? pureFolders : positionals) {
+for (const target of positionals.length === 0 ? defaultFolders : positionals) {
   const isFolder = !target.startsWith('src/')
   console.log(`\n${target}${isFolder ? `: ${values.lines} lines, seed ${values.seed}` : ''}`)
   const folder = isFolder ? target : /^src\/((manager|worker|cli)\/[^/.]+(?=\/)|[^/]+)/.exec(target)[1]
@@ -26,20 +30,27 @@ for (const target of positionals.length === 0 ? pureFolders : positionals) {
       : target.split(','),
     // Do not mutate strings, which are mostly messages for users.
     mutator: { excludedMutations: ['StringLiteral'] },
+    // Stryker runs only the test files that reach a change, and stops at the first failure.
     testRunner: 'tap',
+    plugins: ['@stryker-mutator/tap-runner'],
     tap: {
       testFiles: [`dist/test/unit/${folder}/**/*.test.js`],
       nodeArgs: ['--test-reporter=tap', '-r', '{{hookFile}}', '{{testFile}}'],
     },
     buildCommand: 'node scripts/compile.mjs --tests',
+    // The build does not check types, so Stryker need not parse every file to turn the checks off.
+    disableTypeChecks: false,
     ignorePatterns: ['dist', 'build'],
     tempDirName: 'build/mutate',
     concurrency: 1,
-    timeoutMS: 10_000,
+    // A timeout counts as noticed, so a busy machine must not cause one.
+    timeoutMS: 30_000,
+    dryRunTimeoutMinutes: 15,
     // Stryker would read tsconfig.json with an API that TypeScript 7 does not have.
     tsconfigFile: 'none',
     logLevel: 'error',
-    reporters: ['progress', 'clear-text'],
+    reporters: ['progress', 'clear-text', 'json'],
+    jsonReporter: { fileName: `build/mutants/${folder}.json` },
     clearTextReporter: { logTests: false, reportTests: false },
   }).runMutationTest()
 }

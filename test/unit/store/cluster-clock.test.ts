@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ClusterClock } from '../../../src/store/cluster-clock.js'
-import { aNode, aTask } from '../../lib/builders.js'
+import { aNetwork, aNode, aService, aTask } from '../../lib/builders.js'
 import { SimulatedEnv, withWallClock } from '../../lib/simulated-env.js'
 
 const hourMs = 3_600_000
@@ -46,4 +46,17 @@ test('after a restart of all managers, the clock has advanced, unless the wall c
   const first = new ClusterClock(env)
   first.resume()
   assert.equal(first.nowMs(), env.nowMs())
+})
+
+test('a member learns the time from each kind of timestamp', () => {
+  const env = new SimulatedEnv(1, { startMs: 0 })
+  const clock = new ClusterClock(env)
+  const task = aTask({ id: 't' })
+  clock.learn('tasks', { ...task, status: { ...task.status, appliedAtMs: 1000 } })
+  assert.equal(clock.nowMs(), 1000)
+  clock.learn('tasks', { ...task, madeAtMs: 500, moveTo: { nodeId: 'n', sinceMs: 2000 } })
+  assert.equal(clock.nowMs(), 2000)
+  clock.learn('services', aService({ id: 's', rebalanceRequestedMs: 3000 }))
+  clock.learn('networks', aNetwork({ id: 'n' }))
+  assert.equal(clock.nowMs(), 3000)
 })

@@ -448,3 +448,16 @@ test('1.5 a restore replaces everything, and watchers get the difference', async
 test('reads resolve in a store without any writes', async () => {
   assert.equal(await new Store(new SimulatedEnv(), { propose: () => assert.fail() }).update(() => 7), 7)
 })
+
+test('a completer needs none of its methods', async () => {
+  const { store } = memoryStore(new SimulatedEnv())
+  store.addCompleter({})
+  const refusal = new Error('refused')
+  const refused = store.update((tx) => {
+    tx.create('services', newObject(aService({ id: 's' })))
+    tx.create('tasks', newObject(aTask({ id: 't' })))
+    tx.create('nodes', newObject(aNode({ id: 'n' })))
+    throw refusal
+  })
+  await assert.rejects(refused, refusal)
+})

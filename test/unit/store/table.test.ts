@@ -120,3 +120,19 @@ test('a table behaves like a plain map after random changes', () => {
     assert.equal(table.countBy('colour', 'blue'), table.by('colour', 'blue').length)
   }
 })
+
+test('removing a missing object, or storing the same one again, changes nothing', () => {
+  const table = things()
+  const stored = thing('a', 1, ['red'])
+  table.set('a', stored)
+  const before = table.list()
+  table.set('missing', undefined)
+  table.set('a', stored)
+  assert.equal(table.list(), before)
+})
+
+test('an object that has the same key twice is listed once', () => {
+  const table = things()
+  table.set('a', thing('a', 1, ['red', 'red']))
+  assert.deepEqual(ids(table.by('colour', 'red')), ['a'])
+})

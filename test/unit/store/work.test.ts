@@ -46,3 +46,18 @@ test('after a failed commit, a loop stops writing and keeps its work for the nex
   await assert.rejects(ended, /lost leader status/)
   assert.equal(dirty.size, 9)
 })
+
+test('batches run until the work is done or the loop stops, and other events get a turn between them', async () => {
+  const stop = new AbortController()
+  const work = new Work(memoryStore(new SimulatedEnv()).store, stop.signal)
+  let batches = 0
+  const batch = () => {
+    batches++
+    return 50
+  }
+  await work.inBatches(() => batches < 1, batch)
+  assert.equal(batches, 1)
+  setImmediate(() => stop.abort())
+  await work.inBatches(() => batches < 10, batch)
+  assert.equal(batches, 2)
+})
