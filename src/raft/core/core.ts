@@ -7,6 +7,7 @@ import {
   decodeChange,
   encodeChange,
   findMember,
+  findWitness,
   mayLead,
   MembershipHistory,
   voterIds,
@@ -292,7 +293,19 @@ export class RaftCore {
 
   #mayCampaign(): boolean {
     const self = findMember(this.membership, this.id)
-    return self !== undefined && mayLead(self) && !this.#outbox.hasSnapshot
+    return self !== undefined && mayLead(self) && !this.#outbox.hasSnapshot && !this.#isLeavingBesideWitness()
+  }
+
+  /**
+   * The log holds this member's own removal, which the others may have committed. They would then refuse this member.
+   * If it led, the witness would get entries that no other server can get, and could never vote for one of them.
+   */
+  #isLeavingBesideWitness(): boolean {
+    if (findWitness(this.membership) === undefined) return false
+    return this.#log.range(this.#log.committed, this.#log.lastIndex).some(({ kind, data }) => {
+      const change = kind === 'membership' ? decodeChange(data) : undefined
+      return change?.type === 'remove' && change.id === this.id
+    })
   }
 
   #isOnlyVoter(): boolean {

@@ -1,15 +1,5 @@
 import type { RaftLog } from './log.js'
-import {
-  checkChange,
-  decodeChange,
-  findMember,
-  findWitness,
-  mayLead,
-  quorumOf,
-  voterIds,
-  type MembershipChange,
-  type MembershipHistory,
-} from './membership.js'
+import { checkChange, findMember, findWitness, mayLead, quorumOf, voterIds, type MembershipChange, type MembershipHistory } from './membership.js'
 import { lagEntries, Progress, type FlowLimits } from './progress.js'
 import type { Rules } from './rules.js'
 import {
@@ -129,23 +119,7 @@ export class Leader {
     const index = matches[quorumOf(matches.length) - 1] ?? 0
     const entryTerm = log.term(index)
     if (index <= log.committed || entryTerm === undefined) return log.committed
-    return rules.mayCommit(entryTerm, term) ? this.#beforeOwnRemoval(index) : log.committed
-  }
-
-  /**
-   * Holds the commit index before this leader's own removal (which a former leader may have proposed) until another
-   * voter has every entry sent to the witness. Otherwise the witness could not vote for any remaining member.
-   */
-  #beforeOwnRemoval(index: number): number {
-    const { members, id, log } = this.#ctx
-    const witness = this.#progress.get(this.#witnessId ?? '')
-    if (witness === undefined) return index
-    const removal = log.range(log.committed, index).find((entry) => isRemovalOf(id, entry))
-    if (removal === undefined) return index
-    const needed = Math.max(index, witness.maxSentIndex)
-    const others = members.current.members.filter((member) => mayLead(member) && member.id !== id)
-    const hasSuccessor = others.some((member) => (this.#progress.get(member.id)?.match ?? 0) >= needed)
-    return hasSuccessor ? index : removal.index - 1
+    return rules.mayCommit(entryTerm, term) ? index : log.committed
   }
 
   /** Whether a majority of voters has responded since the last call. */
@@ -342,13 +316,7 @@ export class Leader {
   }
 }
 
-function isRemovalOf(id: MemberId, { kind, data }: Entry): boolean {
-  if (kind !== 'membership') return false
-  const change = decodeChange(data)
-  return change.type === 'remove' && change.id === id
-}
-
-/** Strips the payload of a data entry for the witness, which needs only membership changes. */
+/** Members must be known to the witness; what the state machine gets is none of its business. */
 function withoutPayload(entry: Entry): Entry {
   return entry.kind === 'data' ? { ...entry, data: empty } : entry
 }

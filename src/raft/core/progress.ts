@@ -22,8 +22,6 @@ export class Progress {
   #next: number
   /** The index of the snapshot in transfer. Meaningful only in `snapshot`. */
   #snapshotIndex = 0
-  #maxSentIndex = 0
-  /** In `probe`: an append is outstanding. Any heartbeat reply clears it, in case the append was lost. */
   #paused = false
   /** The unacknowledged appends, oldest first. Empty except in `replicate`. `#inflightBytes` is their total size. */
   #inflight: { readonly lastIndex: number; readonly bytes: number }[] = []
@@ -65,12 +63,6 @@ export class Progress {
     return this.#next
   }
 
-  /** The highest index that this leader has sent in an append or a snapshot. Unlike `next`, it never decreases. */
-  get maxSentIndex(): number {
-    return this.#maxSentIndex
-  }
-
-  /** Whether appends must wait, because a probe or snapshot is outstanding, or the in-flight window is full. */
   get paused(): boolean {
     switch (this.#state) {
       case 'probe':
@@ -123,7 +115,6 @@ export class Progress {
   /** Records an append that starts at `next`. `probe` then pauses; `replicate` advances `next` without waiting. */
   sentAppend(entryCount: number, bytes: number): void {
     this.poke = false
-    this.#maxSentIndex = Math.max(this.#maxSentIndex, this.#next - 1 + entryCount)
     if (this.#state === 'probe') this.#paused = true
     if (this.#state !== 'replicate' || entryCount === 0) return
     this.#next += entryCount
@@ -134,7 +125,6 @@ export class Progress {
   sentSnapshot(index: number): void {
     this.#state = 'snapshot'
     this.#snapshotIndex = index
-    this.#maxSentIndex = Math.max(this.#maxSentIndex, index)
     this.#clearInflight()
   }
 

@@ -237,7 +237,7 @@ test('the witness gets no entry that the leader itself could still lose', () => 
   assert.equal(toWitness(a.ready()?.messages).length, 1)
 })
 
-test('a leader that finds its own removal in the log stays until another server has all entries of the witness', () => {
+test('a server with its own removal in its log does not lead, so the other server can', () => {
   const net = twoAndWitness()
   net.core('a').transferLeadership('b')
   net.settle()
@@ -250,10 +250,10 @@ test('a leader that finds its own removal in the log stays until another server 
     net.tick('a')
     net.tick('w')
   }
-  assert.equal(net.core('a').role, 'leader')
-  assert.ok(net.core('a').membership.members.some(({ id }) => id === 'a'))
-  net.heal()
-  net.tickAll(5)
+  assert.equal(net.core('a').role, 'follower')
+  // The transport of `b` refuses a member whose removal is committed.
+  net.isolate('a')
+  net.tickAll(40)
   assert.equal(net.core('b').role, 'leader')
   assert.deepEqual(net.core('b').membership.removedIds, ['a'])
   net.propose('b', 'alone with the witness')
