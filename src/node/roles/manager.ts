@@ -67,6 +67,8 @@ export class ManagerRole {
    */
   async start(bootstrap?: Bootstrap): Promise<void> {
     if (this.#membership.identity.role === 'manager') await this.#startServer(bootstrap)
+    // A crash may have interrupted a demotion.
+    else await this.#becomeWorker()
   }
 
   /** Stops the manager. The worker continues with the other managers. */
@@ -113,15 +115,18 @@ export class ManagerRole {
 
   /** Starts or stops the manager to match the role in the certificate. Safe to repeat after a failure. */
   async #followCertificate(): Promise<void> {
-    const { identity, state } = this.#membership
-    if (identity.role !== 'worker') {
-      if (this.#isEvicted) await this.#forgetMember()
-      await this.#keepStarting()
-    } else if (this.#server !== undefined || state.raftMemberId !== undefined) {
-      await this.#forgetMember()
-      await this.#membership.keys.dropDataKeys()
-      this.#env.log.info({ node: identity.nodeId }, 'this node is a worker now')
-    }
+    if (this.#membership.identity.role === 'worker') return this.#becomeWorker()
+    if (this.#isEvicted) await this.#forgetMember()
+    await this.#keepStarting()
+  }
+
+  /** Deletes the swarm's data and its keys, if this node has any. */
+  async #becomeWorker(): Promise<void> {
+    const { keys, state, nodeId } = this.#membership
+    if ([state.raftMemberId, keys.dataKey, keys.unlockKey].every((part) => part === undefined)) return
+    await this.#forgetMember()
+    await keys.dropDataKeys()
+    this.#env.log.info({ node: nodeId }, 'this node is a worker now')
   }
 
   /** Retries, because the cause (such as a port in use) may be temporary. */
@@ -141,9 +146,10 @@ export class ManagerRole {
   /** Deletes this node's Raft data and member ID. A later manager starts as a new member, with an empty log. */
   async #forgetMember(): Promise<void> {
     await this.#stopServer()
-    await this.#options.directory.removeManagerFiles()
+    // The ID goes first. After a crash, a member without its database would count as damaged.
     const { raftMemberId: _forgotten, ...state } = this.#membership.state
     await this.#membership.save(state)
+    await this.#options.directory.removeManagerFiles()
     this.#isEvicted = false
   }
 
@@ -154,6 +160,7 @@ export class ManagerRole {
     directory.create()
     if (keys.dataKey === undefined) await keys.createDataKey(env)
     if (membership.state.raftMemberId === undefined) {
+      await directory.removeManagerFiles()
       await Replica.create(env, directory, keys)
       await membership.save({ ...membership.state, raftMemberId: newId(env) })
     }

@@ -182,7 +182,8 @@ export class Machine {
     return {
       nowMs: () => life.nowMs(),
       monotonicMs: () => clock.nowMs,
-      after: (delayMs, fn) => life.after(delayMs, fn),
+      // As `setTimeout`, it waits at least a millisecond.
+      after: (delayMs, fn) => life.after(Math.max(1, delayMs), fn),
       defer: (fn) => void life.after(0, fn),
       randomInt: (bound) => chance.below(bound),
       randomBytes: (length) => Buffer.from(Array.from({ length }, () => chance.below(256))),
