@@ -242,8 +242,8 @@ export class KeyReadWriter {
   /** Deletes the data keys and unlocks the key file. Call it after a demoted node has deleted its Raft data. */
   dropDataKeys(): Promise<void> {
     return this.#writes.run(async () => {
-      const { key, kekVersion } = this.#file
-      await this.#writeKey({ key, kekVersion, dataKeyNeedsRotation: false }, undefined)
+      // Without its version, the same unlock key can lock the file again after a promotion.
+      await this.#writeKey({ key: this.#file.key, kekVersion: 0, dataKeyNeedsRotation: false }, undefined)
     })
   }
 

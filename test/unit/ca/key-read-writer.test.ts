@@ -195,3 +195,11 @@ test('a demoted manager keeps its certificate but no data keys and no lock', asy
   assert.equal(again.dataKey, undefined)
   assert.equal(again.unlockKey, undefined)
 })
+
+test('a node that is demoted and promoted again is locked with the same unlock key', async (t) => {
+  const keys = await KeyReadWriter.create(realEnv.files, temporaryFolder(t), newNode(env, newRoot(env)))
+  const unlockKey = env.randomBytes(32)
+  await keys.setUnlockKey(unlockKey, 7)
+  await keys.dropDataKeys()
+  assert.equal(await keys.setUnlockKey(unlockKey, 7), 'locked')
+})
