@@ -16,10 +16,14 @@ import { CertificateRenewer } from './certificate-renewer.js'
 import { ManagerClient } from './manager-client.js'
 import type { SavedNodeState } from './state-file.js'
 
+type SessionFacts = Pick<SessionMessage, 'managers' | 'rootCaPem'> & {
+  readonly node: Pick<SessionMessage['node'], 'role' | 'certificateStatus'>
+}
+
 /** Callbacks through which a role (worker, manager or witness) learns of changes to the node's membership. */
 export interface MembershipListener {
   /** Called when managers send the node's role, the list of managers, or the root CA. */
-  onSession?(session: SessionMessage): void
+  onSession?(session: SessionFacts): void
   /** Called when the certificate or the trusted root CA has changed. */
   onCredentials?(): void
   /** Called when the node has a new certificate. If this rejects, the node renews the certificate again. */
@@ -102,7 +106,7 @@ export class Membership<State extends Pick<SavedNodeState, 'managers'> = SavedNo
   }
 
   /** Handles a session message. The worker or witness role owns the session, and calls this. */
-  onSession(session: SessionMessage): void {
+  onSession(session: SessionFacts): void {
     const { remotes } = this.managers
     if (remotes.learn(session.managers)) {
       this.save({ ...this.#state, managers: remotes.managers }).catch((error: unknown) =>

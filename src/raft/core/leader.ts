@@ -1,5 +1,14 @@
 import type { RaftLog } from './log.js'
-import { checkChange, findMember, findWitness, mayLead, quorumOf, voterIds, type MembershipChange, type MembershipHistory } from './membership.js'
+import {
+  checkChange,
+  findMember,
+  findWitness,
+  mayLead,
+  quorumOf,
+  voterIds,
+  type MembershipChange,
+  type MembershipHistory,
+} from './membership.js'
 import { lagEntries, Progress, type FlowLimits } from './progress.js'
 import type { Rules } from './rules.js'
 import {

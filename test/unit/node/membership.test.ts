@@ -6,11 +6,10 @@ import {
   createSigner,
   generateKey,
   issueNodeCertificate,
-  issuerOf,
+  KeyReadWriter,
   parseCertificate,
   parseCertificates,
   publicKeyDer,
-  tlsInfo,
   verifyChain,
   type NodeCredentials,
 } from '../../../src/ca/index.js'
@@ -20,7 +19,7 @@ import { RootRotator } from '../../../src/manager/root-rotation.js'
 import { defaultSwarmSpec } from '../../../src/model/cluster-defaults.js'
 import { clusterError } from '../../../src/model/errors.js'
 import type { SwarmSpec } from '../../../src/model/spec/index.js'
-import { CertificateRenewer } from '../../../src/node/certificate-renewer.js'
+import { Membership } from '../../../src/node/membership.js'
 import type { Store } from '../../../src/store/store.js'
 import { instantStore } from '../../lib/instant-store.js'
 import { SimulatedEnv } from '../../lib/simulated-env.js'
@@ -30,100 +29,79 @@ const hourMs = 60 * 60 * 1000
 const dayMs = 24 * hourMs
 const clusterId = 'cluster1'
 
-/** A node of the swarm: its certificate and what renews it are real, connections are calls. */
-class SimulatedNode {
+const ignore = () => Promise.resolve()
+const noWrites = {
+  ...realEnv.files,
+  makeFolder: () => undefined,
+  write: ignore,
+  rename: ignore,
+  syncFolder: ignore,
+}
+
+/** Connects a real membership directly to the store and the CA, so that a test can run 80 nodes, or a whole year. */
+class Member {
   isOnline = true
   renewals = 0
   readonly id: string
-  readonly #env: SimulatedEnv
   readonly #store: Store
-  readonly #renewer: CertificateRenewer
-  #credentials: NodeCredentials
+  readonly #membership: Membership<object>
 
-  constructor(env: SimulatedEnv, store: Store, ca: CaServer, id: string, credentials: NodeCredentials) {
-    this.#env = env
+  constructor(env: SimulatedEnv, store: Store, ca: CaServer, keys: KeyReadWriter) {
+    const membership = new Membership(env, keys, {}, ignore)
     this.#store = store
-    this.id = id
-    this.#credentials = credentials
-    const own = () => this.#credentials
-    this.#renewer = new CertificateRenewer(env, {
-      keys: {
-        get certificate() {
-          return parseCertificate(own().certificatePem)
-        },
-        get credentials() {
-          return own()
-        },
-        saveCertificate: (key, certificatePem) => {
-          this.#credentials = { ...this.#credentials, key, certificatePem }
-          return Promise.resolve()
-        },
-        setUnlockKey: () => Promise.resolve('unchanged'),
-      },
-      request: (csrPem) =>
-        this.isOnline
-          ? ca.issue({ csrPem }, certificateIdentity(this.certificate))
-          : Promise.reject(clusterError('Unavailable', 'no manager is known')),
-      onRenewed: () => {
-        this.renewals++
-        return this.report()
-      },
+    this.#membership = membership
+    this.id = membership.nodeId
+    const offline = () => Promise.reject(clusterError('Unavailable', 'no manager is known'))
+    membership.managers.own = {
+      address: { host: '', port: 0 },
+      advertiseAddr: () => '',
+      issue: (csrPem) => (this.isOnline ? ca.issue({ csrPem }, membership.identity) : offline()),
+    }
+    membership.listen({
+      onCredentials: () => void this.report(),
+      onRenewed: () => Promise.resolve(void this.renewals++),
     })
     store.watch(() => this.listen())
   }
 
   get certificate() {
-    return parseCertificate(this.#credentials.certificatePem)
+    return this.#membership.keys.certificate
   }
 
   get trustedRoot(): string {
-    return this.#credentials.rootPem
+    return this.#membership.keys.credentials.rootPem
   }
 
   start(): void {
-    this.#renewer.start()
+    this.#membership.renewer.start()
   }
 
-  /** What its session would tell it. */
+  /** Delivers the session message that the dispatcher would send now. */
   listen(): void {
     const node = this.#store.view.nodes.get(this.id)
-    const rootPem = this.#store.view.clusters.get(clusterId)?.rootCa.certPem
-    if (!this.isOnline || node === undefined || rootPem === undefined) return
-    if (rootPem !== this.#credentials.rootPem && this.#isTrustworthy(rootPem)) {
-      this.#credentials = { ...this.#credentials, rootPem }
-      void this.report()
-    }
-    if (node.certificate?.status === 'rotate') this.#renewer.renewNow()
+    const rootCaPem = this.#store.view.clusters.get(clusterId)?.rootCa.certPem ?? ''
+    if (!this.isOnline || node?.certificate === undefined) return
+    this.#membership.onSession({
+      managers: [],
+      rootCaPem,
+      node: { role: node.role, certificateStatus: node.certificate.status },
+    })
   }
 
-  /** What it would tell the managers. */
+  /** Stores the description that the agent would send. */
   async report(): Promise<void> {
-    const { certificatePem, rootPem } = this.#credentials
-    const TLSInfo = tlsInfo(rootPem, issuerOf(certificatePem, rootPem))
+    const description = this.#membership.describe({ Hostname: this.id })
     await this.#store.update((tx) => {
-      tx.update('nodes', this.id, {
-        description: { Hostname: this.id, TLSInfo },
-        status: { state: 'ready', message: '', addr: '' },
-      })
+      tx.update('nodes', this.id, { description, status: { state: 'ready', message: '', addr: '' } })
     })
   }
 
   stop(): Promise<void> {
-    return this.#renewer.stop()
-  }
-
-  #isTrustworthy(rootPem: string): boolean {
-    const [leaf, ...intermediates] = parseCertificates(this.#credentials.certificatePem)
-    try {
-      verifyChain(leaf, { roots: parseCertificates(rootPem), intermediates, nowMs: this.#env.nowMs() })
-      return true
-    } catch {
-      return false
-    }
+    return this.#membership.stop()
   }
 }
 
-/** A swarm of `count` nodes with the certificates of its founding. */
+/** A swarm of `count` nodes with their first certificates. */
 async function newSwarm(seed: number, count: number) {
   console.log(`seed ${seed}`)
   const env = new SimulatedEnv(seed)
@@ -150,10 +128,9 @@ async function newSwarm(seed: number, count: number) {
     return { key, certificatePem: issueNodeCertificate(env, signer, wish), rootPem: root.certPem }
   }
   const ca = new CaServer(env, store, () => credentialsOf('node0'))
-  const nodes = Array.from({ length: count }, (_, index) => {
-    const id = `node${index}`
-    return new SimulatedNode(env, store, ca, id, credentialsOf(id))
-  })
+  const newMember = async (id: string) =>
+    new Member(env, store, ca, await KeyReadWriter.create(noWrites, id, credentialsOf(id)))
+  const nodes = await Promise.all(Array.from({ length: count }, (_, index) => newMember(`node${index}`)))
   await store.update((tx) => {
     for (const { id, certificate } of nodes) {
       tx.create('nodes', {
