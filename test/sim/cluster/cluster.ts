@@ -20,6 +20,7 @@ export class Cluster {
   readonly observers: (() => void)[] = []
   /** The operator keeps every unlock key, as Docker's documentation advises. */
   readonly #unlockKeys = new Set<string>()
+  #skippedMs = 0
 
   constructor(world: World) {
     this.world = world
@@ -41,6 +42,12 @@ export class Cluster {
     return this.machines.find(({ manager }) => manager?.isLeading)
   }
 
+  /** Sets all wall clocks forward, as after a long outage. */
+  skip(durationMs: number): void {
+    this.#skippedMs += durationMs
+    for (const machine of this.machines) machine.clockErrorMs += durationMs
+  }
+
   observe(): void {
     try {
       for (const observer of this.observers) observer()
@@ -51,6 +58,7 @@ export class Cluster {
 
   add(build: Build): Machine {
     const machine = new Machine(this.world, this.network, this.machines.length + 1, build)
+    machine.clockErrorMs = this.#skippedMs
     machine.onEnding = () => this.observe()
     this.machines.push(machine)
     return machine

@@ -46,6 +46,10 @@ export class SimulatedDisk {
     for (const inode of this.#names.values()) inode.text = inode.synced
   }
 
+  has(path: string): boolean {
+    return this.#names.has(path)
+  }
+
   close(): void {
     for (const database of this.#databases) database.close()
   }

@@ -61,8 +61,10 @@ export class Invariants {
   }
 
   #check(): void {
-    for (const { name, node, manager } of this.#cluster.machines) {
-      assert.notEqual(node?.status().state, 'error', `${name} has failed: ${node?.status().error}`)
+    for (const machine of this.#cluster.machines) {
+      const { name, node, manager } = machine
+      if (!machine.hasFailedToJoin)
+        assert.notEqual(node?.status().state, 'error', `${name} has failed: ${node?.status().error}`)
       const index = manager && appliedIndexOf(manager)
       if (manager === undefined || index === undefined || this.#checkedIndexes.get(manager) === index)
         continue
@@ -102,11 +104,12 @@ function checkAllocations({ networks, services, tasks }: View): void {
   for (const { id, ipam } of networks.list())
     for (const { subnet } of ipam?.configs ?? []) claim(`subnet ${subnet}`, id)
   for (const { id, endpoint } of services.list()) {
-    for (const { addr } of endpoint?.virtualIPs ?? []) claim(`address ${addr}`, id)
+    for (const { networkId, addr } of endpoint?.virtualIPs ?? []) claim(`address ${addr} in ${networkId}`, id)
     for (const { PublishedPort } of endpoint?.ports ?? []) claim(`port ${PublishedPort}`, id)
   }
   for (const { id, status, networks: attachments } of tasks.list()) {
     if (status.state > TaskState.Running) continue
-    for (const address of attachments.flatMap(({ addresses }) => addresses)) claim(`address ${address}`, id)
+    for (const { networkId, addresses } of attachments)
+      for (const address of addresses) claim(`address ${address} in ${networkId}`, id)
   }
 }

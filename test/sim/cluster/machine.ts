@@ -61,6 +61,12 @@ export class Machine {
     return this.#process !== undefined
   }
 
+  /** A join continued in the background, and ended without a certificate. As in Docker, the node must leave then. */
+  get hasFailedToJoin(): boolean {
+    const hasCertificate = this.disk.has(`${dataRoot}/swarm/node-state.json`)
+    return this.node?.status().state === 'error' && !hasCertificate
+  }
+
   get node(): Node | undefined {
     return this.#process?.node
   }

@@ -119,6 +119,8 @@ export class Operator {
   /** Removes the nodes that have left, or whose join has failed, and ends all drains. */
   async tidy(): Promise<void> {
     const cluster = this.#cluster
+    for (const { name, node, hasFailedToJoin } of cluster.machines)
+      if (hasFailedToJoin && node) await cluster.attempt(`${name} leaves`, () => node.leave(false))
     const present = new Set(cluster.machines.map(({ membership }) => membership?.identity.nodeId))
     const isKnown = cluster.machines.every(
       ({ node, membership }) => membership ?? node?.status().state === 'inactive',

@@ -157,7 +157,7 @@ export class Scenario {
       const others = cluster.machines.filter((machine) => machine !== away)
       await pause(cluster.world, 2000)
       for (const machine of others) machine.losePower()
-      for (const machine of cluster.machines) machine.clockErrorMs += 80 * dayMs
+      cluster.skip(80 * dayMs)
       await Promise.all(others.map((machine) => cluster.start(machine)))
       await pause(cluster.world, 15_000)
     }
