@@ -18,7 +18,7 @@ export async function bundleChanged(out) {
 }
 
 /**
- * Compiles each changed file of `src`, `test` and `bench` into a module of its own, for tests.
+ * Compiles each changed file into a module of its own, for tests.
  * @param {string} out
  * @returns {Promise<readonly string[]>} the sources of the test files.
  */

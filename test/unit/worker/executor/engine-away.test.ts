@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -56,7 +57,9 @@ describe('an engine outage', () => {
     await engine.close()
     await simulated.close()
     if (server.listening) await down()
-    rmSync(dir, { recursive: true, force: true })
+    // The executor keeps a folder for secrets in shared memory, which is named after its data root.
+    const secrets = `/dev/shm/skep-${createHash('sha256').update(dir).digest('hex').slice(0, 16)}`
+    for (const folder of [dir, secrets]) rmSync(folder, { recursive: true, force: true })
   })
 
   const running = async (spec: ContainerSpec) => {
