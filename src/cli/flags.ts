@@ -27,6 +27,22 @@ export function nonEmpty(text: string): string {
   return text
 }
 
+/**
+ * Makes a command's options refuse its flags as their values. Commander would read `--output $UNSET --stale` as a file
+ * named `--stale`.
+ */
+export function refuseFlagsAsValues(options: readonly Option[]): void {
+  const flags = ['-h', '--help', ...options.flatMap(({ short, long }) => [short, long])]
+  for (const option of options.filter(({ required }) => required)) {
+    const parse = option.parseArg?.bind(option)
+    option.argParser((text, earlier: unknown) => {
+      if (flags.includes(text.split('=')[0] ?? ''))
+        throw new InvalidArgumentError('It is a flag, so the value is missing.')
+      return parse === undefined ? text : parse(text, earlier)
+    })
+  }
+}
+
 /** Returns a parser that throws `InvalidArgumentError` unless the value is a whole number of at least `least`. */
 export function wholeNumber(least: number): (text: string) => number {
   return (text) => {

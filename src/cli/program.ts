@@ -1,5 +1,6 @@
 import { Command, type CommandUnknownOpts } from 'commander'
 import { packageVersion } from '../env/package-version.js'
+import { refuseFlagsAsValues } from './flags.js'
 import { fullName, helpStyle } from './help.js'
 
 /** Loaders of the subcommands by name, in the order of the help. */
@@ -47,6 +48,7 @@ export async function loadProgram(name = ''): Promise<CommandUnknownOpts> {
 /** Sets the style of help and errors for a command and all commands below it. */
 function configure(command: CommandUnknownOpts): CommandUnknownOpts {
   command.commands.forEach(configure)
+  refuseFlagsAsValues(command.options)
   return command
     .helpOption('-h, --help', 'Print this help')
     .configureHelp(helpStyle)
