@@ -292,13 +292,13 @@ export class Node {
         'an init, join or leave was interrupted; deleting its unfinished files',
       )
       await directory.wipe()
-      return this.#options.host.network.remove()
+      await this.#options.host.network.remove()
     }
     await directory.removeLeftovers()
     const saved = directory.readState()
     if (saved === undefined) {
       if (directory.holdsCertificate) throw directory.withoutState()
-      return
+      return this.#enter('inactive')
     }
     const keys = await directory.loadKeys(unlockKey)
     if (keys === undefined) return this.#enter('locked', lockedText)
@@ -311,6 +311,7 @@ export class Node {
     this.#settleByMs = this.#env.monotonicMs() + settleTimeoutMs
     this.#enter('pending')
     const roles = await this.#startRoles(keys, state)
+    this.#roles = roles
     // Do not await this: managers may be unavailable for a long time, and the daemon must respond meanwhile.
     void roles.membership.registered.then(() => this.#activate(roles))
   }
@@ -319,7 +320,7 @@ export class Node {
   async #bootstrap(plan: InitPlan, addresses: NodeAddresses): Promise<Roles> {
     const { bootstrapCluster } = await import('./manager-code.js')
     await this.#directory.begin()
-    let roles: Roles
+    let roles: Roles | undefined
     try {
       const bootstrap = await bootstrapCluster(this.#env, this.#directory, plan)
       roles = await this.#startRoles(
@@ -327,13 +328,15 @@ export class Node {
         { ...addresses, raftMemberId: newId(this.#env) },
         bootstrap,
       )
-      await this.#server().manager.ready()
+      await roles.manager.server?.manager.ready()
+      await this.#directory.complete()
     } catch (error) {
-      await this.#stop()
+      if (roles !== undefined) await stopRoles(roles)
       await this.#directory.wipe()
       throw error
     }
-    await this.#directory.complete()
+    // Serve requests only now. Until here, a crash discards the swarm with all that was written to it.
+    this.#roles = roles
     this.#enter('active')
     await this.#awaitSession()
     return roles
@@ -354,6 +357,7 @@ export class Node {
       this.#retryLater(error, keys.unlockKey)
       throw error
     })
+    this.#roles = roles
     await this.#server().manager.ready()
     this.#enter('active')
     await this.#awaitSession()
@@ -367,6 +371,7 @@ export class Node {
     await this.#directory.writeState(state)
     await this.#directory.complete()
     const roles = await this.#startRoles(keys, state)
+    this.#roles = roles
     await abortable(signal, roles.membership.registered)
     await abortable(signal, Promise.resolve(this.localManager()?.ready()))
     // Users stop another manager as soon as the join returns, so this one must have its vote.
@@ -374,15 +379,14 @@ export class Node {
     this.#activate(roles)
   }
 
-  async #startRoles(keys: KeyReadWriter, state: SavedNodeState, bootstrap?: Bootstrap): Promise<Roles> {
-    this.#roles = await startRoles(this.#env, this.#options.host, this.#directory, {
+  #startRoles(keys: KeyReadWriter, state: SavedNodeState, bootstrap?: Bootstrap): Promise<Roles> {
+    return startRoles(this.#env, this.#options.host, this.#directory, {
       keys,
       state,
       bootstrap,
       onRemoved: (reason) => this.#onRemoved(reason),
       onUnsupported: (error) => this.#onUnsupported(error),
     })
-    return this.#roles
   }
 
   async #stop(scope?: StopScope): Promise<void> {
@@ -395,7 +399,11 @@ export class Node {
     await this.#cancelAttempts()
     await this.#clearHost()
     this.#roles = undefined
-    await this.#directory.wipe()
+    await this.#directory.wipe().catch((cause: unknown) => {
+      const text = `could not delete the files in ${this.#directory.path}: ${errorText(cause)}. Fix that, and run "docker swarm leave --force"`
+      this.#enter('error', text)
+      throw new SwarmError('Internal', text, { cause })
+    })
     this.#enter('inactive')
   }
 

@@ -164,6 +164,8 @@ export class SwarmDirectory {
   }
 
   async #mark(): Promise<void> {
+    // A user may have deleted the directory.
+    this.#files.makeFolder(this.path)
     await this.#files.write(this.#incompletePath, '', 0o600)
     await this.#files.syncFolder(this.path)
   }

@@ -38,6 +38,8 @@ export class ManagerRole {
   #joining: Promise<void> | undefined
   /** True after this node's member was removed from Raft. */
   #isEvicted = false
+  /** True while the managers say that this node is a worker, whatever its certificate says. */
+  #isDemoted = false
   #reachabilityAtMs = -Infinity
 
   constructor(env: IoEnv, membership: Membership, options: ManagerRoleOptions) {
@@ -45,7 +47,10 @@ export class ManagerRole {
     this.#membership = membership
     this.#options = options
     membership.listen({
-      onSession: ({ node }) => membership.renewer.roleIs(node.role),
+      onSession: ({ node }) => {
+        this.#isDemoted = node.role === 'worker'
+        membership.renewer.roleIs(node.role)
+      },
       onCredentials: () => this.#server?.useCredentials(membership.keys),
       onRenewed: () => this.#changes.run(() => this.#followCertificate()),
     })
@@ -136,6 +141,8 @@ export class ManagerRole {
       try {
         await this.#startServer()
       } catch (error) {
+        // The renewer waits for this loop, so it could never get the certificate of a worker.
+        if (this.#isDemoted) return
         const delayMs = backoffMs(restartBackoff, failures)
         this.#env.log.error({ err: errorText(error), delayMs }, 'the manager could not start; retrying')
         await sleep(this.#env, delayMs, stopping).catch(() => undefined)

@@ -1,10 +1,13 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
+import type { Files } from '../../../src/env/io.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { errorText } from '../../../src/model/errors.js'
 import type { Node } from '../../../src/node/node.js'
@@ -21,8 +24,8 @@ after(() => rmSync(root, { recursive: true }))
 
 const newDirectory = () => new SwarmDirectory(env.files, mkdtempSync(join(root, 'node-')))
 
-function newNode(t: TestContext, directory = newDirectory()): Node {
-  const node = newLocalNode(env, directory)
+function newNode(t: TestContext, directory = newDirectory(), files: Partial<Files> = {}): Node {
+  const node = newLocalNode({ ...env, files: { ...env.files, ...files } }, directory)
   t.after(() => node.stop())
   return node
 }
@@ -77,3 +80,70 @@ test(
     for (const text of refusals) assert.match(text, /^This node is not a swarm manager\. /)
   },
 )
+
+test('a node serves no requests until its new swarm would survive a crash', async (t) => {
+  const directory = newDirectory()
+  const served: boolean[] = []
+  const node: Node = newNode(t, directory, {
+    async remove(path) {
+      if (path.endsWith('incomplete') && directory.readState() !== undefined) {
+        served.push(node.localManager() !== undefined)
+        if (served.length === 1) throw new Error('the disk fails')
+      }
+      await env.files.remove(path)
+    },
+  })
+  await assert.rejects(node.init(anyPort), /the disk fails/)
+  assert.deepEqual([node.status().state, node.status().nodeId], ['inactive', ''])
+  await node.init(anyPort)
+  assert.deepEqual(served, [false, false])
+})
+
+test('a node whose files were deleted can leave', async (t) => {
+  const directory = newDirectory()
+  directory.create()
+  await env.files.write(join(directory.path, 'node-state.json'), 'damaged', 0o600)
+  const node = newNode(t, directory)
+  await node.start()
+  rmSync(directory.path, { recursive: true })
+  await node.leave(false)
+  assert.equal(node.status().state, 'inactive')
+})
+
+test('a node that cannot delete its files says so, and is inactive once it can', async (t) => {
+  const directory = newDirectory()
+  let isReadOnly = false
+  const files: Partial<Files> = {
+    remove: (path) => (isReadOnly ? Promise.reject(new Error('read-only')) : env.files.remove(path)),
+  }
+  const before = newNode(t, directory, files)
+  await before.init(anyPort)
+  isReadOnly = true
+  await assert.rejects(before.leave(true), /could not delete the files in .*: read-only/)
+  assert.equal(before.status().state, 'error')
+
+  const node = newNode(t, directory, files)
+  await node.start()
+  assert.equal(node.status().state, 'error')
+  isReadOnly = false
+  await eventually('the node to be inactive', () => node.status().state === 'inactive')
+})
+
+test('a promoted node whose port is taken can be demoted', { timeout: 60_000 }, async (t) => {
+  const holder = createServer().listen(0, '127.0.0.1')
+  t.after(() => holder.close())
+  await once(holder, 'listening')
+  const addr = `127.0.0.1:${(holder.address() as AddressInfo).port}`
+  const [one, two] = [newNode(t), newNode(t)]
+  await one.init(anyPort)
+  const { view, control } = await one.manager()
+  const RemoteAddrs = one.status().remoteManagers.map((manager) => manager.addr)
+  const JoinToken = clusterOf(view)?.joinTokens.worker ?? ''
+  await two.join({ ListenAddr: addr, AdvertiseAddr: addr, RemoteAddrs, JoinToken })
+  const id = two.status().nodeId
+  for (const Role of ['manager', 'worker'] as const) {
+    const version = view.nodes.get(id)?.version ?? 0
+    await control.updateNode({ id, version, spec: { Role, Availability: 'active' } })
+    await eventually(`the certificate of a ${Role}`, () => two.membership?.identity.role === Role)
+  }
+})
