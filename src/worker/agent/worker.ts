@@ -128,7 +128,10 @@ export class Worker implements TaskManagerHost {
     this.#closing.abort(new Error('the node leaves'))
     await Promise.allSettled(Array.from(this.#removals.values(), ({ done }) => done))
     await abortable(signal, this.#removeLeftovers()).catch(() => undefined)
-    await this.#db.clear()
+    // A node must be able to leave even if its disk is full. Leaving deletes the whole database.
+    await this.#db.clear().catch((error: unknown) => {
+      this.#env.log.warn({ err: errorText(error) }, 'could not delete the task records')
+    })
   }
 
   controller(task: AssignedTask): Controller {

@@ -271,6 +271,15 @@ test('a leaving node notifies the managers, stops its tasks, reports their end, 
   assert.equal(manager.near.closed?.code, 1001)
 })
 
+test('a node with a full disk can leave', async () => {
+  const node = new Fixture()
+  await node.open([assignment('t')])
+  for (const write of ['putStatus', 'putTables', 'remove', 'clear'] as const)
+    node.disk[write] = () => Promise.reject(new Error('the disk is full'))
+  await Promise.all([node.agent.leave(), node.run(20_000)])
+  assert.equal(node.engine.containers.size, 0)
+})
+
 test('leaving finishes in time even if tasks do not stop and no manager responds', async () => {
   const node = new Fixture()
   node.engine.behaviours.set('busybox', { stopMs: 60_000 })
