@@ -24,9 +24,14 @@ const maxEventsAtOnce = 100_000
  * Plays one seed. Replaces the global timers meanwhile, so it needs a thread of its own.
  * @param print gets each line of the trace.
  */
-export async function simulate(
+export function simulate(seed: number, builds: Builds, print?: (line: string) => void): Promise<Outcome> {
+  return simulateHistory(seed, (cluster) => new Scenario(cluster, builds).play(), print)
+}
+
+/** As `simulate`, but `play` decides what happens to the cluster. */
+export async function simulateHistory(
   seed: number,
-  builds: Builds,
+  play: (cluster: Cluster) => Promise<void>,
   print?: (line: string) => void,
 ): Promise<Outcome> {
   const clock = new SimulatedClock()
@@ -54,7 +59,7 @@ export async function simulate(
   }
   const restore = takeOverThread(world)
   observe()
-  new Scenario(cluster, builds).play().then(
+  play(cluster).then(
     () => (isOver = true),
     (error: unknown) => world.fail(error),
   )

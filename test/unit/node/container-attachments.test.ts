@@ -8,6 +8,7 @@ import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import { SwarmError } from '../../../src/model/errors.js'
 import { attachmentClient, type AttachmentClient } from '../../../src/node/attachments/calls.js'
 import { ContainerAttachments } from '../../../src/node/attachments/container-attachments.js'
+import { EngineClient } from '../../../src/node/attachments/engine-client.js'
 import { addressesOf } from '../../../src/node/attachments/memberships.js'
 import { podmanBody } from '../../../src/node/attachments/podman.js'
 import { aNetwork, aTask } from '../../lib/builders.js'
@@ -200,4 +201,60 @@ test('the calls also work with an older leader', async () => {
   await client.attach({ containerId: 'box', network: 'web', addresses: [], names: [] })
   assert.equal(calls.at(-1), 'name-attachment')
   assert.deepEqual(await client.list('box'), [])
+})
+
+test('containers without swarm networks are left to the engine', async (t) => {
+  const { attachments, managers, run } = await aNode(t)
+  const never = () => assert.fail('the caller must do this')
+  assert.equal(await run(attachments.create({ HostConfig: { NetworkMode: 'host' } }, never)), undefined)
+  assert.equal(await run(attachments.start('missing', never)), undefined)
+  assert.equal(await run(attachments.update('box', never)), undefined)
+  assert.equal(await run(attachments.connect('missing', 'web', {})), false)
+  assert.equal(await run(attachments.connect('box', 'bridge', {})), false)
+  assert.equal(await run(attachments.build('host', never)), false)
+  t.mock.method(managers, 'find', () => Promise.reject(new SwarmError('NotFound', 'no such network')))
+  assert.equal(await run(attachments.create({ HostConfig: { NetworkMode: 'typo' } }, never)), undefined)
+})
+
+test('a container gets its address and DNS names when it starts, and joins a network only once', async (t) => {
+  const { attachments, managers, box, run, start } = await aNode(t, { Aliases: ['api', 'box'] })
+  const mode = attachments.create({ HostConfig: { NetworkMode: 'net1' } }, ({ HostConfig }) =>
+    Promise.resolve(HostConfig?.NetworkMode),
+  )
+  assert.deepEqual([await run(mode), managers.addresses, attachments.networksOf(box.id)], ['web', [], []])
+  await start()
+  assert.deepEqual(attachments.networksOf(box.id)[0]?.aliases, ['box', 'api', box.id.slice(0, 12)])
+  await assert.rejects(run(attachments.connect('box', 'net1', {})), /: box is already attached to network web/)
+})
+
+test('a stopped container releases its network on request, and a running one keeps it', async (t) => {
+  const { world, attachments, box, run, act, start } = await aNode(t)
+  await start()
+  assert.equal(await run(attachments.releaseStopped()), 0)
+  await run(act('kill'))
+  assert.equal(await run(attachments.releaseStopped(box.id)), 0)
+  assert.equal(await run(attachments.releaseStopped()), 1)
+  assert.equal(world.networks.find('web'), undefined)
+  await start()
+  await run(attachments.update('box', () => act('kill')))
+  assert.equal(world.networks.find('web'), undefined)
+})
+
+test('a build has an address until it ends, and a node that leaves frees all addresses', async (t) => {
+  const { attachments, managers, run, start } = await aNode(t)
+  // The simulated engine has no network plugins.
+  const created = t.mock.method(EngineClient.prototype, 'createNetwork', () => Promise.resolve())
+  const during: unknown[] = []
+  const build = async (network: string) => {
+    await attachments.sweep()
+    during.push(managers.addresses, network)
+  }
+  assert.equal(await run(attachments.build('web', build)), true)
+  const own = created.mock.calls[0]?.arguments[0]
+  assert.deepEqual([during, managers.addresses], [[['10.0.1.2'], own?.Name], []])
+  assert.match(JSON.stringify(own?.Options), /10\.0\.1\.2/)
+  assert.deepEqual([own?.IPAM, own?.Labels], [{ Driver: 'null', Config: [] }, { 'skep.build': own?.Name }])
+  await start()
+  await run(attachments.leave())
+  assert.deepEqual(managers.addresses, [])
 })

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
+import type { WebSocket } from 'ws'
 import type { LogBatch, LogRequest } from '../../../src/model/logs.js'
 import { clusterError } from '../../../src/model/errors.js'
 import { readLogs, serveLogs } from '../../../src/node/log-relay.js'
@@ -35,3 +37,29 @@ for (const [end, error] of [
     assert.deepEqual(lines, ['hello'])
   })
 }
+
+test('logs that are larger than the window arrive completely', async (t) => {
+  const { near, far } = await webSocketPair(t)
+  const large = { messages: [{ source, timestampNs: 1n, data: Buffer.alloc(100_000) }] }
+  serveLogs(new SimulatedEnv(1), far, () => Readable.from(Array.from({ length: 20 }, () => large)))
+  let count = 0
+  for await (const { messages } of readLogs(() => Promise.resolve(near), request, t.signal))
+    count += messages.length
+  assert.equal(count, 20)
+})
+
+test('a reader reports a broken connection, but not its own cancellation or a normal close', async (t) => {
+  const outcome = async (end: (far: WebSocket, cancel: () => void) => void) => {
+    const { near, far } = await webSocketPair(t)
+    const reader = new AbortController()
+    far.once('message', () => end(far, () => reader.abort()))
+    return readLogs(() => Promise.resolve(near), request, reader.signal).next()
+  }
+  await assert.rejects(outcome((far) => far.terminate()), { code: 'Unavailable' })
+  await assert.rejects(outcome((far) => far.send('{')), /malformed logs/)
+  assert.equal((await outcome((_far, cancel) => cancel())).done, true)
+  assert.equal((await outcome((far) => far.close(1000))).done, true)
+  const unreachable = () => Promise.reject(new Error('no leader'))
+  await assert.rejects(readLogs(unreachable, request, t.signal).next(), { code: 'Unavailable' })
+  assert.equal((await readLogs(unreachable, request, AbortSignal.abort()).next()).done, true)
+})

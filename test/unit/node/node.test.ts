@@ -1,15 +1,17 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { after, test, type TestContext } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import type { Files } from '../../../src/env/io.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { errorText } from '../../../src/model/errors.js'
+import { collect } from '../../../src/node/backup/format.js'
 import type { Node } from '../../../src/node/node.js'
 import { noManagerText } from '../../../src/node/refusals.js'
 import { SwarmDirectory } from '../../../src/node/state-file.js'
@@ -146,4 +148,29 @@ test('a promoted node whose port is taken can be demoted', { timeout: 60_000 }, 
     await control.updateNode({ id, version, spec: { Role, Availability: 'active' } })
     await eventually(`the certificate of a ${Role}`, () => two.membership?.identity.role === Role)
   }
+})
+
+test('a backup restores the swarm on another node, which needs the key', { timeout: 60_000 }, async (t) => {
+  const [source, target] = [newDirectory(), newDirectory()]
+  const before = newNode(t, source)
+  const nodeId = await before.init(anyPort)
+  await (await before.manager()).control.createConfig({ spec: { Name: 'kept', Data: 'YQ==' } })
+  await assert.rejects(before.backup({ unlockKey: '', stale: false }), /send a key to encrypt the backup/)
+  const unlockKey = formatUnlockKey(Buffer.alloc(32, 1))
+  const { manifest, content } = await before.backup({ unlockKey, stale: false })
+  const archive = await collect(content)
+  assert.deepEqual([manifest.nodeId, manifest.hostname, manifest.lockedBy], [nodeId, 'here', 'backupKey'])
+  assert.doesNotMatch(readdirSync(join(source.path, 'raft')).join(), /backup/)
+  await before.stop()
+
+  const node = newNode(t, target)
+  const restore = (bytes: Buffer) =>
+    node.restore(Readable.from([bytes]), { listenAddr: '127.0.0.1:0', advertiseAddr: '127.0.0.1:0' })
+  await assert.rejects(restore(archive.subarray(0, 5000)), /this backup cannot be used/)
+  assert.deepEqual(readdirSync(target.path), [])
+  assert.deepEqual(await restore(archive), manifest)
+  assert.equal(statSync(target.keyFile).mode & 0o777, 0o600)
+  assert.equal(node.status().state, 'locked')
+  await node.unlock(unlockKey)
+  assert.equal((await node.manager()).view.configs.list()[0]?.spec.Name, 'kept')
 })
