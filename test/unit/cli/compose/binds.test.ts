@@ -250,3 +250,13 @@ test('the plan warns of data in a temporary folder of the node', async () => {
   )
   assert.deepEqual(await warnings('/home/build'), [])
 })
+
+test('archives that reach the size limits exactly are shipped', async (t) => {
+  const sizes = [500_000, 250_000]
+  const { byteLength } = Buffer
+  t.mock.method(Buffer, 'byteLength', (text: string, encoding?: BufferEncoding) =>
+    encoding === 'base64' ? sizes.shift() : byteLength(text, encoding),
+  )
+  assert.equal((await place(['./src:/a:ro', './nginx.conf:/b:ro'])).secrets.length, 2)
+  assert.deepEqual(sizes, [])
+})

@@ -106,3 +106,8 @@ for (const [service, message] of refusals) {
     )
   })
 }
+
+test('an empty value is not passed on, and a map of SSH keys is', () => {
+  const { builds } = split("services: { a: { build: { target: '', ssh: { default: null, key: /id } } } }")
+  assert.deepEqual(builds[0]?.call.args, ['--ssh=default', '--ssh=key=/id', '/project'])
+})

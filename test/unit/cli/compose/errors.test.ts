@@ -146,3 +146,13 @@ test('a command ends at the first shell operator, with a warning', () => {
     assert.equal(/compose.yaml:4: services.web.command: ends before/.test(warnings.join()), isCut)
   }
 })
+
+test('a missing file is reported, and so is a wrong project name, with its line', () => {
+  assert.throws(() => load({}), { message: 'cannot find /app/compose.yaml' })
+  assert.throws(() => load({ '/app/compose.yaml': `${service}name: \${N:?}` }), {
+    message: '/app/compose.yaml:4: name: variable N must be set',
+  })
+  const include = `${service}include: [{ path: b.yaml, env_file: b.env }]`
+  assert.throws(() => load({ '/app/compose.yaml': include }), /cannot find \/app\/b.env/)
+  assert.throws(() => load({ '/app/compose.yaml': include, '/app/b.env': '?' }), /b.env: cannot read/)
+})

@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { lookupIn, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
+import { interpolate } from '../../../../src/cli/compose/interpolate.js'
+import { merge } from '../../../../src/cli/compose/merge.js'
+import { parsePort } from '../../../../src/cli/compose/ports.js'
+import { toBoolean, toNumber } from '../../../../src/cli/compose/scalars.js'
+import { shellWords } from '../../../../src/cli/compose/shell-words.js'
+import { without } from '../../../../src/cli/compose/tree.js'
+import { parseVolume } from '../../../../src/cli/compose/volumes.js'
+
+const lookup = lookupIn({ SET: 'outer', EMPTY: '' })
+
+test('a name without a value in an env file gets the outer value, if there is one', () => {
+  for (const parse of [parseEnvFile, parseRawEnvFile])
+    assert.deepEqual(parse('SET\r\n\n# comment\nUNSET', lookup, { A: '1' }), { A: '1', SET: 'outer' })
+})
+
+test('quotes decide what an env file expands, and a raw file expands nothing', () => {
+  const text = String.raw`export  A = a b  # comment
+B: "$A\t\$A\"
+$SET"
+C='$A\'\n'
+D=#`
+  assert.deepEqual(parseEnvFile(text, lookup), { A: 'a b', B: 'a b\t$A"\nouter', C: "$A'\\n", D: '#' })
+  assert.deepEqual(parseRawEnvFile('A="$SET" # =\n \n', lookup), { A: '"$SET" # =' })
+  assert.throws(() => parseEnvFile('A="open\nB=1', lookup), { message: 'quote without an end: "open' })
+  assert.throws(() => parseEnvFile('A B=1\nC=2', lookup), { message: 'cannot read "A B=1"' })
+})
+
+test('a colon makes an empty variable count as unset', () => {
+  const expand = (operator: string) => interpolate(`\${SET${operator}x},\${EMPTY${operator}x},\${NO${operator}x}`, lookup)
+  assert.deepEqual(['-', ':-', '+', ':+'].map(expand), ['outer,,x', 'outer,x,x', 'x,x,', 'x,,'])
+  assert.equal(interpolate('$1 $$ ${NO:-${SET}} $', lookup), '$1 $ outer $')
+  assert.throws(() => interpolate('${EMPTY:?}', lookup), { message: 'variable EMPTY must be set' })
+  for (const text of ['${}', '${SET', '${SET x}', '${-x}', '${SET:-x'])
+    assert.throws(() => interpolate(text, lookup), /invalid use of \$/, text)
+})
+
+test('a port range has an order, a limit, and one port or as many on the other side', () => {
+  const pairs = (text: string) => parsePort(text).map(({ published, target }) => [published, target])
+  assert.deepEqual(pairs('65534-65535:80-81'), [['65534', 80], ['65535', 81]])
+  assert.deepEqual(pairs('90-91:80'), [['90-91', 80]])
+  for (const text of ['65536', '81-80', '90:80-81', '90-:80', '-90:80', '80/', 'x80'])
+    assert.throws(() => parsePort(text), /invalid port/, text)
+})
+
+test('a short volume is a bind mount if its source is a path', () => {
+  assert.deepEqual(parseVolume('/data/'), { type: 'volume', target: '/data' })
+  assert.deepEqual(parseVolume('my.data:/:nocopy'), { type: 'volume', source: 'my.data', target: '/', volume: { nocopy: true } })
+  assert.deepEqual(parseVolume('C:\\x:/x:rw,z,Z,rslave'), {
+    type: 'bind',
+    source: 'C:\\x',
+    target: '/x',
+    read_only: false,
+    bind: { selinux: 'Z', propagation: 'rslave', create_host_path: true },
+  })
+  for (const text of ['data:', 'data:/x:ro:more']) assert.throws(() => parseVolume(text), /invalid volume/)
+})
+
+test('a command is split as a shell would split it', () => {
+  assert.deepEqual(shellWords(String.raw` a\ b  '' "c\"d" $(e f) `), { words: ['a b', '', 'c"d', '$(e f)'] })
+  assert.deepEqual(
+    ['a 2>b', 'a x2>b', 'a 2|b', 'a >b'].map((text) => shellWords(text).words),
+    [['a'], ['a', 'x2'], ['a', '2'], ['a']],
+  )
+  assert.throws(() => shellWords("a 'b"), /quote without an end/)
+})
+
+test('texts become booleans and numbers, or are refused', () => {
+  assert.deepEqual(['Yes', 'on', 'OFF', 'n', true].map(toBoolean), [true, true, false, false, true])
+  assert.throws(() => toBoolean('maybe'), /invalid boolean/)
+  assert.deepEqual(['1.5', 2].map(toNumber), [1.5, 2])
+  for (const text of [' ', 'x']) assert.throws(() => toNumber(text), /invalid number/)
+})
+
+test('a later file replaces the logging options only if it changes the driver', () => {
+  const path = ['services', 'a', 'logging']
+  const earlier = { driver: 'x', options: { a: '1' } }
+  const options = { b: '2' }
+  const both = { driver: 'x', options: { a: '1', b: '2' } }
+  assert.deepEqual(merge(earlier, { driver: 'y', options }, path), { driver: 'y', options })
+  assert.deepEqual(merge(earlier, { driver: 'x', options }, path), both)
+  assert.deepEqual(merge(earlier, { options }, path), both)
+  assert.deepEqual(merge({ options: earlier.options }, { driver: 'x', options }, path), both)
+  for (const other of [['networks', 'a', 'ipam'], [...path, 'x']])
+    assert.deepEqual(merge(earlier, { driver: 'y', options }, other), { ...both, driver: 'y' })
+})
+
+test('null keeps an earlier value, except a command, and values of different kinds do not merge', () => {
+  assert.deepEqual([merge('a', null), merge(null, ['a']), merge(['a'], null, ['services', 'a', 'command'])], ['a', ['a'], null])
+  assert.throws(() => merge(['a'], 'b'), /another kind/)
+  assert.throws(() => merge('a', {}), /another kind/)
+  for (const path of [[], ['b', 'c'], ['a', 'c']]) assert.deepEqual(without({ a: 1 }, path), { a: 1 })
+})
