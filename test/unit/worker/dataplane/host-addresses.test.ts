@@ -36,3 +36,12 @@ test('behind NAT, packets use the source address of the route to a peer', async 
   const { underlay } = await findHostAddresses(host, '198.51.100.7', '10.1.0.6')
   assert.deepEqual(underlay, { address: '10.1.0.5', mtu: 9000 })
 })
+
+test('an address of this host stays the source, and so does any address if no route to a peer is known', async () => {
+  const source = async (address: string, peer?: string) =>
+    (await findHostAddresses(host, address, peer)).underlay.address
+  assert.deepEqual(
+    [await source('192.0.2.5', '10.1.0.6'), await source('198.51.100.7')],
+    ['192.0.2.5', '198.51.100.7'],
+  )
+})

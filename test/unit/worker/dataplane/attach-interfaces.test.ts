@@ -1,0 +1,108 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { chooseGatewayAddresses } from '../../../../src/worker/dataplane/attach/gateway-addresses.js'
+import { chooseHostPorts, type DesiredHostPort } from '../../../../src/worker/dataplane/attach/host-ports.js'
+import { NamedNamespaces } from '../../../../src/worker/dataplane/attach/named-namespaces.js'
+import { createVeth, removeVeth } from '../../../../src/worker/dataplane/attach/veth.js'
+import type { DataPath } from '../../../../src/worker/dataplane/interface.js'
+import type { LocalEndpoint } from '../../../../src/worker/dataplane/local-endpoint.js'
+import { NoDataPath } from '../../../../src/worker/dataplane/no-data-path.js'
+import { dualStackNetwork } from '../../../lib/network-tables.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { ScriptedPrograms } from './scripted-programs.js'
+
+const envChoosing = (choose: (bound: number) => number) =>
+  Object.assign(new SimulatedEnv(), { randomInt: choose })
+const failure = (stderr: string) => new ProgramError('ip', '', 1, stderr)
+
+test('the search for a gateway address wraps around at the end of the subnet', () => {
+  const env = envChoosing((bound) => bound - 1)
+  assert.equal(chooseGatewayAddresses(env, new Set())[0], '242.0.255.254')
+  assert.equal(chooseGatewayAddresses(env, new Set(['242.0.255.254']))[0], '242.0.0.2')
+})
+
+test('a host port avoids other containers and other programs, but not the sockets of skepd', async () => {
+  const listeners = ['*:80 * pid=0,', '[::1]:81 * pid=0,', `*:82 * pid=${process.pid},`]
+  const programs = new ScriptedPrograms({
+    ss: listeners.map((line) => `tcp LISTEN 0  1  ${line}`).join('\n'),
+  })
+  const port = { protocol: 'tcp', containerPort: 80 } as const
+  const choose = async (...desired: Partial<DesiredHostPort>[]) => {
+    const all = desired.map((fields) => ({ ...port, from: 80, to: 83, ...fields }))
+    const chosen = await chooseHostPorts(
+      envChoosing((bound) => bound - 1),
+      programs,
+      all,
+      [{ ...port, hostPort: 83 }],
+    )
+    return chosen.map(({ hostPort }) => hostPort)
+  }
+  assert.deepEqual(await choose({}, { hostAddr: '10.0.0.1' }, { protocol: 'udp' }), [82, 81, 80])
+  assert.deepEqual(await choose({ from: 0 }, { from: 0 }), [60999, 32768])
+  await assert.rejects(choose({}, {}), /Bind for 0.0.0.0:80 failed/)
+})
+
+test('a veth pair replaces a leftover of its name, and a missing one counts as removed', async () => {
+  const programs = new ScriptedPrograms({
+    add: failure('File exists'),
+    delete: failure('Cannot find device'),
+  })
+  const spec = { pair: { inner: 'in', outer: 'out' }, outerNamespace: 'ns', mtu: 1400 }
+  const add = 'ip link add name out mtu 1400 netns ns up type veth peer name in mtu 1400'
+  await assert.rejects(createVeth(programs, spec), /File exists/)
+  assert.deepEqual(programs.take(), [add, 'ip -n ns link delete dev out', add])
+  Object.assign(programs.outputs, { add: failure('refused'), delete: failure('refused') })
+  await assert.rejects(createVeth(programs, spec), /refused/)
+  await assert.rejects(removeVeth(programs, 'out', undefined), /refused/)
+  assert.deepEqual(programs.take(), [add, 'ip link delete dev out'])
+})
+
+test("a task's namespace has an interface for each network, and a gateway unless all are internal", async (t) => {
+  const endpoints = new Map<string, LocalEndpoint>()
+  const open = new Set<string>()
+  const changes: Partial<DataPath> = {
+    endpoints: () => [...endpoints.values()],
+    attach: (endpoint) => Promise.resolve(void endpoints.set(endpoint.id, endpoint)),
+    detach: (id) => Promise.resolve(void endpoints.delete(id)),
+    openNetwork: ({ id }) => Promise.resolve(void open.add(id)),
+    closeNetwork: (id) => Promise.resolve(void open.delete(id)),
+  }
+  const programs = new ScriptedPrograms({ 'netns delete': failure('No such file or directory') })
+  const namespaces = new NamedNamespaces(
+    envChoosing(() => 0),
+    Object.assign(new NoDataPath('', ''), changes),
+    programs,
+  )
+  t.mock.method(namespaces, 'taskIds', () => Promise.resolve(['a']))
+  const build = async (taskId: string, internal: boolean, isPublished = false) => {
+    const networks = [
+      { network: { ...dualStackNetwork, id: 'net', internal }, addresses: ['fd00:2::9/64', '10.0.2.9/24'] },
+    ]
+    await namespaces.build({ taskId, networks, isPublished, hostPorts: [], dnsServers: ['10.0.0.53'] })
+    return programs.take(/-batch/).join()
+  }
+  const commands = await build('a', false)
+  for (const line of [
+    'link set eth0 address 02:42:0a:00:02:09 up',
+    'addr add fd00:2::9/64 dev eth0 nodad',
+    'addr add 10.0.2.9/24 dev eth0',
+    'route replace 10.0.2.1/32 dev eth0',
+    'route replace 10.0.2.128/25 via 10.0.2.1 dev eth0',
+    'addr add 242.0.0.2/16 dev eth1',
+    'route replace 0.0.0.0/0 via 242.0.0.1 dev eth1',
+  ])
+    assert.ok(commands.split('\n').includes(line), line)
+  assert.deepEqual(endpoints.get('a.net')?.dnsServers, ['10.0.0.53'])
+  assert.equal(await build('a', false), '')
+  assert.doesNotMatch(await build('b', true), /eth1/)
+  assert.match(await build('c', true, true), /242.0.0.3\/16 dev eth1/)
+  programs.outputs['-batch'] = failure('refused')
+  await assert.rejects(build('d', true), /refused/)
+  assert.equal(programs.take(/netns delete sk-t-d/).length, 2)
+  for (const taskId of ['a', 'b', 'c']) {
+    assert.equal(open.size, 1)
+    await namespaces.remove(taskId)
+  }
+  assert.deepEqual([endpoints.size, open.size], [0, 0])
+})

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict'
+import { ChildProcess } from 'node:child_process'
+import { test } from 'node:test'
+import { Channel } from '../../../../../src/worker/dataplane/dns/channel.js'
+import { upstreamsOf } from '../../../../../src/worker/dataplane/dns/monitor/upstreams.js'
+
+/** Returns both ends of an IPC channel. */
+function connected(): readonly [ChildProcess, ChildProcess] {
+  const [a, b] = [new ChildProcess(), new ChildProcess()]
+  const sendTo = (peer: ChildProcess) => ({ send: (message: unknown) => peer.emit('message', message) })
+  return [Object.assign(a, sendTo(b)), Object.assign(b, sendTo(a))]
+}
+
+test('each request gets its own response or error, and malformed messages are ignored', async () => {
+  const [near, far] = connected()
+  const channel = new Channel<string, string>(near)
+  void new Channel(far, ({ body }) => {
+    if (body === 'slow') return new Promise(() => undefined)
+    return body === 'bad'
+      ? Promise.reject(new Error('refused'))
+      : Promise.resolve({ body: `got ${String(body)}` })
+  })
+  const slow = channel.request('slow')
+  for (const message of [null, 'text', {}, { id: '0' }, { id: 0, error: 1 }]) near.emit('message', message)
+  const responses = await Promise.all([channel.request('a'), channel.request('b')])
+  assert.deepEqual(
+    responses.map(({ body }) => body),
+    ['got a', 'got b'],
+  )
+  await assert.rejects(channel.request('bad'), /refused/)
+  near.emit('disconnect')
+  await assert.rejects(slow, /the DNS process has ended/)
+  assert.throws(() => new Channel(new ChildProcess()), /no IPC channel/)
+})
+
+test("a container of internal networks never uses the host's resolvers", () => {
+  const upstreams = (
+    hasEngineResolver: boolean,
+    isInternal: boolean,
+    servers: string[],
+    hasLocalNetwork = false,
+  ) => {
+    const sandbox = {
+      path: '',
+      taskId: '',
+      networkIds: [],
+      addresses: [],
+      hasEngineResolver,
+      isInternal,
+      servers,
+    }
+    return upstreamsOf(sandbox, { hostServers: ['::9'], hasLocalNetwork }).map(
+      ({ address, from }) => `${address} ${from}`,
+    )
+  }
+  assert.deepEqual(upstreams(true, false, ['::1']), ['127.0.0.11 sandbox'])
+  assert.deepEqual(upstreams(true, true, [], true), ['127.0.0.11 sandbox'])
+  assert.deepEqual(upstreams(true, true, []), [])
+  assert.deepEqual(upstreams(false, false, ['::1']), ['::1 sandbox'])
+  assert.deepEqual(upstreams(false, false, ['127.0.0.11']), ['::9 host'])
+})

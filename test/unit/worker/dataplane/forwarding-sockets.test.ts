@@ -1,0 +1,78 @@
+import assert from 'node:assert/strict'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { connect, createServer, type AddressInfo } from 'node:net'
+import { text } from 'node:stream/consumers'
+import { test } from 'node:test'
+import { isOnLoopback, listeningSockets } from '../../../../src/worker/dataplane/ports/listening-sockets.js'
+import { openForwarding } from '../../../../src/worker/dataplane/ports/sockets.js'
+import { SimulatedEnv } from '../../../lib/simulated-env.js'
+import { ScriptedPrograms } from './scripted-programs.js'
+
+const host = '127.0.0.1'
+
+test('a forwarded TCP client gets a response after it has closed its side, unless its address is refused', async (t) => {
+  const container = createServer({ allowHalfOpen: true }, (socket) => {
+    let request = ''
+    socket.on('data', (data) => (request += data.toString())).on('end', () => socket.end(`got ${request}`))
+  })
+  await once(container.listen(0, host), 'listening')
+  t.after(() => container.close())
+  const to = { host, port: (container.address() as AddressInfo).port }
+  const ask = async (only: { onlyFrom?: string }) => {
+    const socket = await openForwarding(new SimulatedEnv(), {
+      protocol: 'tcp',
+      address: host,
+      port: 0,
+      to,
+      ...only,
+    })
+    t.after(() => socket.close())
+    return text(connect(socket.port, host).end('hello'))
+  }
+  assert.deepEqual([await ask({}), await ask({ onlyFrom: host })], ['got hello', 'got hello'])
+  assert.equal(await ask({ onlyFrom: '::1' }).catch(() => ''), '')
+})
+
+test('a forwarded UDP client keeps its source port until it has been idle for a minute', async (t) => {
+  const env = new SimulatedEnv()
+  const [container, client] = [createSocket('udp4').bind(0, host), createSocket('udp4')]
+  container.on('message', (_, { port }) => container.send(String(port), port, host))
+  await once(container, 'listening')
+  const to = { host, port: container.address().port }
+  const socket = await openForwarding(env, { protocol: 'udp', address: host, port: 0, to })
+  t.after(() => [socket, container, client].forEach((one) => one.close()))
+  const sourcePort = async () => {
+    client.send('?', socket.port, host)
+    return String((await once(client, 'message'))[0])
+  }
+  const first = await sourcePort()
+  for (let round = 0; round < 2; round++) {
+    env.advance(59_000)
+    assert.equal(await sourcePort(), first)
+  }
+  env.advance(60_000)
+  assert.equal(env.nextDueMs(), undefined)
+  assert.match(await sourcePort(), /^\d+$/)
+})
+
+test('without koffi, ss lists the sockets of a container', async () => {
+  const lines = [
+    'tcp   LISTEN 10  128  0.0.0.0:80 *',
+    'udp   UNCONN 0  0  127.0.0.53%lo:53 *',
+    'tcp   LISTEN 0  1  [::1]:81 *',
+  ]
+  const sockets = await listeningSockets(
+    undefined,
+    new ScriptedPrograms({ '--net=ns ss': lines.join('\n') }),
+    'ns',
+  )
+  assert.deepEqual(
+    sockets.map((socket) => [socket.port, socket.address, isOnLoopback(socket)]),
+    [
+      ['tcp/80', '0.0.0.0', false],
+      ['udp/53', '127.0.0.53', true],
+      ['tcp/81', '[::1]', true],
+    ],
+  )
+})

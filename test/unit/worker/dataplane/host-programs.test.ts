@@ -1,0 +1,217 @@
+import assert from 'node:assert/strict'
+import { Server } from 'node:net'
+import { test } from 'node:test'
+import { forgetConnections, forgetUnaccepted } from '../../../../src/worker/dataplane/apply/connections.js'
+import { prepareForwarding } from '../../../../src/worker/dataplane/apply/forwarding.js'
+import { Iptables } from '../../../../src/worker/dataplane/apply/iptables.js'
+import { readKernel } from '../../../../src/worker/dataplane/apply/kernel.js'
+import { lockHostNetwork } from '../../../../src/worker/dataplane/apply/lock.js'
+import { ProgramError } from '../../../../src/worker/dataplane/apply/programs.js'
+import { UdpFlows } from '../../../../src/worker/dataplane/apply/udp-flows.js'
+import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { ScriptedPrograms } from './scripted-programs.js'
+
+const notInstalled = new ProgramError('ip6tables', 'not found', undefined, '')
+const failure = (stderr: string) => new ProgramError('program', '', 1, stderr)
+
+test('only one process holds the lock of the host, and other errors are reported', async (t) => {
+  // Uses another name, because a skepd on this machine may hold the real one.
+  let name = `\0skep-test-${process.pid}`
+  const listen: (this: Server, path: string, listener: () => void) => Server = Reflect.get(
+    Server.prototype,
+    'listen',
+  )
+  t.mock.method(Server.prototype, 'listen', function (this: Server, _name: string, listener: () => void) {
+    return listen.call(this, name, listener)
+  })
+  for (let round = 0; round < 2; round++) {
+    const release = (await lockHostNetwork()) ?? assert.fail('the lock is taken')
+    assert.equal(await lockHostNetwork(), undefined)
+    await release()
+  }
+  name = '/dev/null/lock'
+  await assert.rejects(lockHostNetwork(), { syscall: 'listen' })
+})
+
+test("a repair of iptables adds missing rules, deletes Skep's outdated ones, and leaves all others", async () => {
+  const present = [
+    '-N DOCKER-USER',
+    '-A FORWARD -j ACCEPT -i skg+',
+    '-A FORWARD -o skmesh -j ACCEPT',
+    '-A FORWARD -j DROP',
+  ]
+  const programs = new ScriptedPrograms({ ip6tables: notInstalled, '-S': present.join('\n') })
+  const rule = (text: string, position: 'first' | 'last' = 'last', family: 4 | 6 = 4) =>
+    ({ family, chain: 'FORWARD', position, rule: text }) as const
+  const desired = [
+    rule('-i skg+ -j ACCEPT'),
+    rule('-o skg+ -j ACCEPT'),
+    rule('-j DOCKER-USER', 'first'),
+    rule('-j NO-SUCH-CHAIN'),
+    rule('-i skmesh -j ACCEPT', 'last', 6),
+  ]
+  const iptables = new Iptables(programs)
+  const found = await iptables.repair(desired)
+  assert.deepEqual(found, [
+    'missing iptables rule FORWARD -o skg+ -j ACCEPT',
+    'missing iptables rule FORWARD -j DOCKER-USER',
+    'foreign iptables rule -A FORWARD -o skmesh -j ACCEPT',
+  ])
+  assert.deepEqual(
+    programs
+      .take(/restore/)
+      .join()
+      .split('\n'),
+    [
+      'iptables-restore --noflush -w 10',
+      '*filter',
+      '-A FORWARD -o skg+ -j ACCEPT',
+      '-I FORWARD -j DOCKER-USER',
+      '-D FORWARD -o skmesh -j ACCEPT',
+      'COMMIT',
+    ],
+  )
+  assert.deepEqual(await iptables.differences(desired), found)
+  await iptables.repair([rule('-i skg+ -j ACCEPT'), rule('-o skmesh -j ACCEPT')])
+  assert.deepEqual(programs.take(/restore/), [])
+  assert.deepEqual(await iptables.listings(), { iptables: present.join('\n'), ip6tables: '' })
+  programs.outputs['-S'] = failure('locked')
+  await assert.rejects(iptables.differences([]), /locked/)
+})
+
+test('a host that did not forward packets forwards only those of containers', async () => {
+  const commands = async (ipv4: string, ipv6: string, outputs = {}) => {
+    const programs = new ScriptedPrograms(outputs)
+    const sysctls = { 'net.ipv4.ip_forward': ipv4, 'net.ipv6.conf.all.forwarding': ipv6 }
+    await prepareForwarding(programs, new Iptables(programs), new Map(Object.entries(sysctls)))
+    return programs.take(/-P FORWARD DROP|accept_ra/).map((call) => call.split(' ')[0])
+  }
+  assert.deepEqual(await commands('1', '1'), [])
+  assert.deepEqual(await commands('0', '1'), ['iptables'])
+  assert.deepEqual(await commands('1', '0'), ['ip6tables', 'sh'])
+  assert.deepEqual(await commands('1', '0', { ip6tables: notInstalled }), ['sh'])
+})
+
+test('connections to many addresses are listed first, so that only existing ones cost a command', async () => {
+  const programs = new ScriptedPrograms({
+    '-L': 'tcp src=10.0.0.3 dst=10.0.0.4',
+    '-D': failure('0 flow entries'),
+  })
+  const addresses = [1, 2, 3, 4, 5].map((last) => `10.0.0.${last}`)
+  await forgetConnections(programs, undefined, [...addresses, 'fd00::1'])
+  assert.deepEqual(programs.take(), [
+    'conntrack -L -f ipv4',
+    'conntrack -D -f ipv4 --reply-src 10.0.0.3',
+    'conntrack -D -f ipv6 --reply-src fd00::1',
+  ])
+  await forgetConnections(programs, 'sk-a', addresses.slice(1))
+  assert.equal(programs.take(/^nsenter --net=\/run\/netns\/sk-a conntrack -D/).length, 4)
+  await forgetUnaccepted(programs, undefined, ['10.0.0.1'])
+  assert.deepEqual(programs.take(), [
+    'conntrack -D -f ipv4 -p tcp --state SYN_SENT --reply-src 10.0.0.1',
+    'conntrack -D -f ipv4 -p udp --reply-src 10.0.0.1',
+  ])
+  programs.outputs['-D'] = failure('not permitted')
+  await assert.rejects(forgetUnaccepted(programs, undefined, addresses), /not permitted/)
+})
+
+test('UDP flows that began before their destination was served are deleted once', async () => {
+  const flow = (address: string, port: number, replier = address) =>
+    `udp src=192.0.2.9 dst=${address} sport=1 dport=${port} [UNREPLIED] src=${replier} dst=192.0.2.9\n`
+  const programs = new ScriptedPrograms({
+    '-L -f ipv4': [
+      flow('10.0.0.1', 53),
+      flow('8.8.8.8', 53),
+      flow('10.0.0.1', 54),
+      flow('10.0.2.2', 7),
+      flow('10.0.2.3', 7, '10.0.2.9'),
+      flow('127.0.0.2', 55),
+    ].join(''),
+    'addr show': '2: eth0    inet 10.0.0.1/24 scope global',
+  })
+  const flows = new UdpFlows(undefined, programs)
+  const udpDestinations = [
+    { port: 53 },
+    { address: '10.0.2.2' },
+    { address: '10.0.2.3' },
+    { address: '127.0.0.2', port: 55 },
+  ].map((one) => ({ family: 'ipv4' as const, ...one }))
+  const deleted = async (desired: object) => {
+    await flows.update({ ...emptyNamespace, ...desired })
+    return programs.take(/ -D /).map((call) => call.replace(/.*-p udp /, ''))
+  }
+  const expected = [
+    '--orig-dst 10.0.0.1 --reply-src 10.0.0.1 --orig-port-dst 53',
+    '--orig-dst 10.0.2.2 --reply-src 10.0.2.2',
+    '--orig-dst 127.0.0.2 --reply-src 127.0.0.2 --orig-port-dst 55',
+  ]
+  assert.deepEqual(await deleted({ udpDestinations }), expected)
+  assert.deepEqual(await deleted({ udpDestinations }), [])
+  flows.doubt()
+  assert.deepEqual(await deleted({ udpDestinations }), expected)
+
+  const proxied = ['tcp', 'udp'].map((protocol) => ({
+    protocol,
+    address: 'fd00::2',
+    port: 53,
+    proxyPort: 999,
+  }))
+  assert.deepEqual(await deleted({ proxied }), ['--reply-src fd00::2 --reply-port-src 53'])
+  assert.deepEqual(await deleted({ proxied }), [])
+  assert.deepEqual(await deleted({}), ['--reply-src fd73:6b65:7000:2::1 --reply-port-src 999'])
+})
+
+test("the host's kernel state contains only Skep's entries, and a namespace's state all of them", async () => {
+  const address = (local: string, scope = 'global') => ({ local, prefixlen: 32, scope })
+  const vxlan = { info_kind: 'vxlan', info_data: { id: 7, port: 4789, local: '10.0.0.1', learning: false } }
+  const links = [
+    { ifname: 'lo', addr_info: [address('127.0.0.1')] },
+    { ifname: 'br0', mtu: 1500, linkinfo: { info_kind: 'bridge' }, addr_info: [address('10.0.0.1')] },
+    { ifname: 'skmesh', mtu: 1450, address: 'MAC', linkinfo: vxlan },
+    { ifname: 'skg1', mtu: 1500, addr_info: [address('242.0.0.1'), address('fe80::1', 'link')] },
+  ]
+  const routes = [
+    { type: 'unicast', dst: '242.0.0.2', dev: 'skg1' },
+    { type: 'unicast', dst: 'default', gateway: 'fd00::1', dev: 'skmesh', table: 9 },
+    { type: 'local', dst: '242.0.0.1', dev: 'skg1' },
+  ]
+  const neighbours = ['skg1', 'br0'].map((dev) => ({ dst: '242.0.0.2', dev, lladdr: 'MAC' }))
+  const rules = [
+    { priority: 0, table: 'local' },
+    { priority: 1, protocol: '83' },
+    { priority: 2, protocol: '83', fwmark: '0x5', table: '9' },
+    { priority: 3, protocol: '83', fwmark: '0x5', fwmask: '0xf', not: null, goto: 7 },
+  ]
+  const programs = new ScriptedPrograms({
+    '-batch': [links, routes, neighbours, rules].map((list) => JSON.stringify(list)).join('\n'),
+    fdb: JSON.stringify([
+      { mac: 'A', ifname: 'skmesh', dst: '10.0.0.2' },
+      { mac: 'B', ifname: 'skmesh' },
+      { mac: 'C', ifname: 'br0', dst: '10.0.0.3' },
+    ]),
+    sysctl: 'net.ipv4.ip_forward = 1\n',
+  })
+  const { entries, devices } = await readKernel(programs, undefined, ['net.ipv4.ip_forward'])
+  const mapOf = (pairs: Record<string, string>) => new Map(Object.entries(pairs))
+  assert.deepEqual([...devices], ['lo', 'br0', 'skmesh', 'skg1'])
+  assert.deepEqual(entries, {
+    links: mapOf({ skmesh: 'address MAC type vxlan id 7 dstport 4789 local 10.0.0.1 nolearning' }),
+    mtus: mapOf({ skmesh: '1450' }),
+    sysctls: mapOf({ 'net.ipv4.ip_forward': '1' }),
+    addresses: mapOf({ '242.0.0.1/32 dev skg1': '' }),
+    routes: mapOf({ '242.0.0.2/32 table main': 'dev skg1', '::/0 table 9': 'via fd00::1 dev skmesh onlink' }),
+    neighbours: mapOf({ '242.0.0.2 dev skg1': 'lladdr MAC' }),
+    forwarding: mapOf({ 'A dev skmesh': 'dst 10.0.0.2' }),
+    rules4: mapOf({
+      'fwmark 0x0/0x0 pref 1 nop': '',
+      'fwmark 0x5/0xffffffff pref 2 table 9': '',
+      'not fwmark 0x5/0xf pref 3 goto 7': '',
+    }),
+    rules6: new Map(),
+  })
+  const own = (await readKernel(programs, 'sk-a', [])).entries
+  assert.deepEqual(
+    [own.links, own.addresses, own.neighbours, own.forwarding, own.sysctls].map(({ size }) => size),
+    [2, 2, 2, 2, 0],
+  )
+})

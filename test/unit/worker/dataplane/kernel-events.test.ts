@@ -1,0 +1,238 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { desiredEntries } from '../../../../src/worker/dataplane/apply/entries.js'
+import { parseIpCommand } from '../../../../src/worker/dataplane/netlink/ip-commands.js'
+import {
+  decodeMessages,
+  encodeAttribute,
+  encodeMessage,
+} from '../../../../src/worker/dataplane/netlink/messages.js'
+import { emptyNamespace } from '../../../../src/worker/dataplane/plan/desired.js'
+import { EntryChanges } from '../../../../src/worker/dataplane/watch/entry-changes.js'
+import {
+  changesFirewall,
+  changesIptables,
+  changesUplink,
+  HostRouting,
+} from '../../../../src/worker/dataplane/watch/host-changes.js'
+import { nftEventOf, TransactionCounter } from '../../../../src/worker/dataplane/watch/nft-events.js'
+import {
+  routeEventOf,
+  type EntryEvent,
+  type LinkEvent,
+} from '../../../../src/worker/dataplane/watch/route-events.js'
+
+/** The kernel reports a change in the format of the request that made it. */
+function eventOf(command: string, device = /dev (\S+)/.exec(command)?.[1] ?? '') {
+  const request = parseIpCommand(command)?.request({ index: 5, namespaceFd: () => 9 }) ?? assert.fail(command)
+  const [message = assert.fail()] = decodeMessages(encodeMessage(request, 1))
+  return routeEventOf(message, (index) => (index === 5 ? device : ''))
+}
+
+function entryOf(command: string): EntryEvent {
+  const event = eventOf(command)
+  assert.ok(event !== undefined && 'key' in event, command)
+  return event
+}
+
+const link = (fields: Partial<LinkEvent> = {}): LinkEvent => ({
+  kind: 'link',
+  index: 5,
+  name: 'skg1',
+  isDeleted: false,
+  isUp: true,
+  isRunning: true,
+  mtu: '1500',
+  words: undefined,
+  ...fields,
+})
+
+const mac = '02:53:00:00:00:01'
+
+test('an event has the words of the command that caused it', () => {
+  const cases = [
+    ['addresses', 'addr', '10.0.0.1/24 dev a', '', ''],
+    ['addresses', 'addr', 'fd00::1/128 dev a', '', ' nodad'],
+    ['routes', 'route', '10.0.0.0/24 table main', 'dev a', ' proto 83'],
+    ['routes', 'route', 'fd00::2/128 table 7', 'via fd00::1 dev a onlink', ' proto 83'],
+    ['neighbours', 'neigh', '10.0.0.2 dev a', `lladdr ${mac}`, ' nud permanent'],
+    ['forwarding', 'fdb', `${mac} dev a`, 'dst 10.0.0.2', ' self permanent'],
+  ] as const
+  for (const [kind, object, key, value, suffix] of cases) {
+    const words = `${key} ${value}`.trim() + suffix
+    const expected = { kind, key, value, device: 'a', ...(kind === 'routes' && { origin: 'own' }) }
+    assert.deepEqual(entryOf(`${object} replace ${words}`), expected)
+    assert.deepEqual(entryOf(`${object} del ${words}`), { ...expected, value: undefined })
+  }
+  const vxlans = ['10.0.0.1', 'fd00::1'].map(
+    (local) => `address ${mac} type vxlan id 7 dstport 4789 local ${local} nolearning`,
+  )
+  const added = { index: 0, name: 'a', isRunning: false }
+  for (const words of ['type bridge', ...vxlans])
+    assert.deepEqual(eventOf(`link add a ${words}`), link({ ...added, isUp: false, mtu: '0', words }))
+  assert.deepEqual(
+    eventOf('link add name a mtu 1400 up type veth peer name b'),
+    link({ ...added, mtu: '1400' }),
+  )
+  assert.equal(parseIpCommand('link set a down'), undefined)
+})
+
+test("the kernel's own routes are told from those of other programs", () => {
+  const origin = (words: string) => entryOf(`route replace 10.0.0.0/24 ${words}`).origin
+  assert.deepEqual(['table main dev a proto 2', 'table main dev a proto 9', 'table 255 dev a'].map(origin), [
+    'automatic',
+    'automatic',
+    'foreign',
+  ])
+  for (const words of ['10.0.0.1/32 table 255', 'fe80::/64 table main'])
+    assert.equal(eventOf(`route replace ${words} dev a proto 2`), undefined)
+})
+
+test('routing rules and device settings are decoded', () => {
+  const decode = (type: number, header: number[], attributes: [number, number][]) => {
+    const parts = [Buffer.from(header), ...attributes.map(([key, value]) => encodeAttribute(key, value))]
+    return routeEventOf({ type, flags: 0, sequence: 0, payload: Buffer.concat(parts) }, () => 'a')
+  }
+  const rule = (type: number, family: number, action: number, flags: number) =>
+    decode(
+      type,
+      [family, 0, 0, 0, 0, 0, 0, action, flags, 0, 0, 0],
+      [
+        [4, 8],
+        [6, 500],
+        [10, 1],
+        [15, 7],
+        [16, 3],
+        [21, 83],
+      ],
+    )
+  const own = { device: '', origin: 'own' }
+  assert.deepEqual(rule(32, 2, 1, 0), {
+    ...own,
+    kind: 'rules4',
+    key: 'fwmark 0x1/0x3 pref 500 table 7',
+    value: '',
+  })
+  assert.deepEqual(rule(33, 10, 2, 2), {
+    ...own,
+    kind: 'rules6',
+    key: 'not fwmark 0x1/0x3 pref 500 goto 8',
+    value: undefined,
+  })
+  assert.equal(rule(32, 128, 1, 0), undefined)
+  assert.deepEqual(
+    [5, -1, -2].map((index) => decode(80, [2, 0, 0, 0], [[1, index]])),
+    ['a', 'all', 'default'].map((device) => ({ kind: 'setting', device })),
+  )
+  assert.deepEqual(
+    [decode(81, [2, 0, 0, 0], [[1, 5]]), decode(80, [2, 0, 0, 0], []), decode(4, [], [])],
+    [undefined, undefined, undefined],
+  )
+})
+
+test('events count as drift only if the kernel ends up different from what Skep applied', () => {
+  const applied = desiredEntries({
+    ...emptyNamespace,
+    links: [{ kind: 'bridge', name: 'skhost' }],
+    routes: [{ destination: '242.0.0.2/32', family: 4, device: 'skg1' }],
+  })
+  const drift = (isHost: boolean, ...events: readonly (string | LinkEvent)[]) => {
+    const changes = new EntryChanges(isHost)
+    assert.ok(changes.isEmpty)
+    for (const event of events) {
+      if (typeof event === 'string') changes.add(entryOf(event))
+      else changes.addLink(event, link({ words: event.words, name: event.words ? 'skhost' : 'skg1' }))
+    }
+    const difference = changes.firstDifference(applied)
+    assert.ok(difference === undefined || !changes.isEmpty)
+    return difference?.split(' ')[0]
+  }
+  const route = '242.0.0.2/32 table main dev skg1 proto 83'
+  const foreign = 'route replace 10.9.0.0/16 table main dev eth0'
+  const bridge = link({ name: 'skhost', words: 'type bridge' })
+  const cases: readonly (readonly [expected: string | undefined, ...Parameters<typeof drift>])[] = [
+    ['routes', true, `route del ${route}`],
+    [undefined, true, `route del ${route}`, `route replace ${route}`],
+    ['routes', true, 'route replace 242.0.0.2/32 table main dev skg1'],
+    [undefined, true, foreign],
+    ['routes', false, foreign],
+    [undefined, false, `${foreign} proto 2`],
+    [undefined, true, 'addr replace 10.0.0.1/32 dev eth0'],
+    ['addresses', false, 'addr replace 10.0.0.1/32 dev eth0'],
+    [undefined, false, 'addr replace 10.0.0.1/32 dev lo'],
+    // The kernel deletes a device's IPv4 routes without an event.
+    ['routes', true, 'addr del 10.0.0.1/32 dev skg1'],
+    [undefined, true, 'addr del fd00::1/128 dev skg1'],
+    [undefined, true, 'neigh del 10.0.0.1 dev skg1'],
+    ['routes', true, `route replace ${route}`, link({ isUp: false })],
+    [undefined, true, link({ isUp: false }), `route replace ${route}`],
+    [undefined, true, link(), bridge],
+    ['mtus', true, { ...bridge, mtu: '1400' }],
+    ['links', true, { ...bridge, isDeleted: true }],
+    ['links', true, { ...bridge, name: 'renamed' }],
+  ]
+  for (const [expected, ...args] of cases) assert.equal(drift(...args), expected, JSON.stringify(args))
+})
+
+test("only changes of the host's own links, addresses and routes concern its routing", () => {
+  const eth0 = link({ name: 'eth0' })
+  const changed = [{}, { isRunning: false }, { name: 'eth1' }, { mtu: '9000' }, { isUp: false }]
+  assert.deepEqual(
+    changed.map((fields) => changesUplink({ ...eth0, ...fields }, eth0)),
+    [false, false, true, true, true],
+  )
+  assert.ok(changesUplink(eth0, { ...eth0, isRunning: false }))
+  assert.ok(!changesUplink(eth0, undefined))
+  for (const name of ['veth1', 'skc1', 'skg1']) assert.ok(!changesUplink(link({ name }), eth0))
+
+  const routing = new HostRouting()
+  const steps = [
+    ['addr replace 10.0.0.1/24 dev eth0', true],
+    ['addr replace 10.0.0.1/24 dev eth0', false],
+    ['addr del 10.0.0.1/24 dev eth0', true],
+    ['addr replace 10.0.0.1/24 dev eth0', true],
+    ['addr replace 10.0.0.1/24 dev skg1', false],
+    ['neigh del 10.0.0.2 dev eth0', false],
+    ['route del 10.0.0.0/24 table main dev eth0', true],
+    ['route del 10.0.0.0/24 table main dev eth0 proto 83', false],
+  ] as const
+  for (const [command, expected] of steps)
+    assert.equal(routing.isChangedBy(entryOf(command)), expected, command)
+})
+
+function nftEvent(type: number, family = 2, table = '', chain = '') {
+  const parts = [
+    Buffer.of(family, 0, 0, 0),
+    encodeAttribute(1, table),
+    encodeAttribute(type === 3 ? 3 : 2, chain),
+  ]
+  return nftEventOf({ type: 0xa00 | type, flags: 0, sequence: 0, payload: Buffer.concat(parts) })
+}
+
+test("an nftables event concerns Skep's iptables rules, another firewall, or neither", () => {
+  const cases: readonly (readonly [iptables: boolean, firewall: boolean, ...Parameters<typeof nftEvent>])[] =
+    [
+      [false, false, 15],
+      [true, true, 2, 2, 'filter'],
+      [true, false, 6, 10, 'filter', 'FORWARD'],
+      [true, false, 3, 2, 'filter', 'DOCKER-ISOLATION-STAGE-2'],
+      [false, false, 6, 2, 'filter', 'MY-INPUT'],
+      [false, false, 6, 2, 'nat', 'INPUT'],
+      [false, true, 6, 2, 'filter', 'myForward'],
+      [false, true, 6, 1, 'filter', 'FORWARD'],
+      [false, false, 9, 1, 'filter'],
+      [false, false, 6, 1, 'skep', 'sk_in'],
+      [false, true, 6, 1, 'skeptic', 'sk_in'],
+    ]
+  for (const [iptables, firewall, ...args] of cases) {
+    const event = nftEvent(...args)
+    assert.deepEqual([changesIptables(event), changesFirewall(event)], [iptables, firewall], args.join(' '))
+  }
+})
+
+test("a transaction counts once if it touches one of Skep's tables", () => {
+  const counter = new TransactionCounter(['inet skep'])
+  const [own, other, commit] = [nftEvent(6, 1, 'skep'), nftEvent(6, 2, 'skep'), nftEvent(15)]
+  for (const event of [commit, own, own, other, commit, other, commit, own]) counter.add(event)
+  assert.deepEqual([counter.count, counter.take(), counter.take()], [1, 1, 0])
+})
