@@ -27,7 +27,13 @@ test('a network that the engine does not have, or has only for the swarm, may be
   ]
   const of = (...refs: string[]) => refs.flatMap((ref) => swarmNetworkOf(ref, networks) ?? [])
   assert.deepEqual(of('', 'bridge', 'host', 'container:x', 'local', 'db0123456789'), [])
-  assert.deepEqual(of('db', 'myhost', 'hosts', 'skep-web', 'ef0123456789'), ['db', 'myhost', 'hosts', 'web', 'web'])
+  assert.deepEqual(of('db', 'myhost', 'hosts', 'skep-web', 'ef0123456789'), [
+    'db',
+    'myhost',
+    'hosts',
+    'web',
+    'web',
+  ])
 })
 
 test("an endpoint stores the user's request, and passes links and the MAC address to the driver", () => {
@@ -102,4 +108,11 @@ test('on Podman, a network that needs no namespace replaces the network mode', (
     [body.HostConfig, body.NetworkingConfig],
     [{ NetworkMode: 'lan' }, { EndpointsConfig: { lan: {}, local: {} } }],
   )
+})
+
+test('a label cannot name a namespace outside of the folder of namespaces', () => {
+  const host = { NetworkMode: '', Dns: [], PortBindings: {} }
+  const idOf = (namespaceId: string) =>
+    containerRequestOf({ [requestLabel]: JSON.stringify({ endpoints: {}, host, namespaceId }) })?.namespaceId
+  assert.deepEqual(['a1', 'a/../b'].map(idOf), ['a1', undefined])
 })

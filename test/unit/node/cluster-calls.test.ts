@@ -35,6 +35,7 @@ test('a keep-alive connection does not retain the bodies that it sent', async (t
     return process.memoryUsage().arrayBuffers
   }
   await write()
+  await eventually('the agent to keep the connection', () => Object.keys(agent.freeSockets).length === 1)
   const before = heldBytes()
   for (let call = 0; call < 50; call++) await write()
   // Sockets release sent buffers a few event-loop turns later.

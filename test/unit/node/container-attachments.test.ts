@@ -224,7 +224,10 @@ test('a container gets its address and DNS names when it starts, and joins a net
   assert.deepEqual([await run(mode), managers.addresses, attachments.networksOf(box.id)], ['web', [], []])
   await start()
   assert.deepEqual(attachments.networksOf(box.id)[0]?.aliases, ['box', 'api', box.id.slice(0, 12)])
-  await assert.rejects(run(attachments.connect('box', 'net1', {})), /: box is already attached to network web/)
+  await assert.rejects(
+    run(attachments.connect('box', 'net1', {})),
+    /: box is already attached to network web/,
+  )
 })
 
 test('a stopped container releases its network on request, and a running one keeps it', async (t) => {

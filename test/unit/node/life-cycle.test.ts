@@ -1,9 +1,10 @@
 // Runs real nodes on the machines of the cluster simulation, so that long timeouts take no time.
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { formatUnlockKey } from '../../../src/ca/index.js'
+import { mock, test } from 'node:test'
+import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 import type { Node } from '../../../src/node/node.js'
 import type { Cluster } from '../../sim/cluster/cluster.js'
 import { unfinishedWork } from '../../sim/cluster/convergence.js'
@@ -141,39 +142,45 @@ history('a refused join leaves nothing, and a slow one continues in the backgrou
   assert.equal(first.manager?.view.nodes.get(idOf(machine))?.spec.Availability, 'drain')
 })
 
-history('a restarted worker is pending until it has a manager, and fails once it is removed', async (swarm, first) => {
-  const worker = await swarm.join('worker')
-  await Promise.all([worker.stop(), first.stop()])
-  await worker.start()
-  await nodeOf(worker).settled()
-  assert.equal(stateOf(worker), 'pending')
-  await first.start()
-  await nodeOf(first).settled()
-  assert.equal(stateOf(first), 'active')
-  await swarm.converge()
-  await first.manager?.control.removeNode({ id: idOf(worker), force: true })
-  await swarm.until(() => stateOf(worker) === 'error')
-  assert.match(nodeOf(worker).status().error, /removed/)
-  await nodeOf(worker).leave(false)
-})
+history(
+  'a restarted worker is pending until it has a manager, and fails once it is removed',
+  async (swarm, first) => {
+    const worker = await swarm.join('worker')
+    await Promise.all([worker.stop(), first.stop()])
+    await worker.start()
+    await nodeOf(worker).settled()
+    assert.equal(stateOf(worker), 'pending')
+    await first.start()
+    await nodeOf(first).settled()
+    assert.equal(stateOf(first), 'active')
+    await swarm.converge()
+    await first.manager?.control.removeNode({ id: idOf(worker), force: true })
+    await swarm.until(() => stateOf(worker) === 'error')
+    assert.match(nodeOf(worker).status().error, /removed/)
+    await nodeOf(worker).leave(false)
+  },
+)
 
-history('a node retries a failed start, and deletes the files of an interrupted join', async (swarm, first) => {
-  const files = swarm.files(first)
-  await first.stop()
-  await files.rename('/data/swarm/node-state.json', '/data/saved')
-  await first.start()
-  await pause(swarm.cluster.world, 5000)
-  assert.match(nodeOf(first).status().error, /node-state.json is missing/)
-  await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
-  await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
-  await files.rename('/data/saved', '/data/swarm/node-state.json')
-  await swarm.until(() => stateOf(first) === 'active')
+history(
+  'a node retries a failed start, and deletes the files of an interrupted join',
+  async (swarm, first) => {
+    const files = swarm.files(first)
+    await first.stop()
+    await files.rename('/data/swarm/node-state.json', '/data/saved')
+    await first.start()
+    await pause(swarm.cluster.world, 5000)
+    assert.match(nodeOf(first).status().error, /node-state.json is missing/)
+    await assert.rejects(nodeOf(first).leave(false), /may lose the consensus/)
+    await assert.rejects(nodeOf(first).recover({ ...sameAddresses, force: true }), /set --advertise-addr/)
+    await files.rename('/data/saved', '/data/swarm/node-state.json')
+    await swarm.until(() => stateOf(first) === 'active')
 
-  await first.stop()
-  await files.write('/data/swarm/incomplete', '', 0o600)
-  await first.start()
-  assert.deepEqual([stateOf(first), files.list('/data/swarm')], ['inactive', []])
-})
+    await first.stop()
+    await files.write('/data/swarm/incomplete', '', 0o600)
+    await first.start()
+    assert.deepEqual([stateOf(first), files.list('/data/swarm')], ['inactive', []])
+  },
+)
 
 history('a locked manager accepts only its unlock key', async (swarm, first) => {
   await nodeOf(first).init({ ListenAddr, ForceNewCluster: true, AutoLockManagers: true })
@@ -232,7 +239,11 @@ history('the last manager recovers a swarm that has lost its quorum', async (swa
     nodeId: idOf(first),
     advertiseAddr: `${first.address}:2377`,
     formerManagers,
-    nodes: 2, services: 1, secrets: 0, configs: 0, networks: 1,
+    nodes: 2,
+    services: 1,
+    secrets: 0,
+    configs: 0,
+    networks: 1,
   })
   const moved = await node.recover({ force: true, listenAddr: '0.0.0.0:4000', advertiseAddr: '' })
   assert.equal(moved.advertiseAddr, `${first.address}:4000`)
@@ -257,3 +268,70 @@ history('a witness follows a new root, keeps the quorum, and survives a restart'
   first.losePower()
   await swarm.until(() => swarm.cluster.leader === second)
 })
+
+history('a manager that joins a locked swarm never writes its key unencrypted', async (swarm, first) => {
+  await nodeOf(first).init({ ListenAddr, ForceNewCluster: true, AutoLockManagers: true })
+  const machine = await swarm.add()
+  const JoinToken = settingsOf(first).joinTokens.manager
+  const joined = nodeOf(machine).join({ ListenAddr, RemoteAddrs: [first.address], JoinToken })
+  assert.ok(
+    await swarm.cluster.until(
+      10_000,
+      () => swarm.files(machine).size('/data/swarm/node-state.json') !== undefined,
+      1,
+    ),
+  )
+  assert.equal((await KeyReadWriter.load(swarm.files(machine), '/data/swarm/certificates')).state, 'locked')
+  await joined
+})
+
+history(
+  'a manager that was demoted and promoted during a partition joins Raft again',
+  async (swarm, first) => {
+    await swarm.join('manager')
+    const third = await swarm.join('manager')
+    await swarm.converge()
+    swarm.cluster.network.dark.add(third.address)
+    const control = first.manager?.control ?? assert.fail()
+    for (const Role of ['worker', 'manager'] as const) {
+      await pause(swarm.cluster.world, 20_000)
+      const version = first.manager?.view.nodes.get(idOf(third))?.version ?? 0
+      await control.updateNode({ id: idOf(third), version, spec: { Role, Availability: 'active' } })
+    }
+    assert.equal(first.manager?.members.has(idOf(third)), false)
+    swarm.cluster.network.dark.clear()
+    await swarm.converge()
+  },
+)
+
+history('a manager that the leader cannot reach gives up its join', async (swarm, first) => {
+  const machine = await swarm.add()
+  const JoinToken = settingsOf(first).joinTokens.manager
+  const request = { ListenAddr, AdvertiseAddr: '192.168.0.99', RemoteAddrs: [first.address], JoinToken }
+  const refused = assert.rejects(nodeOf(machine).join(request))
+  await swarm.until(() => machine.manager !== undefined)
+  await swarm.until(() => stateOf(machine) === 'inactive')
+  await refused
+})
+
+history(
+  "a worker's log data is cheap only for a moment after a manager has asked for it",
+  async (swarm, first) => {
+    await swarm.operator.updateNode(idOf(first), { Availability: 'drain' })
+    const limit = mock.method(FairShare.prototype, 'limit')
+    await swarm.join('worker')
+    const costOf = limit.mock.calls[0]?.arguments[1] ?? assert.fail()
+    limit.mock.restore()
+    const isCheap = () => costOf(Buffer.alloc(1_000_000), true) < 10
+    await swarm.operator.deployDatabase()
+    await swarm.converge()
+    assert.ok(!isCheap())
+    const { view, dispatcher } = await nodeOf(first).manager()
+    const selector = { serviceIds: view.services.list().map(({ id }) => id), taskIds: [] }
+    const request = { selector, options: { follow: false, stdout: true, stderr: true }, starts: new Map() }
+    for await (const batch of dispatcher.logs(request, new AbortController().signal)) assert.ok(batch)
+    assert.ok(isCheap())
+    await pause(swarm.cluster.world, 5000)
+    assert.ok(!isCheap())
+  },
+)

@@ -55,8 +55,14 @@ test('a reader reports a broken connection, but not its own cancellation or a no
     far.once('message', () => end(far, () => reader.abort()))
     return readLogs(() => Promise.resolve(near), request, reader.signal).next()
   }
-  await assert.rejects(outcome((far) => far.terminate()), { code: 'Unavailable' })
-  await assert.rejects(outcome((far) => far.send('{')), /malformed logs/)
+  await assert.rejects(
+    outcome((far) => far.terminate()),
+    { code: 'Unavailable' },
+  )
+  await assert.rejects(
+    outcome((far) => far.send('{')),
+    /malformed logs/,
+  )
   assert.equal((await outcome((_far, cancel) => cancel())).done, true)
   assert.equal((await outcome((far) => far.close(1000))).done, true)
   const unreachable = () => Promise.reject(new Error('no leader'))

@@ -5,7 +5,12 @@ import { planJoin } from '../../../src/node/join-request.js'
 import { leaveRefusal, noManagerText } from '../../../src/node/refusals.js'
 
 const ListenAddr = '0.0.0.0:2377'
-const card = (name: string, address: string) => ({ name, addresses: [address], isLoopback: false, isDevice: true })
+const card = (name: string, address: string) => ({
+  name,
+  addresses: [address],
+  isLoopback: false,
+  isDevice: true,
+})
 const cards = [card('eth0', '10.0.0.5'), card('eth1', '10.1.0.5')]
 
 test('an init request gets the defaults of Docker', () => {

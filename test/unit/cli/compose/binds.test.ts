@@ -253,7 +253,7 @@ test('the plan warns of data in a temporary folder of the node', async () => {
 
 test('archives that reach the size limits exactly are shipped', async (t) => {
   const sizes = [500_000, 250_000]
-  const { byteLength } = Buffer
+  const byteLength = Buffer.byteLength.bind(Buffer)
   t.mock.method(Buffer, 'byteLength', (text: string, encoding?: BufferEncoding) =>
     encoding === 'base64' ? sizes.shift() : byteLength(text, encoding),
   )

@@ -239,10 +239,16 @@ test('the size of a tmpfs may be a percentage of memory', () => {
 
 test('several services may publish port 0, because the swarm chooses their numbers', () => {
   const { services } = stackWith('ports: ["0:80", "0:81"]', '  b: { image: busybox, ports: ["0:80"] }')
-  assert.deepEqual(services.map(({ EndpointSpec }) => EndpointSpec?.Ports?.length), [2, 1])
+  assert.deepEqual(
+    services.map(({ EndpointSpec }) => EndpointSpec?.Ports?.length),
+    [2, 1],
+  )
 })
 
 test('an ignored key outside of a service is listed with its whole path', () => {
   const { unused } = stackWith('', 'networks: { default: { ipam: { options: { a: b } } } }')
-  assert.deepEqual(unused.map(({ key }) => key), ['networks.default.ipam.options'])
+  assert.deepEqual(
+    unused.map(({ key }) => key),
+    ['networks.default.ipam.options'],
+  )
 })

@@ -29,7 +29,8 @@ D=#`
 })
 
 test('a colon makes an empty variable count as unset', () => {
-  const expand = (operator: string) => interpolate(`\${SET${operator}x},\${EMPTY${operator}x},\${NO${operator}x}`, lookup)
+  const expand = (operator: string) =>
+    interpolate(`\${SET${operator}x},\${EMPTY${operator}x},\${NO${operator}x}`, lookup)
   assert.deepEqual(['-', ':-', '+', ':+'].map(expand), ['outer,,x', 'outer,x,x', 'x,x,', 'x,,'])
   assert.equal(interpolate('$1 $$ ${NO:-${SET}} $', lookup), '$1 $ outer $')
   assert.throws(() => interpolate('${EMPTY:?}', lookup), { message: 'variable EMPTY must be set' })
@@ -39,7 +40,10 @@ test('a colon makes an empty variable count as unset', () => {
 
 test('a port range has an order, a limit, and one port or as many on the other side', () => {
   const pairs = (text: string) => parsePort(text).map(({ published, target }) => [published, target])
-  assert.deepEqual(pairs('65534-65535:80-81'), [['65534', 80], ['65535', 81]])
+  assert.deepEqual(pairs('65534-65535:80-81'), [
+    ['65534', 80],
+    ['65535', 81],
+  ])
   assert.deepEqual(pairs('90-91:80'), [['90-91', 80]])
   for (const text of ['65536', '81-80', '90:80-81', '90-:80', '-90:80', '80/', 'x80'])
     assert.throws(() => parsePort(text), /invalid port/, text)
@@ -47,7 +51,12 @@ test('a port range has an order, a limit, and one port or as many on the other s
 
 test('a short volume is a bind mount if its source is a path', () => {
   assert.deepEqual(parseVolume('/data/'), { type: 'volume', target: '/data' })
-  assert.deepEqual(parseVolume('my.data:/:nocopy'), { type: 'volume', source: 'my.data', target: '/', volume: { nocopy: true } })
+  assert.deepEqual(parseVolume('my.data:/:nocopy'), {
+    type: 'volume',
+    source: 'my.data',
+    target: '/',
+    volume: { nocopy: true },
+  })
   assert.deepEqual(parseVolume('C:\\x:/x:rw,z,Z,rslave'), {
     type: 'bind',
     source: 'C:\\x',
@@ -83,12 +92,18 @@ test('a later file replaces the logging options only if it changes the driver', 
   assert.deepEqual(merge(earlier, { driver: 'x', options }, path), both)
   assert.deepEqual(merge(earlier, { options }, path), both)
   assert.deepEqual(merge({ options: earlier.options }, { driver: 'x', options }, path), both)
-  for (const other of [['networks', 'a', 'ipam'], [...path, 'x']])
+  for (const other of [
+    ['networks', 'a', 'ipam'],
+    [...path, 'x'],
+  ])
     assert.deepEqual(merge(earlier, { driver: 'y', options }, other), { ...both, driver: 'y' })
 })
 
 test('null keeps an earlier value, except a command, and values of different kinds do not merge', () => {
-  assert.deepEqual([merge('a', null), merge(null, ['a']), merge(['a'], null, ['services', 'a', 'command'])], ['a', ['a'], null])
+  assert.deepEqual(
+    [merge('a', null), merge(null, ['a']), merge(['a'], null, ['services', 'a', 'command'])],
+    ['a', ['a'], null],
+  )
   assert.throws(() => merge(['a'], 'b'), /another kind/)
   assert.throws(() => merge('a', {}), /another kind/)
   for (const path of [[], ['b', 'c'], ['a', 'c']]) assert.deepEqual(without({ a: 1 }, path), { a: 1 })
