@@ -60,3 +60,9 @@ test('a member learns the time from each kind of timestamp', () => {
   clock.learn('networks', aNetwork({ id: 'n' }))
   assert.equal(clock.nowMs(), 3000)
 })
+
+test('a new clock starts at the wall clock, however long the process has run', () => {
+  const env = new SimulatedEnv()
+  env.advance(hourMs)
+  assert.equal(new ClusterClock(env).nowMs(), env.nowMs())
+})

@@ -461,3 +461,10 @@ test('a completer needs none of its methods', async () => {
   })
   await assert.rejects(refused, refusal)
 })
+
+test('an own entry that returns at another index stops the process', () => {
+  const proposed: Uint8Array[] = []
+  const store = new Store(new SimulatedEnv(), { propose: (data) => proposed.push(data) })
+  void store.update((tx) => tx.create('nodes', newObject(aNode({ id: 'n' }))))
+  assert.throws(() => store.apply(2, proposed[0] ?? assert.fail()), /entry 1 came back as 2/)
+})

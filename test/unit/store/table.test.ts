@@ -136,3 +136,11 @@ test('an object that has the same key twice is listed once', () => {
   table.set('a', thing('a', 1, ['red', 'red']))
   assert.deepEqual(ids(table.by('colour', 'red')), ['a'])
 })
+
+test('the list under a key loses its last object when that is removed', () => {
+  const table = things()
+  for (const id of ['a', 'b', 'c']) table.set(id, thing(id, 1, ['red']))
+  table.by('colour', 'red')
+  table.set('c', undefined)
+  assert.deepEqual(ids(table.by('colour', 'red')), ['a', 'b'])
+})

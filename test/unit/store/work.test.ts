@@ -61,3 +61,17 @@ test('batches run until the work is done or the loop stops, and other events get
   await work.inBatches(() => batches < 10, batch)
   assert.equal(batches, 2)
 })
+
+test('a tick ends with the first error of its writes, and reports the others as done', async () => {
+  const work = new Work(memoryStore(new SimulatedEnv()).store, new AbortController().signal)
+  let isDone = false
+  work.update((tx) => tx.remove('configs', 'first'))
+  work.update((tx) => tx.remove('configs', 'second'))
+  work.update(
+    () => undefined,
+    undefined,
+    () => (isDone = true),
+  )
+  await assert.rejects(work.end(), /config first not found/)
+  assert.ok(isDone)
+})

@@ -60,7 +60,12 @@ function place(mounts: readonly string[], situation: Situation = {}): Promise<Pl
     (volumes, at) => `  s${at}: { ${situation.keys ?? 'image: a'}, volumes: [${volumes}] }`,
   )
   const device = 'volumes: { bound: { driver_opts: { type: none, o: bind, device: ./src } } }'
-  const project = projectOfText(['services:', ...lines, device].join('\n'), { HOME: '/home' }, directory)
+  const external = ['secrets: { key: { external: true } }', 'configs: { ini: { external: true } }']
+  const project = projectOfText(
+    ['services:', ...lines, device, ...external].join('\n'),
+    { HOME: '/home' },
+    directory,
+  )
   return placeBinds(project, toStack(project, () => undefined).services, {
     read: (path) => ({ ...disk, ...situation.disk })[path.split('/').at(-1) ?? ''] ?? { kind: 'missing' },
     exists: (path) => path === '/srv/here',
@@ -259,4 +264,41 @@ test('archives that reach the size limits exactly are shipped', async (t) => {
   )
   assert.equal((await place(['./src:/a:ro', './nginx.conf:/b:ro'])).secrets.length, 2)
   assert.deepEqual(sizes, [])
+})
+
+test('the plan says what happens to each bind mount', async () => {
+  const notes = async (mounts: readonly string[], situation?: Situation) =>
+    (await place(mounts, situation)).notes.map((note) => note.replace(/^\S+ \S+ /, ''))
+  const single = {
+    './absent:/a:ro': 'does not exist, so the service gets an empty folder',
+    './src:/a:ro': 'is shipped with the stack',
+    './nginx.conf:/a': 'is shipped with the stack, read-only. If the container must write to it, add :rw',
+    './src:/a': 'is on node-1, so the service runs there',
+    'bound:/a': 'is on node-1, so the service runs there',
+    './absent:/a': 'is created on the node of the first task',
+    '/srv/here:/a': 'is a path of the node that runs the task',
+    '/srv/absent:/a': 'is a path of the node that runs the task, and is created if it is missing',
+  }
+  for (const [mount, note] of Object.entries(single))
+    assert.deepEqual(await notes([mount], { onManager: true }), [note])
+  const shared = 'is created on node-1, where all services that share it run'
+  assert.deepEqual(await notes(['./absent:/a', './absent/sub:/a']), [shared, shared])
+  const before = await place(['./src:/a'], { onManager: true })
+  const stays = 'stays on the node that has it'
+  assert.deepEqual(await notes(['./src:/a'], { before, onManager: true }), [stays])
+  assert.deepEqual(await notes(['./src:/a'], { before }), [
+    `${stays}: the files on this machine are not used`,
+  ])
+})
+
+test('an archive contains the mount points of secrets and configs', async () => {
+  const { secrets } = await place(['./src:/run:ro'], {
+    keys: 'image: a, secrets: [key], configs: [{ source: ini, target: /run/ini }]',
+  })
+  const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
+  assert.deepEqual(entries.flatMap(({ path, kind }) => (kind === 'file' ? path : [])).sort(), [
+    './ini',
+    './main.js',
+    './secrets/key',
+  ])
 })

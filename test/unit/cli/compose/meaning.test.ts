@@ -252,3 +252,35 @@ test('an ignored key outside of a service is listed with its whole path', () => 
     ['networks.default.ipam.options'],
   )
 })
+
+test('memswap_limit includes the memory, and needs a memory limit', () => {
+  const swap = (keys: string) => serviceWith(keys).TaskTemplate?.Resources?.SwapBytes
+  assert.deepEqual(
+    [-1, 0, 1000, 1500].map((sum) => swap(`mem_limit: 1000, memswap_limit: ${sum}`)),
+    [-1, undefined, 0, 500],
+  )
+  assert.equal(swap('memswap_limit: 1000'), undefined)
+  assert.throws(() => swap('mem_limit: 1000, memswap_limit: 999'), /includes the memory/)
+})
+
+test('a request for GPUs becomes the value of --gpus', () => {
+  const label = (request: string) => serviceWith(`gpus: [${request}]`).Labels?.['skep.gpus']
+  assert.deepEqual(
+    [
+      '{ driver: x }',
+      '{ count: 0 }',
+      '{ count: all, capabilities: [gpu, a, b] }',
+      '{ device_ids: [a, b] }',
+    ].map(label),
+    ['all,driver=x', '0', 'all,"capabilities=a,b"', '"device=a,b"'],
+  )
+  assert.throws(() => label('{ count: 1 }, { count: 2 }'), /only once/)
+})
+
+test('restart may limit the attempts, and zero or negative limits mean none', () => {
+  const task = (keys: string) => serviceWith(keys).TaskTemplate ?? {}
+  assert.deepEqual(task('restart: "on-failure:3"').RestartPolicy, { Condition: 'on-failure', MaxAttempts: 3 })
+  assert.deepEqual(task('restart: always').RestartPolicy, { Condition: 'any' })
+  assert.deepEqual(task('pids_limit: -1, cpu_quota: 0').Resources, {})
+  assert.deepEqual(task('cpu_quota: 50000, cpu_period: 0').Resources, { Limits: { NanoCPUs: 5e8 } })
+})

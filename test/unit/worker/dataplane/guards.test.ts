@@ -133,3 +133,14 @@ test('two bindings of a port collide if their addresses overlap', () => {
     expected,
   )
 })
+
+test('the mesh device has the address of its node in each family that the host has', () => {
+  const addresses = (ipv6: boolean) =>
+    allEntries(planMesh(meshInput([], ipv6), new Map())).addresses.flatMap(({ device, address }) =>
+      device === 'skmesh' ? address : [],
+    )
+  assert.deepEqual(
+    [addresses(false), addresses(true)],
+    [['240.0.0.1/32'], ['240.0.0.1/32', 'fd73:6b65:7000::1/128']],
+  )
+})

@@ -88,6 +88,17 @@ test("the kernel's own routes are told from those of other programs", () => {
     assert.equal(eventOf(`route replace ${words} dev a proto 2`), undefined)
 })
 
+test('a link event reports the carrier, and a deleted link is down', () => {
+  const payload = Buffer.alloc(16)
+  // The flags are IFF_UP and IFF_RUNNING.
+  payload.writeUInt32LE(0x41, 8)
+  const [added, deleted] = [16, 17].map((type) =>
+    routeEventOf({ type, flags: 0, sequence: 0, payload }, () => ''),
+  )
+  const running = link({ index: 0, name: '', mtu: '0' })
+  assert.deepEqual([added, deleted], [running, { ...running, isDeleted: true, isUp: false }])
+})
+
 test('routing rules and device settings are decoded', () => {
   const decode = (type: number, header: number[], attributes: [number, number][]) => {
     const parts = [Buffer.from(header), ...attributes.map(([key, value]) => encodeAttribute(key, value))]

@@ -225,5 +225,6 @@ test('a service can shorten the idle timeout of its connections', () => {
   const services = byId({ ...web, options: { ...web.options, idleMs: 90_000 } })
   const { nftables } = planOverlay({ ...input, services })
   assert.match(nftables, /ip daddr 10\.0\.2\.2 meta l4proto tcp ct timeout set "sk_idle-90-tcp-ip"/)
+  assert.match(nftables, /ct timeout sk_idle-90-tcp-ip {[^}]*established : 90/)
   assert.doesNotMatch(planOverlay({ ...input, services, idleTimeouts: false }).nftables, /ct timeout/)
 })
