@@ -42,7 +42,8 @@ for (const target of positionals.length === 0 ? defaultFolders : positionals) {
     disableTypeChecks: false,
     ignorePatterns: ['dist', 'build'],
     tempDirName: 'build/mutate',
-    concurrency: 1,
+    // Many tests wait for sockets or the disk, not for the processor.
+    concurrency: 3,
     // A timeout counts as noticed, so a busy machine must not cause one.
     timeoutMS: 30_000,
     dryRunTimeoutMinutes: 15,
