@@ -20,7 +20,7 @@ import {
   type ClusterRoutes,
   type SocketRoute,
 } from '../../../src/node/cluster-port/cluster-server.js'
-import type { ConnectionLimits } from '../../../src/node/cluster-port/connection-limits.js'
+import { ConnectionCounter, type ConnectionLimits } from '../../../src/node/cluster-port/connection-limits.js'
 import { openSocket } from '../../../src/node/cluster-port/open-socket.js'
 import { CloseCode } from '../../../src/wire/index.js'
 import { Attacker, closed } from '../../lib/attacker.js'
@@ -304,4 +304,15 @@ test('only managers may make heavy calls, and a worker waits after many calls', 
   for (let made = 0; made < 18; made++) await large()
   assert.equal(waits.length, 16)
   await assert.rejects(large(), /too many calls/)
+})
+
+test('a connection counts as that of a node only if the node belongs to the swarm', async (t) => {
+  const proven = t.mock.method(ConnectionCounter.prototype, 'proven')
+  const { address } = await listen(t)
+  for (const nodeId of ['gone', 'known'])
+    await callNode(env, address, 'other', {}, { tls: clientTlsOptions(node({ nodeId })) })
+  assert.deepEqual(
+    proven.mock.calls.map((call) => call.arguments[1].nodeId),
+    ['known'],
+  )
 })

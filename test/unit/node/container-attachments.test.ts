@@ -261,3 +261,9 @@ test('a build has an address until it ends, and a node that leaves frees all add
   await run(attachments.leave())
   assert.deepEqual(managers.addresses, [])
 })
+
+test('an empty container name is not sent to the engine', async (t) => {
+  const { attachments, run } = await aNode(t)
+  const call = t.mock.method(SimulatedEngine.prototype, 'call')
+  assert.deepEqual([await run(attachments.connect('', 'web', {})), call.mock.callCount()], [false, 0])
+})

@@ -4,8 +4,11 @@ import { mock, test } from 'node:test'
 import { formatUnlockKey, KeyReadWriter } from '../../../src/ca/index.js'
 import { clusterOf } from '../../../src/model/cluster-of.js'
 import { latestClusterVersion } from '../../../src/model/cluster-version.js'
+import { clusterError } from '../../../src/model/errors.js'
 import { FairShare } from '../../../src/node/cluster-port/fair-share.js'
 import type { Node } from '../../../src/node/node.js'
+import { WorkerRole } from '../../../src/node/roles/worker.js'
+import { SimExecutor } from '../../../src/worker/executor/sim/executor.js'
 import type { Cluster } from '../../sim/cluster/cluster.js'
 import { unfinishedWork } from '../../sim/cluster/convergence.js'
 import { Invariants } from '../../sim/cluster/invariants.js'
@@ -335,3 +338,26 @@ history(
     assert.ok(!isCheap())
   },
 )
+
+history('a manager reports its advertised address, and the warnings of its worker', async (swarm) => {
+  const node = nodeOf(await swarm.add())
+  await node.init({ ListenAddr, AdvertiseAddr: '198.51.100.7' })
+  const warnings = mock.getter(WorkerRole.prototype, 'warnings', () => ['no overlay networks'])
+  const status = node.status()
+  warnings.mock.restore()
+  assert.deepEqual([status.nodeAddr, status.warnings], ['198.51.100.7', ['no overlay networks']])
+})
+
+history('without its engine, a node creates no swarm, but a manager restarts', async (swarm, first) => {
+  await first.stop()
+  const describe = mock.method(SimExecutor.prototype, 'describe', () =>
+    Promise.reject(clusterError('Unavailable', 'no engine')),
+  )
+  try {
+    await assert.rejects(nodeOf(await swarm.add()).init({ ListenAddr }), /no engine/)
+    await first.start()
+    await swarm.until(() => swarm.cluster.leader === first)
+  } finally {
+    describe.mock.restore()
+  }
+})
