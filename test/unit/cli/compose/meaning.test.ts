@@ -284,3 +284,31 @@ test('restart may limit the attempts, and zero or negative limits mean none', ()
   assert.deepEqual(task('pids_limit: -1, cpu_quota: 0').Resources, {})
   assert.deepEqual(task('cpu_quota: 50000, cpu_period: 0').Resources, { Limits: { NanoCPUs: 5e8 } })
 })
+
+test('two links may use one alias for different services only in different networks', () => {
+  const link = (alias: string, network: string) =>
+    stackWith(
+      'links: ["b:db"], networks: [x, y]',
+      [
+        '  b: { image: busybox, networks: [x] }',
+        `  c: { image: busybox, networks: [${network}] }`,
+        `  d: { image: busybox, networks: [x, y], links: ["c:${alias}"] }`,
+        'networks: { x: {}, y: {} }',
+      ].join('\n'),
+    )
+  assert.throws(() => link('db', 'x'), /db would name both b and c/)
+  assert.doesNotThrow(() => link('db', 'y'))
+  assert.doesNotThrow(() => link('other', 'x'))
+})
+
+test('several services may publish one port in host mode', () => {
+  const ports = 'ports: [{ target: 80, published: 80, mode: host }]'
+  assert.equal(stackWith(ports, `  b: { image: busybox, ${ports} }`).services.length, 2)
+})
+
+test('only a seccomp profile in a file is refused', () => {
+  for (const option of ['seccomp=my.json', 'seccomp:builtin.json'])
+    assert.throws(() => stackWith(`security_opt: ["${option}"]`), /cannot send a seccomp profile/)
+  for (const option of ['seccomp=unconfined', 'seccomp:builtin', 'label=seccomp:x'])
+    assert.doesNotThrow(() => stackWith(`security_opt: ["${option}"]`))
+})
