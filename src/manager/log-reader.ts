@@ -15,7 +15,7 @@ import {
 import { TaskState } from '../model/task-state.js'
 import type { View } from '../store/store.js'
 
-/** What `readLogs` needs from the manager that serves the client. */
+/** The parts of the serving manager that `readLogs` uses. */
 export interface LogReaderHost {
   readonly view: View
   /**

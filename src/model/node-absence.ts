@@ -1,6 +1,6 @@
 import type { Node } from './objects.js'
 
-/** What stops in a graceful shutdown: only the daemon, also the engine with its containers, or the whole host. */
+/** The extent of a graceful shutdown: only the daemon, also the engine with its containers, or the whole host. */
 export type StopScope = 'daemon' | 'engine' | 'host'
 
 /** How long a disconnected node keeps its tasks if there is evidence that its containers still run. */

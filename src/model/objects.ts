@@ -183,7 +183,7 @@ export type Role = 'worker' | 'manager'
 export type NodeState = 'unknown' | 'down' | 'ready' | 'disconnected'
 
 /**
- * What the managers know about a node that has no session.
+ * The managers' evidence about a node that has no session.
  * - `daemon-stopped`: skepd reported that it is stopping, and that its containers keep running.
  * - `engine-stopped`: skepd reported that its containers stop with it.
  * - `host-responds`: the host has responded to a probe since the session ended.

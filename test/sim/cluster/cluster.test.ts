@@ -57,7 +57,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       "if (isForeignRoot(error) && certificateIdentity(this.#keys.certificate).role !== 'witness')",
     ],
     until: /does not converge: host\d is down/,
-    from: 1,
+    from: 53,
   },
   'the leader writes a table that an older manager does not know': {
     patch: [
@@ -66,7 +66,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       'return latestClusterVersion >= features[feature].since',
     ],
     until: /the swarm uses the table/,
-    from: 1,
+    from: 7,
   },
   'join returns before the manager has its vote': {
     patch: ['node/node.js', '.replica.hasVote === false', '.replica.hasVote === null'],
@@ -80,7 +80,7 @@ const pastFaults: Readonly<Record<string, { patch: Patch; until: RegExp; from: n
       'if (manager === undefined || manager.isLeading ||',
     ],
     until: /has left, but stays a voter/,
-    from: 1,
+    from: 9,
   },
 }
 

@@ -174,3 +174,19 @@ test('a backup restores the swarm on another node, which needs the key', { timeo
   await node.unlock(unlockKey)
   assert.equal((await node.manager()).view.configs.list()[0]?.spec.Name, 'kept')
 })
+
+test('a worker deletes the data that an interrupted demotion has left', { timeout: 60_000 }, async (t) => {
+  const directory = newDirectory()
+  const [manager, before] = [newNode(t), newNode(t, directory)]
+  await manager.init(anyPort)
+  const RemoteAddrs = manager.status().remoteManagers.map(({ addr }) => addr)
+  const JoinToken = clusterOf((await manager.manager()).view)?.joinTokens.worker ?? ''
+  await before.join({ ...anyPort, RemoteAddrs, JoinToken })
+  await before.stop()
+  await (await directory.loadKeys())?.createDataKey(env)
+  await env.files.write(directory.managerDatabase, 'secrets', 0o600)
+
+  await newNode(t, directory).start()
+  assert.equal(env.files.size(directory.managerDatabase), undefined)
+  assert.equal((await directory.loadKeys())?.dataKey, undefined)
+})

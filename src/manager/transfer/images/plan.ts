@@ -17,7 +17,7 @@ export interface ImageUse {
 export interface DesiredCopy {
   readonly digest: string
   readonly nodeId: string
-  /** What waits for this copy. A `spare` copy is only for redundancy. */
+  /** The reason for the copy. A `spare` copy is only for redundancy. */
   readonly reason: 'task' | 'update' | 'spare'
 }
 
