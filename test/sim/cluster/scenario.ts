@@ -115,8 +115,8 @@ export class Scenario {
   async #upgrade(machine: Machine): Promise<void> {
     const cluster = this.#cluster
     if (machine.build === this.#builds.old) cluster.world.count('upgrades')
-    await cluster.attempt(`stop ${machine.name}`, () => machine.stop())
     machine.build = this.#builds.current
+    await cluster.attempt(`stop ${machine.name}`, () => machine.stop())
     await cluster.start(machine)
     await this.#operator.deployDatabase()
   }
