@@ -27,7 +27,7 @@ export interface CreateSharingTask {
   readonly object: Omit<NewObject<Task>, 'spec'>
 }
 
-/** Creates a revision without logging its spec. It shares the spec that its service has at this point in the log. */
+/** Creates a revision from the service's current spec, so that the Raft log need not contain that spec twice. */
 export interface CreateSharingRevision {
   readonly op: 'create-sharing'
   readonly table: 'revisions'

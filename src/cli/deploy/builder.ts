@@ -14,7 +14,7 @@ export class Builder {
   /** The image ID that each tag pointed to before the build. */
   readonly #formerIds = new Map<string, string | undefined>()
 
-  /** @param environment variables that point the docker CLI at the engine of `images`. */
+  /** @param environment variables that point the docker CLI at the manager's engine, which builds the images. */
   constructor(images: ManagerImages, positions: Positions, environment: NodeJS.ProcessEnv) {
     this.#images = images
     this.#positions = positions

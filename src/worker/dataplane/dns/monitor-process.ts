@@ -125,7 +125,7 @@ export function retireMonitor(pid: number, configPath: string): void {
   signal(pid, configPath, 'SIGCONT')
 }
 
-/** Finds the PIDs of this file's monitors by their command lines, because a crash can leave a PID file stale. */
+/** Finds the DNS monitor processes that use `configPath`. Searches command lines, because a PID file can be stale. */
 export async function findMonitors(configPath: string): Promise<readonly number[]> {
   const found: number[] = []
   for (const pid of (await readdir('/proc')).map(Number).filter(Number.isInteger)) {
