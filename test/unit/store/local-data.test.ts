@@ -102,7 +102,10 @@ test('tasks prefer their data, except those of global services and parallel jobs
 test('the volumes of a sticky task need a record once it may have written to them', async () => {
   const { view } = await aStore()
   const { Pending, Assigned, Running, Complete, Failed } = TaskState
-  const tasks = [...[Pending, Assigned, Running, Complete, Failed].map((one) => status(one)), status(Failed, [])]
+  const tasks = [
+    ...[Pending, Assigned, Running, Complete, Failed].map((one) => status(one)),
+    status(Failed, []),
+  ]
   assert.deepEqual(tasks.map(dbTask).map(hasStarted), [false, false, true, true, false, true])
   assert.deepEqual(
     tasks.map((fields) => isUnrecorded(view, dbTask(fields))),

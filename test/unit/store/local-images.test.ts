@@ -77,7 +77,10 @@ test('an update waits for the nodes that could run the service and lack its imag
     tx.create('nodes', newObject(aNode({ id: '0', description: { Hostname: 'z', Platform: platform } })))
     tx.update('localImages', digest, { failures: { b: 'disk full' } })
   })
-  assert.equal(imageWaitText(store.view, service), 'waits for its image to reach a, b, c and 1 more (disk full)')
+  assert.equal(
+    imageWaitText(store.view, service),
+    'waits for its image to reach a, b, c and 1 more (disk full)',
+  )
   assert.equal(imageWaitText(store.view, aService({ id: 'web' })), undefined)
 })
 

@@ -7,7 +7,10 @@ import { aNode, aService, aTask } from '../../lib/builders.js'
 const mounts = (...names: string[]) => ({ Mounts: names.map((Source) => ({ Type: 'volume', Source })) })
 
 test('only objects that users name have unique names', () => {
-  assert.equal(tableNames.filter(isUniquelyNamed).join(' '), 'clusters networks secrets configs volumes services')
+  assert.equal(
+    tableNames.filter(isUniquelyNamed).join(' '),
+    'clusters networks secrets configs volumes services',
+  )
 })
 
 test('a service is found by everything that it refers to', () => {
@@ -18,7 +21,11 @@ test('a service is found by everything that it refers to', () => {
     EndpointSpec: { Ports: [{ PublishedPort: 80 }, { PublishedPort: 0 }, {}] },
     TaskTemplate: {
       Networks: [{ Target: 'new' }],
-      ContainerSpec: { ...mounts('data'), Secrets: [{ SecretID: 's' }, {}], Configs: [{ ConfigID: 'c' }, {}] },
+      ContainerSpec: {
+        ...mounts('data'),
+        Secrets: [{ SecretID: 's' }, {}],
+        Configs: [{ ConfigID: 'c' }, {}],
+      },
     },
   }
   const endpoint = { spec: {}, ports: [{ PublishedPort: 53, Protocol: 'udp' }], virtualIPs: [] }
