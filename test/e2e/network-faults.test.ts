@@ -105,7 +105,9 @@ suite(
       )
       await skepd.restart()
       await allIsWell()
-      assert.deepEqual((await load()).failures, [])
+      const { failures } = await load()
+      const logs = `${skepd.log()}\n${cluster.node(1).skepd.log()}`
+      assert.deepEqual(failures, [], `${JSON.stringify(failures)}\n${logs}`)
     })
 
     test('`skep net diff` prints what docs/networks.md shows', async () => {
