@@ -5,11 +5,12 @@ import { packageVersion } from '../env/package-version.js'
 import { stackTrace } from '../env/stack-trace.js'
 import { errorText } from '../model/errors.js'
 import { metadataCommand, pluginMetadata, readPluginCall } from './docker-plugin.js'
-import { loadProgram } from './program.js'
+import { expandHelp, loadProgram } from './program.js'
 
-async function main(args: readonly string[]): Promise<void> {
+async function main(line: readonly string[]): Promise<void> {
+  const args = expandHelp(line)
   const [name = '', ...rest] = args
-  const program = await loadProgram(name === 'help' || name === '__complete' ? rest[0] : name)
+  const program = await loadProgram(name === '__complete' ? rest[0] : name)
   if (name === '__complete') {
     const { printCompletion } = await import('./completion/complete.js')
     await printCompletion(program, rest)

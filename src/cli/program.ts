@@ -25,6 +25,13 @@ const loaders = new Map<string, () => Promise<CommandUnknownOpts>>([
   ['witness', async () => (await import('./witness/command.js')).witnessCommand],
 ])
 
+/** Turns `help volume move` into `volume move --help`. Commander's own command ignores unknown and nested names. */
+export function expandHelp(args: readonly string[]): readonly string[] {
+  const [first, name, ...rest] = args
+  if (first !== 'help' || name === undefined || name === 'help') return args
+  return loaders.has(name) ? [name, ...rest, '--help'] : [name]
+}
+
 /**
  * Builds the `skep` command. After a usage error, `--help` or `--version`, parsing throws a `CommanderError` with the
  * exit code. A subcommand that ends with another code than 0 sets `process.exitCode`.

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CommanderError, type CommandUnknownOpts } from 'commander'
-import { loadProgram } from '../../../src/cli/program.js'
+import { expandHelp, loadProgram } from '../../../src/cli/program.js'
 
 /** Parses a command line. Returns the options that its command would run with, or the exit code and the output. */
 async function parse(line: string) {
-  const args = line.split(' ')
+  const args = expandHelp(line.split(' '))
   const program = await loadProgram(args[0])
   let output = ''
   let options: Record<string, unknown> | undefined
@@ -106,4 +106,11 @@ test('a command loads no other command, and each loader has the name of its comm
   for (const command of (await loadProgram()).commands) {
     assert.deepEqual((await loadProgram(command.name())).commands, [command])
   }
+})
+
+test('help names an unknown command, and finds a nested one', async () => {
+  const unknown = await parse('help stauts')
+  assert.equal(unknown.exitCode, 1)
+  assert.match(unknown.output ?? '', /unknown command 'stauts'/)
+  assert.match((await parse('help volume move')).output ?? '', /^Usage: skep volume move /)
 })
