@@ -155,7 +155,8 @@ function readSecurityOptions(items: readonly string[]): ContainerOptions | undef
 }
 
 function readShmSize(value: string): ContainerOptions | undefined {
-  const bytes = parseBytes(value) ?? 0
+  // Compose files may have spaces in a size, but this label may not.
+  const bytes = /\s/.test(value) ? 0 : (parseBytes(value) ?? 0)
   return bytes > 0 ? { ShmSize: bytes } : undefined
 }
 

@@ -33,6 +33,8 @@ const forbidden: Readonly<Record<string, readonly string[]>> = {
   node: ['cli'],
   routes: ['cli'],
   raft: ['model'],
+  model: ['env/db'],
+  'worker/dataplane': ['env/db'],
   'worker/executor': ['ca', 'wire'],
 }
 
@@ -75,12 +77,12 @@ test('a folder imports only from lower layers', () => {
     if (unit === undefined) return `${relative(root, file)} is in no layer`
     const banned = Object.entries(forbidden).flatMap(([folder, others]) => (isIn(folder, unit) ? others : []))
     return imports(file)
-      .map((target) => unitOf(target) ?? '')
-      .filter(
-        (other) =>
-          other !== unit && (layerOf(other) >= layerOf(unit) || banned.some((folder) => isIn(folder, other))),
-      )
-      .map((other) => `${relative(root, file)} imports src/${other}`)
+      .filter((target) => {
+        const other = unitOf(target) ?? ''
+        const isBanned = banned.some((folder) => isIn(folder, relative(src, target)))
+        return other !== unit && (layerOf(other) >= layerOf(unit) || isBanned)
+      })
+      .map((target) => `${relative(root, file)} imports ${relative(root, target)}`)
   })
   assert.deepEqual(wrong, [])
   assert.ok(files.length > 20, 'the sources were found')
