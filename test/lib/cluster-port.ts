@@ -25,6 +25,7 @@ import { openSocket } from '../../src/node/cluster-port/open-socket.js'
 import { joinRaft, joinRaftCall, probeCall } from '../../src/node/raft-membership.js'
 import { Replica } from '../../src/node/replica.js'
 import { SwarmDirectory, type SavedNodeState } from '../../src/node/state-file.js'
+import { eventually } from './eventually.js'
 
 const anyPort = '127.0.0.1:0'
 
@@ -64,7 +65,7 @@ export class PortCluster {
     return this.run.ownAddress
   }
 
-  /** Adds a follower. */
+  /** Adds a follower, and waits until it votes. Until then, Raft may refuse another change of members. */
   async addManager(): Promise<ManagerServer> {
     const directory = this.#directory()
     const { keys } = await joinCluster(this.#env, directory, this.#target('manager'), neverAborted)
@@ -83,6 +84,10 @@ export class PortCluster {
       run.stopped,
     )
     await run.manager.ready()
+    await eventually('the follower to vote', () => {
+      const { members, lastIndex, commitIndex } = this.run.replica.raft.status()
+      return commitIndex === lastIndex && members.every(({ kind }) => kind === 'voter')
+    })
     return run
   }
 
