@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { posix } from 'node:path'
 import { test } from 'node:test'
 import { keepVolumes } from '../../../../src/cli/deploy/image-volumes.js'
-import { mountsOf, type PathContent } from '../../../../src/cli/compose/files/binds.js'
+import { nameFor } from '../../../../src/cli/compose/files/archives.js'
+import { bindsOf, isBlank, mountsOf, type PathContent } from '../../../../src/cli/compose/files/binds.js'
 import { keptTargets, withKeptVolumes } from '../../../../src/cli/compose/files/kept-volumes.js'
 import { constraintsOf } from '../../../../src/cli/compose/files/on-node.js'
 import { placeBinds, type PlacedBinds } from '../../../../src/cli/compose/files/place.js'
 import { withLocalDataLabels } from '../../../../src/cli/compose/stack/local-data.js'
 import { toStack } from '../../../../src/cli/compose/stack/stack.js'
-import { unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
-import type { ServiceSpec } from '../../../../src/model/spec/index.js'
+import { shippedFilesLabel, unpackFiles, type ShippedEntry } from '../../../../src/model/shipped-files.js'
+import type { Mount, ServiceSpec } from '../../../../src/model/spec/index.js'
+import { stackImageLabel, stackLabel } from '../../../../src/model/stack.js'
 import { projectOfText } from './stack-of.js'
 
 const access = { mode: 0o644, uid: 0, gid: 0 }
@@ -164,6 +167,25 @@ test('a mount without :ro is not shipped if the service appears to write to it',
     ['image: nginx', './sites:/etc/nginx/templates', 'shipped'],
     ['image: influxdb', './nginx.conf:/etc/influxdb2/config.yml', pinned],
     ['image: certbot/certbot', './src:/usr/share/nginx/html', pinned],
+    ['image: certbot/certbot', './src:/etc/nginx/certs', pinned],
+    ['image: certbot/certbot', './nginx.conf:/etc/nginx/certs/a', 'shipped'],
+    ['image: nginxproxy/acme-companion', './src:/etc/nginx/vhost.d', pinned],
+    ['image: nginxproxy/docker-gen', folder, pinned],
+    ['image: influxdb', conf, 'shipped'],
+    ['image: a', './touched:/etc/nginx/a', 'shipped'],
+    ['image: a', './blank:/etc/nginx/a', pinned],
+    ['image: a', './huge:/etc/nginx/a', pinned],
+    [shell('echo x > c/a'), conf, 'shipped'],
+    [shell('true &&  touch  /c/a'), conf, pinned],
+    [shell('echo touch /c/a'), conf, 'shipped'],
+    ['image: a, command: [bash, -euc, touch /c/a]', conf, pinned],
+    [shell('sed -e s/a/b/ -i /c/a'), conf, pinned],
+    [shell('cp /b /d /c/a -v && app'), conf, pinned],
+    [shell('mv /c/a /b'), conf, pinned],
+    ['image: nginx, environment: [A=1, NGINX_ENVSUBST_TEMPLATE_DIR=/t]', `${folder}, ./half:/t/a:ro`, pinned],
+    ['image: nginx, environment: [NGINX_ENVSUBST_OUTPUT_DIR=/c/a]', `${conf}, ${templates}`, pinned],
+    ['image: nginx', `${folder}, ./half:/etc/nginx/conf.d/a.template.old:ro`, 'shipped'],
+    ['image: nginx', `${folder}, ./half:/old/etc/nginx/conf.d/a.template:ro`, 'shipped'],
   ]
   for (const [keys, mounts, desired] of services) {
     const placed = await place([mounts], { keys, onManager: true })
@@ -301,4 +323,283 @@ test('an archive contains the mount points of secrets and configs', async () => 
     './main.js',
     './secrets/key',
   ])
+})
+
+const outcomesOf = async (mounts: readonly string[], situation?: Situation) =>
+  (await place(mounts, situation)).services.map(outcome)
+const containerOf = ({ services: [spec] }: PlacedBinds) => spec?.TaskTemplate?.ContainerSpec ?? {}
+const constrainedTo = (constraint: string) =>
+  `image: a, deploy: { placement: { constraints: ["${constraint}"], max_replicas_per_node: 3 } }`
+
+test('the name of a file decides whether it counts as data', async () => {
+  const outcomes = (names: string) =>
+    Promise.all(
+      names.split(' ').map(async (name) => {
+        const [one] = await outcomesOf([`./${name}:/a`], { onManager: true, disk: { [name]: file('text') } })
+        return one
+      }),
+    )
+  const data = 'acme-v2.json db.json sentinel-01.conf app.log'
+  const settings = 'mydb.json db.json.in my-sentinel.conf sentinel.conf.in app.logrotate'
+  assert.deepEqual(new Set(await outcomes(data)), new Set([pinned]))
+  assert.deepEqual(new Set(await outcomes(settings)), new Set(['shipped']))
+})
+
+test('only a folder with nothing but placeholders is blank', () => {
+  const blank = (name: string) => isBlank(folder(name))
+  assert.deepEqual(['.keep', '.gitignore'].map(blank), [true, true])
+  assert.deepEqual(['.keeper', 'sub./.keep'].map(blank), [false, false])
+})
+
+test('a shipped mount becomes a secret, and the other fields of the service stay', async () => {
+  const placed = await place(['./src:/b:ro, /cache, ./nginx.conf:/a:ro'], {
+    keys: 'image: a, secrets: [key], labels: [own=1]',
+  })
+  const { Labels, Mounts, Secrets, Image } = containerOf(placed)
+  const [src, conf] = placed.secrets
+  const File = { UID: '0', GID: '0', Mode: 0o444 }
+  assert.deepEqual(Secrets, [
+    { SecretName: 'key', File: { ...File, Name: 'key' } },
+    { SecretName: src?.Name, File: { ...File, Name: '/b' } },
+    { SecretName: conf?.Name, File: { ...File, Name: '/a' } },
+  ])
+  assert.deepEqual([Image, Mounts], ['a:latest', [{ Type: 'volume', Target: '/cache' }]])
+  assert.deepEqual(Labels, { own: '1', [stackLabel]: 'shop', [shippedFilesLabel]: '["/a","/b"]' })
+  assert.deepEqual(placed.services[0]?.Labels, { [stackLabel]: 'shop', [stackImageLabel]: 'a' })
+  assert.match(src?.Name ?? '', /^shop_src-[0-9a-f]{6}$/)
+  assert.deepEqual(src?.Labels, { [stackLabel]: 'shop' })
+})
+
+test('a mount on the node keeps its options, and the service keeps its placement', async () => {
+  const placed = await place(['./src:/a:rshared'], {
+    onManager: true,
+    keys: constrainedTo('node.role==manager'),
+  })
+  const { Labels, Mounts, Secrets } = containerOf(placed)
+  const BindOptions = { Propagation: 'rshared', CreateMountpoint: true }
+  assert.deepEqual(Mounts, [{ Type: 'bind', Source: '/project/src', Target: '/a', BindOptions }])
+  assert.deepEqual([Labels, Secrets], [{ [stackLabel]: 'shop' }, []])
+  assert.deepEqual(placed.services[0]?.TaskTemplate?.Placement, {
+    Constraints: ['node.role==manager', pinned],
+    MaxReplicas: 3,
+  })
+})
+
+test('a service without bind mounts is not changed', async () => {
+  const project = projectOfText(
+    'services: { a: { image: a, volumes: ["data:/a"] } }\nvolumes: { data: { name: data } }',
+  )
+  const { services } = toStack(project, () => undefined)
+  const unused = () => assert.fail('no path needs a check')
+  assert.deepEqual(
+    await placeBinds(project, services, { read: unused, exists: unused, compare: unused, deployed: [] }),
+    {
+      services,
+      secrets: [],
+      notes: [],
+    },
+  )
+})
+
+test('the name of an archive is valid, and at most 55 characters long', () => {
+  assert.match(nameFor('shop', 'my  app.v-1', 'a'), /^shop_my-app\.v-1-[0-9a-f]{6}$/)
+  assert.match(nameFor('shop', 'x'.repeat(60), 'a'), /^shop_x{43}-[0-9a-f]{6}$/)
+  assert.match(nameFor('p'.repeat(50), 'folder', 'a'), /^p{50}_-[0-9a-f]{6}$/)
+})
+
+test("an archive's name depends on its path and its mount points, but not on its files", async () => {
+  const name = async (mounts: string, situation?: Situation) =>
+    (await place([mounts], situation)).secrets[0]?.Name
+  const usual = await name('./src:/a:ro')
+  assert.equal(await name('./src:/a:ro', { disk: { src: folder('other.js') }, directory: '/moved' }), usual)
+  const others = await Promise.all(
+    ['./lib/src:/a:ro', './src:/a:ro, /a/x', './src:/a:ro, /a/y'].map((mounts) => name(mounts)),
+  )
+  assert.equal(new Set([usual, ...others]).size, 4)
+})
+
+test("an archive has a file as a mount point only for its own service's file", async () => {
+  const { secrets } = await place(['./absent:/a:ro, ./src:/a/x:ro, ./none:/a/y:ro', './nginx.conf:/a/z:ro'])
+  const entries = await unpackFiles(Buffer.from(secrets[0]?.Data ?? '', 'base64'))
+  assert.deepEqual(
+    entries.map(({ path, kind }) => `${path} ${kind}`),
+    ['. folder', './x folder', './y folder'],
+  )
+})
+
+test('an error names the line of the mount and the reason', async () => {
+  const refusals: readonly (readonly [mounts: readonly string[], message: RegExp])[] = [
+    [
+      ['./src:/a:ro', './src/nginx:/a'],
+      /:2: services.s0.volumes.0: .\/src shares files with .\/src\/nginx, which shop_s1 can/,
+    ],
+    [['./src/nginx:/a:ro', './src:/a'], /:2: .* shares files with .\/src, which shop_s1 can/],
+    [['./src:/a', './src:/a'], /:2: services.s0.volumes.0: /],
+    [['./absent:/b, ./absent:/c, { type: bind, source: ./absent, target: /a }'], /volumes.2: cannot find/],
+    [
+      ['./absent:/a', '{ type: bind, source: ./absent, target: /a }'],
+      /:3: services.s1.volumes.0: cannot find/,
+    ],
+    [['~/src:/a'], /volumes.0: \/home\/src is writable/],
+    [['./half:/a:ro', './other:/b:ro'], /larger than 750 kB after compression/],
+  ]
+  for (const [mounts, message] of refusals) await assert.rejects(place(mounts), message)
+})
+
+test('a mount that comes from volumes_from is placed like the original', async () => {
+  const project = projectOfText(`services:
+  a: { image: a, volumes_from: [b] }
+  b: { image: a, volumes: ["/srv/other:/a"] }
+  c: { image: a, volumes: ["./src:/a:ro"] }
+  d: { image: a, volumes_from: [c] }`)
+  const binds = bindsOf(project, toStack(project, () => undefined).services)
+  assert.deepEqual(
+    binds.map(({ name, refusal }) => refusal(name).message.replace(/^\S+ /, '')),
+    ['b', 'b', 'c', 'c'].map((key) => `services.${key}.volumes.0: ${key === 'b' ? '/srv/other' : './src'}`),
+  )
+})
+
+test('a path that only the node has may be missing on this machine', async () => {
+  const mounts = ['./absent:/b, { type: bind, source: ./src, target: /a }']
+  const before = await place(mounts, { onManager: true })
+  const missing = { src: { kind: 'missing' } } as const
+  assert.deepEqual((await place(mounts, { before, disk: missing })).services, before.services)
+  await assert.rejects(
+    place(['{ type: bind, source: ./none, target: /a }'], { before }),
+    /cannot find .\/none/,
+  )
+})
+
+test('files are shipped again once no deployed or new task can write to them', async () => {
+  const before = await place(['./nginx.conf:/a:rw'], { onManager: true })
+  assert.deepEqual(await outcomesOf(['./nginx.conf:/a'], { before }), [pinned])
+  assert.deepEqual(await outcomesOf(['./nginx.conf:/a:ro'], { before }), ['shipped'])
+  const readOnly = await place(['./big:/a:ro'], { onManager: true })
+  assert.deepEqual(await outcomesOf(['./big:/a'], { before: readOnly, disk: { big: file('a') } }), [
+    'shipped',
+  ])
+})
+
+test('a path in the home folder does not follow the deployed project folder', async () => {
+  const mounts = ['./absent:/a, ~/absent:/b']
+  const placed = await place(mounts, { before: await place(mounts), directory: '/moved' })
+  assert.deepEqual(
+    containerOf(placed).Mounts?.map(({ Source }) => Source),
+    ['/project/absent', '/home/absent'],
+  )
+})
+
+test('a deployed mount keeps its setting for a missing path, and a new mount gets its own', async () => {
+  const before = await place(['/srv/here:/a, /srv/absent:/b'])
+  const [deployed = {}] = before.services
+  const mount = { Type: 'bind', Source: '/srv/absent', Target: '/b' }
+  const old = { ...deployed, TaskTemplate: { ContainerSpec: { Mounts: [mount] } } }
+  const creates = async (mounts: readonly string[]) =>
+    (await place(mounts, { before: { ...before, services: [old] } })).services
+      .flatMap(mountsOf)
+      .map(({ BindOptions }) => BindOptions?.CreateMountpoint === true)
+  assert.deepEqual(await creates(['/srv/absent:/b, /srv/new:/c', '/srv/absent:/b']), [false, true, true])
+  assert.deepEqual(await creates(['{ type: bind, source: /srv/new, target: /c }']), [false])
+})
+
+test('services that share files get no constraint if each already names a node', async () => {
+  const added = async (constraint: string) => {
+    const { services } = await place(['./certs:/a', './certs:/a:ro'], { keys: constrainedTo(constraint) })
+    return services.flatMap(constraintsOf).filter((one) => one !== constraint)
+  }
+  for (const constraint of ['node.id==x', 'node.hostname == x']) assert.deepEqual(await added(constraint), [])
+  for (const constraint of ['node.hostname != x', 'node.labels.node.id==x'])
+    assert.deepEqual(await added(constraint), [pinned, pinned])
+})
+
+test('one service needs no constraint for its own nested mounts', async () => {
+  assert.deepEqual(await outcomesOf(['./certs:/a, ./certs/live:/b:ro']), ['created'])
+})
+
+test('a folder joins all groups of mounts that it contains, and no others', async () => {
+  const mounts = ['./all/a:/a', './all/b:/a', './apart:/a', './all:/a', './all/a/more:/a']
+  assert.deepEqual(await outcomesOf(mounts), [pinned, pinned, 'created', pinned, pinned])
+})
+
+test('a new mount below a deployed folder stays with it, and a new folder above it does not', async () => {
+  const before = await place(['./all/absent:/a'])
+  const below = await outcomesOf(['./all/absent:/a', './all/absent/src:/a'], { before })
+  assert.deepEqual(below, ['node.id==n2', 'node.id==n2'])
+  await assert.rejects(
+    place(['./all/absent:/a', './all:/a'], { before, disk: { all: folder('a') } }),
+    /node-1 does not have it/,
+  )
+})
+
+test('a redeployment keeps only a constraint that Skep wrote', async () => {
+  for (const constraint of ['node.id == x', 'node.labels.node.id==x', 'node.id==x-y']) {
+    const before = await place(['./absent:/a'], { keys: constrainedTo(constraint) })
+    assert.deepEqual(await outcomesOf(['./absent:/a'], { before }), ['created'], constraint)
+  }
+})
+
+test("the plan says that this machine's files are not used if the data is on another node", async () => {
+  const before = await place(['./absent:/a'])
+  const note = async (situation: Situation) => (await place(['./absent:/a'], { before, ...situation })).notes
+  const stays = 'shop_s0: ./absent stays on the node that has it'
+  assert.deepEqual(await note({}), [stays])
+  assert.deepEqual(await note({ onManager: true, disk: { absent: folder('rows') } }), [
+    `${stays}: the files on this machine are not used`,
+  ])
+})
+
+test('a volume ties its services to the manager only if it binds a folder of the project', async () => {
+  const nodes = async (options: string, directory?: string) => {
+    const text = `services:
+  a: { image: a, volumes: ["v1:/a", "v2:/b"] }
+  b: { image: a, volumes: ["v2:/b"] }
+volumes: { v1: { driver_opts: { ${options} } }, v2: }`
+    const project = projectOfText(text, {}, directory)
+    const { services } = await placeBinds(project, toStack(project, () => undefined).services, {
+      read: () => ({ kind: 'missing' }),
+      exists: () => false,
+      compare: () => Promise.resolve({ nodeId: 'n1', hostname: 'node-1', same: true }),
+      deployed: [],
+    })
+    return services.map(constraintsOf)
+  }
+  assert.deepEqual(await nodes('o: "rw,bind", device: /project/data'), [[pinned], []])
+  assert.deepEqual(await nodes('o: addr=nas, device: /project/data'), [[], []])
+  assert.deepEqual(await nodes('o: bind, device: /srv/data'), [[], []])
+  assert.deepEqual(await nodes('o: bind, device: /srv/data', '/'), [[], []])
+})
+
+test('a project in the root folder owns no absolute paths', async () => {
+  assert.deepEqual((await place(['/srv/here:/a'], { directory: '/' })).notes, [
+    'shop_s0: /srv/here is a path of the node that runs the task',
+  ])
+})
+
+test('the plan does not warn of a read-only mount in a temporary folder', async () => {
+  const { notes } = await place(['./huge:/a:ro'], { directory: '/tmp/build', onManager: true })
+  assert.deepEqual(notes, ['shop_s0: ./huge is on node-1, so the service runs there'])
+})
+
+test('a kept volume has the label of its stack, and keeps its options', () => {
+  const Labels = { [stackLabel]: 'shop' }
+  const named = { Type: 'volume', Source: 'own', Target: '/a' }
+  const tmpfs = { Type: 'tmpfs', Target: '/b/tmp' }
+  const spec = (...Mounts: Mount[]) => ({
+    Name: 'db',
+    Labels,
+    TaskTemplate: { ForceUpdate: 1, ContainerSpec: { Image: 'a', Mounts } },
+  })
+  const kept = (name: string, options = {}) => ({
+    Type: 'volume',
+    Target: `/${name}`,
+    Source: `${nameFor('db', posix.basename(name), `/${name}`)}.{{.Task.Slot}}`,
+    VolumeOptions: { ...options, Labels },
+  })
+  const anonymous = { Type: 'volume', Target: '/c', VolumeOptions: { NoCopy: true } }
+  assert.deepEqual(
+    withKeptVolumes(spec(named, tmpfs, anonymous), ['/b', '/a/sub', 'b']),
+    spec(named, tmpfs, kept('c', { NoCopy: true }), kept('a/sub'), kept('b')),
+  )
+  const unchanged = spec(named, tmpfs)
+  assert.equal(withKeptVolumes(unchanged, ['/a']), unchanged)
 })

@@ -83,6 +83,10 @@ const refusals: readonly (readonly [service: string, message: string])[] = [
   ['build: missing', 'build.context: cannot find /project/missing: create it'],
   ['build: { dockerfile: missing }', 'build.dockerfile: cannot find /project/missing'],
   ['build: { dockerfile: a, dockerfile_inline: b }', 'build: has both dockerfile and dockerfile_inline'],
+  [
+    'build: { additional_contexts: [b=missing] }',
+    'build.additional_contexts.b: cannot find /project/missing',
+  ],
   ['build: { tags: [A] }', 'build.tags: invalid tag A'],
   [`build: ., image: 'a@sha256:${'0'.repeat(64)}'`, 'image: a build cannot be named a@sha256'],
   ['build: other, image: shop-first', 'image: first builds another image under this name'],
@@ -110,4 +114,78 @@ for (const [service, message] of refusals) {
 test('an empty value is not passed on, and a map of SSH keys is', () => {
   const { builds } = split("services: { a: { build: { target: '', ssh: { default: null, key: /id } } } }")
   assert.deepEqual(builds[0]?.call.args, ['--ssh=default', '--ssh=key=/id', '/project'])
+})
+
+test('pull_policy never and if_not_present mean the same as build and missing', () => {
+  const pull = (policy: string) =>
+    split(`services: { a: { build: ., image: a, pull_policy: ${policy} } }`).builds[0]?.pull
+  assert.deepEqual(['never', 'if_not_present', 'daily'].map(pull), ['never', 'first', 'always'])
+})
+
+test('a service without a build keeps its image and its secrets', () => {
+  const { builds, project } = split(`
+services:
+  Web: { build: { secrets: [token] } }
+  db: { image: postgres, secrets: [key] }
+  model: { provider: { type: a } }
+secrets: { token: { environment: TOKEN }, key: { file: key.pem } }
+`)
+  assert.deepEqual(
+    builds.map(({ tags }) => tags),
+    [['shop-web']],
+  )
+  assert.deepEqual(
+    Object.values(project.model.services).map(({ image }) => image),
+    ['shop-web', 'postgres', undefined],
+  )
+  assert.deepEqual(Object.keys(project.model.secrets), ['key'])
+})
+
+test('several services may build the same image in the same way', () => {
+  const { builds } = split('services: { a: &same { build: ., image: app }, b: *same }')
+  assert.equal(builds.length, 2)
+})
+
+test('a build names the first key that needs buildx', () => {
+  const key = (build: string) => split(`services: { a: { build: { ${build} } } }`).builds[0]?.buildxKey
+  assert.deepEqual(['target: a, sbom: false', 'ssh: [default], sbom: true'].map(key), [undefined, 'sbom'])
+})
+
+const calls: readonly (readonly [keys: string, args: string])[] = [
+  ['build: { dockerfile: "" }', '/project'],
+  ['build: { platforms: [linux/arm64, linux/amd64] }', '/project'],
+  [
+    'build: { platforms: [linux/arm64, linux/amd64] }, platform: linux/amd64',
+    '--platform=linux/amd64 /project',
+  ],
+  ['build: ., platform: linux/amd64', '--platform=linux/amd64 /project'],
+  [
+    'build: { additional_contexts: [b=docker-image://my-service:1] }',
+    '--build-context=b=docker-image://my-service:1 /project',
+  ],
+  ['build: https://example.com/missing.git', 'https://example.com/missing.git'],
+  ['build: git@example.com:a.git', 'git@example.com:a.git'],
+  ['build: github.com/a/b', 'github.com/a/b'],
+  ['build: ./git@a/github.com/b:c', '/project/git@a/github.com/b:c'],
+]
+
+for (const [keys, args] of calls) {
+  test(`${keys} runs docker build ${args}`, () =>
+    assert.equal(split(`services: { a: { ${keys} } }`).builds[0]?.call.args.join(' '), args))
+}
+
+test('the default Dockerfile may be written in lowercase', () => {
+  const project = projectOfText('services: { a: { build: Dockerfiles } }')
+  const withFile = (name: string) => () =>
+    splitBuilds(project, (path) => ['/project/Dockerfiles', `/project/Dockerfiles/${name}`].includes(path))
+  assert.doesNotThrow(withFile('dockerfile'))
+  assert.doesNotThrow(withFile('Dockerfile'))
+  assert.throws(withFile('other'), /cannot find \/project\/Dockerfiles\/Dockerfile:/)
+})
+
+test('a build secret needs a file that exists, or a value', () => {
+  const build = (secret: string) => () =>
+    split(`services: { a: { build: { secrets: [s] } } }\nsecrets: { s: { ${secret} } }`)
+  assert.throws(build('file: missing'), /services.a.build.secrets: cannot find \/project\/missing/)
+  assert.throws(build('external: true'), /give it a file or a variable$/)
 })

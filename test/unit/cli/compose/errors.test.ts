@@ -1,18 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loadProject } from '../../../../src/cli/compose/project.js'
-
-type Files = Readonly<Record<string, string>>
-
-function load(files: Files, profiles: readonly string[] = []) {
-  return loadProject({
-    files: ['/app/compose.yaml'],
-    envFiles: [],
-    profiles,
-    environment: {},
-    readFile: (path) => (files[path] === undefined ? undefined : Buffer.from(files[path])),
-  })
-}
+import { projectOfFiles as load } from './stack-of.js'
 
 const service = 'services:\n  web:\n    image: busybox\n'
 
@@ -103,6 +91,54 @@ const wrong: readonly (readonly [what: string, text: string, message: string])[]
     `${service}    labels: &a\n      b: *a`,
     '/app/compose.yaml:5: services.web.labels.b: alias *a refers to an anchor that does not exist, or to itself',
   ],
+  ['a list instead of a mapping', '- a', '/app/compose.yaml:1: must be a mapping'],
+  ['a file without services', 'services: {}', '/app/compose.yaml:1: services: no service is left to deploy'],
+  ['an unknown key with special characters', `${service}a/b~c: 1`, '/app/compose.yaml:4: a/b~c: unknown key'],
+  [
+    'the first of two wrong values',
+    `${service}    user: []\n    dns_opt: 1`,
+    '/app/compose.yaml:5: services.web.dns_opt: must be list',
+  ],
+  [
+    'a value that the schema does not list',
+    `${service}    cgroup: other`,
+    '/app/compose.yaml:4: services.web.cgroup: must be equal to one of the allowed values',
+  ],
+  [
+    'a size that is none',
+    `${service}    shm_size: big`,
+    '/app/compose.yaml:4: services.web.shm_size: invalid size "big": write it as 512m or 2g',
+  ],
+  [
+    'a host without an address',
+    `${service}    extra_hosts: [db]`,
+    '/app/compose.yaml:4: services.web.extra_hosts: invalid host "db": write NAME=ADDRESS',
+  ],
+  [
+    'a host without a name',
+    `${service}    extra_hosts: ['=db:1']`,
+    '/app/compose.yaml:4: services.web.extra_hosts: invalid host "=db:1": write NAME=ADDRESS',
+  ],
+  [
+    'a base service that does not exist',
+    `${service}    extends: db`,
+    '/app/compose.yaml:4: services.web.extends: /app/compose.yaml has no service db',
+  ],
+  [
+    'an optional dependency that does not exist',
+    `${service}    depends_on: { db: { condition: service_started, required: false } }`,
+    '/app/compose.yaml:4: services.web.depends_on: service db does not exist',
+  ],
+  [
+    'a secret without a source',
+    `${service}secrets: { key: {} }`,
+    '/app/compose.yaml:4: secrets.key: needs one of file, environment and content',
+  ],
+  [
+    'a config with two sources',
+    `${service}configs: { ini: { file: a, content: b } }`,
+    '/app/compose.yaml:4: configs.ini: needs one of file, environment and content',
+  ],
 ]
 
 for (const [what, text, message] of wrong) {
@@ -155,4 +191,29 @@ test('a missing file is reported, and so is a wrong project name, with its line'
   const include = `${service}include: [{ path: b.yaml, env_file: b.env }]`
   assert.throws(() => load({ '/app/compose.yaml': include }), /cannot find \/app\/b.env/)
   assert.throws(() => load({ '/app/compose.yaml': include, '/app/b.env': '?' }), /b.env: cannot read/)
+})
+
+test('a warning names a cut entrypoint, and a list is never cut', () => {
+  const { warnings } = load({ '/app/compose.yaml': `${service}    entrypoint: a | b\n    command: [a, '|']` })
+  assert.deepEqual(warnings, [
+    '/app/compose.yaml:4: services.web.entrypoint: ends before the first |, as in Compose. Quote that character, or run the command with sh -c',
+  ])
+})
+
+test('an error in an extended service names its own line, not that of a service with a similar name', () => {
+  const files = {
+    '/app/compose.yaml':
+      'services:\n  web: { extends: { file: base.yaml, service: db } }\n  web2: { image: a }',
+    '/app/base.yaml': 'services:\n  db: { image: a }\n  db2: { image: a, user: b }',
+  }
+  const { positions } = load(files)
+  assert.deepEqual(positions.at(['services', 'web', 'image']), { file: '/app/base.yaml', line: 2 })
+  assert.deepEqual(positions.at(['services', 'web2', 'user']), { file: '/app/compose.yaml', line: 3 })
+})
+
+test('files that include each other are refused with the whole chain', () => {
+  const files = { '/app/compose.yaml': 'include: [b.yaml]', '/app/b.yaml': 'include: [compose.yaml]' }
+  assert.throws(() => load(files), {
+    message: '/app/b.yaml:1: include.0: includes itself: /app/compose.yaml → /app/b.yaml → /app/compose.yaml',
+  })
 })

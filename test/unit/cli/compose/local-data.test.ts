@@ -23,6 +23,18 @@ test('a deployment labels replicated services that have local data, unless the f
   )
 })
 
+test('global jobs and services with skep.sticky=off get no labels', () => {
+  assert.equal(service({ Mode: { GlobalJob: {} } }).Labels, undefined)
+  assert.deepEqual(service({ Labels: { 'skep.sticky': 'off' } }).Labels, { 'skep.sticky': 'off' })
+})
+
+test('each node gets its own copy only if the replicas do not fit on one node', () => {
+  const copies = (perNode: number) =>
+    service({ Mode: { Replicated: { Replicas: 2 } } }, {}, perNode).Labels?.['skep.volume-copies']
+  assert.deepEqual([0, 1, 2].map(copies), ['one', 'per-node', 'one'])
+  assert.equal(service({ Mode: { ReplicatedJob: {} } }, {}, 1).Labels?.['skep.volume-copies'], 'one')
+})
+
 test('the plan explains how each volume is handled', () => {
   const services = [
     service({ Name: 'db' }),

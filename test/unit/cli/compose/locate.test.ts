@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
+import { FolderError } from '../../../../src/cli/compose/load.js'
+import { isOn, locateProject, type ComposeInvocation } from '../../../../src/cli/compose/locate.js'
 import { loadProject } from '../../../../src/cli/compose/project.js'
+import { projectOfText } from './stack-of.js'
 
 type Files = Readonly<Record<string, string>>
 
@@ -75,4 +77,57 @@ test('the name comes from the variable, or else the file, or else the folder, an
   assert.equal(nameOf({ '/My.Shop/compose.yaml': text }), 'myshop')
   assert.equal(nameOf(named), 'written')
   assert.equal(nameOf({ ...named, '/My.Shop/.env': 'COMPOSE_PROJECT_NAME=variable' }), 'variable')
+})
+
+test('env files from flags replace the .env, and later ones win', () => {
+  const files = {
+    '/My.Shop/.env': 'A=standard\nB=standard\nC=standard',
+    '/My.Shop/one.env': 'A=one\nB=one',
+    '/My.Shop/two.env': 'B=two',
+    '/My.Shop/compose.yaml': service('a', 'user: $A-$B-$C'),
+  }
+  const user = (invocation: Partial<ComposeInvocation>) => load(files, invocation).services['a']?.user
+  assert.equal(user({ envFiles: ['one.env', 'two.env'] }), 'one-two-')
+  assert.equal(user({ environment: { COMPOSE_ENV_FILES: 'one.env, two.env,' } }), 'one-two-')
+})
+
+test('the project directory defaults to the folder of the first file', () => {
+  const files = {
+    '/My.Shop/.env': 'A=outer',
+    '/My.Shop/_-sub_1/.env': 'A=inner',
+    '/My.Shop/_-sub_1/a.yml': service('a', 'user: $A'),
+  }
+  const found = (invocation: Partial<ComposeInvocation>) => {
+    const { name, services } = load(files, { files: ['_-sub_1/a.yml'], ...invocation })
+    return [name, services['a']?.user]
+  }
+  assert.deepEqual(found({}), ['sub_1', 'inner'])
+  assert.deepEqual(found({ directory: '.' }), ['myshop', 'outer'])
+})
+
+test('the last document with a name names the project, and inner underscores stay', () => {
+  const text = `name: first\n---\nname: my_shop\n---\n${service('a')}`
+  assert.equal(load({ '/My.Shop/compose.yaml': text }).name, 'my_shop')
+})
+
+test('a folder named .env is skipped, but a .env that cannot be read is an error', () => {
+  const failing = (error: Error) => ({
+    files: ['compose.yaml'],
+    readFile: (path: string) => {
+      if (path.endsWith('.env')) throw error
+      return Buffer.from(service('a'))
+    },
+  })
+  assert.equal(servicesOf({}, failing(new FolderError('.env'))), 'a')
+  assert.throws(() => load({}, failing(new Error('no access'))), /no access/)
+})
+
+test('a switch is on only for a whole word that means yes', () => {
+  assert.deepEqual(['1', 'T', 'true', 'y', '10', 'not', '', undefined].filter(isOn), ['1', 'T', 'true', 'y'])
+})
+
+test('the profile * selects all services, and the others are listed as inactive', () => {
+  const text = `${service('a')}---\n${service('b', 'profiles: [x]')}`
+  assert.equal(servicesOf({ '/My.Shop/compose.yaml': text }, {}, ['*']), 'a,b')
+  assert.deepEqual(Object.keys(projectOfText(text).inactive), ['b'])
 })

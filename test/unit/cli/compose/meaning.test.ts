@@ -18,6 +18,8 @@ const ports: readonly (readonly [ports: string, published: string, addresses?: s
   ['"127.0.0.1:80:80", "80:80"', '80:80'],
   ['"80:80", "127.0.0.1:53:53/udp"', '53:53 80:80', '53/udp=127.0.0.1'],
   ['"80:80", "127.0.0.1::80"', ':80 80:80', '80/tcp=0.0.0.0,80/tcp=::,:80/tcp=127.0.0.1'],
+  ['"127.0.0.1:80:80", "127.0.0.1:81:81"', '80:80 81:81', '127.0.0.1'],
+  ['"80:80", "80", "127.0.0.1:81:81"', ':80 80:80 81:81', '81/tcp=127.0.0.1'],
   ['"8000-8005:80", "8000:81", "8000-8005:82"', '8000:81 8001:80 8002:82'],
 ]
 
@@ -132,6 +134,8 @@ const values: readonly (readonly [written: string, seen?: string])[] = [
   ['{{if eq .Task.Slot "1"}}first{{else}}other{{end}}', 'first'],
   ['{{.Task.Slot}} {{ title }}', '1 {{ title }}'],
   ['{{"{{"}} title }}', '{{ title }}'],
+  ['{{ "{{" }} {{ title }}', '{{ {{ title }}'],
+  ['{{if true}}x{{end}}'],
 ]
 
 for (const [written, seen = written] of values) {
@@ -311,4 +315,216 @@ test('only a seccomp profile in a file is refused', () => {
     assert.throws(() => stackWith(`security_opt: ["${option}"]`), /cannot send a seccomp profile/)
   for (const option of ['seccomp=unconfined', 'seccomp:builtin', 'label=seccomp:x'])
     assert.doesNotThrow(() => stackWith(`security_opt: ["${option}"]`))
+})
+
+const bridgeOption = 'com.docker.network.bridge.'
+const other = '  b: { image: busybox }\n'
+const notesOf = (keys: string, rest = '') =>
+  stackWith(keys, rest).unused.map(({ key, text = 'is ignored' }) => `${key} ${text}`)
+const aliasesOf = (keys: string, rest = '') =>
+  stackWith(keys, rest).services.map(({ TaskTemplate: task }) =>
+    task?.Networks?.map(({ Aliases }) => Aliases?.join()).join(' '),
+  )
+
+const choices: readonly (readonly [key: string, refused: readonly string[], accepted: readonly string[]])[] =
+  [
+    ['network_mode', ['"container:x"'], ['host', '"ns:/run/container:1"']],
+    ['pid', ['"container:x"', '"service:b"'], ['host']],
+    ['external_links', ['[db, "db:db2"]'], ['["db:db"]']],
+    ['restart', ['none', '"on-failure:x"'], ['on-failure', '"on-failure:10"', '""']],
+    ['runtime', ['nvidia', 'runc2'], ['runc', '""']],
+    ['cgroup', ['host'], ['private']],
+    ['volumes', ['[{ type: npipe, source: a, target: /a }]'], ['[{ type: tmpfs, target: /a }]']],
+    ['device_cgroup_rules', ['["c 1:3 mr"]'], ['[]']],
+    ['mac_address', ['"02:00:00:00:00:01"'], ['""']],
+    ['use_api_socket', ['true'], ['false']],
+  ]
+
+for (const [key, refused, accepted] of choices) {
+  test(`${key} may be ${accepted.join(' or ')}, but not ${refused.join(' or ')}`, () => {
+    for (const value of refused)
+      assert.throws(() => stackWith(`${key}: ${value}`, other), new RegExp(`:2: services.a.${key}`))
+    for (const value of accepted) assert.deepEqual(notesOf(`${key}: ${value}`, other), [])
+  })
+}
+
+test('volumes_from accepts any service, but no container', () => {
+  const lender = '  my-container: { image: busybox, volumes: [/data] }'
+  assert.throws(() => stackWith('volumes_from: ["container:x"]'), /cannot find the volumes of one container/)
+  assert.deepEqual(notesOf('volumes_from: ["my-container:ro"]', lender), [
+    'a.volumes_from shares the volumes that the file lists, but no VOLUME of an image',
+  ])
+})
+
+test('a network keeps the driver and the options of a plugin', () => {
+  const options = { 'com.docker.network.bridge.name': 'br0' }
+  for (const driver of ['acme/macvlan', 'ipvlan-plus']) {
+    const rest = `networks: { default: ${JSON.stringify({ driver, driver_opts: options })} }`
+    assert.deepEqual(
+      stackWith('', rest).networks.map(({ Driver, Options }) => [Driver, Options]),
+      [[driver, options]],
+    )
+  }
+})
+
+test('an ignored key is listed once, and only if it has a value', () => {
+  assert.deepEqual(notesOf('blkio_config: { weight: 1 }, cpu_shares: 0, cpuset: "", annotations: {}'), [
+    'a.blkio_config is ignored',
+    'a.cpu_shares is ignored',
+  ])
+})
+
+test('a bridge option that isolates containers is refused only if it is off', () => {
+  const bridge = (value: string) =>
+    stackWith(
+      '',
+      `networks: { default: { driver_opts: { ${bridgeOption}enable_ip_masquerade: "${value}" } } }`,
+    )
+  for (const value of ['0', 'F', 'false']) assert.throws(() => bridge(value), /use `internal: true`/)
+  const { networks, unused } = bridge('true')
+  assert.deepEqual([networks[0]?.Options, unused], [undefined, []])
+  assert.deepEqual(notesOf('', `networks: { default: { driver_opts: { ${bridgeOption}name: "0" } } }`), [
+    `networks.default.driver_opts.${bridgeOption}name is ignored`,
+  ])
+})
+
+test('network_mode default means the bridge of the node', () => {
+  assert.deepEqual(serviceWith('network_mode: default').TaskTemplate?.Networks, [{ Target: 'bridge' }])
+})
+
+test('the plan says why ports stay closed', () => {
+  const closed = 'a.ports are not published, as in Compose, because'
+  const networks = 'networks: { in: { internal: true }, out: , given: { external: true, internal: true } }'
+  const reasons: Readonly<Record<string, readonly string[]>> = {
+    'network_mode: host': [`${closed} network_mode is host`],
+    'network_mode: none': [`${closed} network_mode is none`],
+    'network_mode: bridge': [],
+    'networks: [in]': [`${closed} all networks of the service are internal`],
+    'networks: [in, out]': [],
+    'networks: [given]': [],
+  }
+  for (const [keys, notes] of Object.entries(reasons))
+    assert.deepEqual(notesOf(`ports: ["80:80"], ${keys}`, networks), notes, keys)
+  assert.deepEqual(notesOf('ports: [], network_mode: host'), [])
+})
+
+test('the plan warns of a host address that not every node has', () => {
+  const notes = (address: string) => notesOf(`ports: [{ target: 80, host_ip: "${address}" }]`)
+  assert.deepEqual(['127.0.0.2', '0.0.0.0', '::', '::1'].flatMap(notes), [])
+  for (const address of ['10.127.0.1', '10.0.0.0', 'fd00::1', '::12'])
+    assert.deepEqual(notes(address), [`a.ports at ${address} are open only on a node that has this address`])
+})
+
+test("the default address of any of a service's bridges applies to its ports without an address", () => {
+  const { Labels } = serviceWith(
+    'ports: ["80:80", "127.0.0.2:81:81"], networks: [x, y]',
+    `networks: { x: , y: { driver_opts: { ${bridgeOption}host_binding_ipv4: 127.0.0.1 } } }`,
+  )
+  assert.equal(Labels?.['skep.publish-addr'], '80/tcp=127.0.0.1,81/tcp=127.0.0.2')
+})
+
+test("a port keeps the file's own addresses if its container port also has a limited one", () => {
+  const { Labels, Mode } = serviceWith(
+    'ports: ["80:80", "127.0.0.1::80"], deploy: { replicas: 2, labels: ["skep.publish-addr=eth0, eth1"] }',
+  )
+  assert.equal(Labels?.['skep.publish-addr'], 'eth0, eth1,80/tcp=eth0,80/tcp=eth1,:80/tcp=127.0.0.1')
+  assert.deepEqual(Mode, { Replicated: { Replicas: 2 } })
+})
+
+test('a port in host mode accepts only the address 0.0.0.0', () => {
+  const port = (target: number, address: string) => `{ target: ${target}, host_ip: ${address}, mode: host }`
+  assert.deepEqual(serviceWith(`ports: [${port(80, '0.0.0.0')}]`).EndpointSpec?.Ports, [
+    { Protocol: 'tcp', TargetPort: 80, PublishMode: 'host' },
+  ])
+  assert.throws(
+    () => stackWith(`ports: [${port(80, '0.0.0.0')}, ${port(81, '127.0.0.1')}]`),
+    /remove the mode/,
+  )
+})
+
+test('a range skips the ports of other services', () => {
+  const { EndpointSpec } = serviceWith('ports: ["80-81:80"]', b)
+  assert.equal(EndpointSpec?.Ports?.[0]?.PublishedPort, 81)
+})
+
+test('a host name becomes an alias only with a domain, and a link only for its target', () => {
+  assert.deepEqual(aliasesOf('hostname: mail'), ['a'])
+  assert.deepEqual(aliasesOf('domainname: example.com'), ['a'])
+  assert.deepEqual(aliasesOf('links: [b]', other), ['a', 'b'])
+  assert.deepEqual(aliasesOf('links: ["b:db", "b:sql"]', `${other}  c: { image: busybox }`), [
+    'a',
+    'db,sql,b',
+    'c',
+  ])
+})
+
+test('the alias of a link must not name another service in a shared network', () => {
+  const link = (keys: string, alias = 'db') =>
+    aliasesOf(
+      `links: ["b:${alias}"], networks: [x, y, z]`,
+      `  b: { image: busybox, networks: [x, y] }\n  c: { image: busybox, ${keys} }\nnetworks: { x: , y: , z: }`,
+    )
+  for (const keys of ['container_name: db, networks: [y]', 'networks: { y: { aliases: [db] } }'])
+    assert.throws(() => link(keys), /db would name both b and c/)
+  assert.deepEqual(link('container_name: db, networks: [z]'), ['a a a', 'db,b db,b', 'db,c'])
+  // A link without an alias adds no name, so it causes no conflict.
+  assert.deepEqual(link('networks: { y: { aliases: [b] } }', 'b'), ['a a a', 'b b', 'b,c'])
+})
+
+const hostnames: readonly (readonly [keys: string, hostname: string | undefined])[] = [
+  ['uts: host, hostname: own', '{{.Node.Hostname}}'],
+  ['domainname: example.com', 'a.example.com'],
+  ['command: listen a:80', 'a'],
+  ['command: listen my-db.1:80, container_name: my-db.1', 'my-db.1'],
+  ['command: listen a:b', undefined],
+  ['command: listen b.a:80', undefined],
+  ['command: listen a:80, deploy: { replicas: 2 }', undefined],
+  ['command: listen a:80, deploy: { mode: global }', undefined],
+]
+
+for (const [keys, hostname] of hostnames) {
+  test(`a service with ${keys} has ${hostname ?? 'no'} host name`, () =>
+    assert.equal(containerWith(keys).Hostname, hostname))
+}
+
+test('the plan lists the names that change', () => {
+  assert.deepEqual(notesOf('domainname: example.com', '  my_web.-_: { image: busybox }'), [
+    'a.domainname becomes part of the host name: a.example.com',
+    'my_web.-_ is called shop_my_web in the swarm',
+  ])
+})
+
+test('only a name of more than 63 characters is shortened, and never that of an external network', () => {
+  const target = (network: string) =>
+    serviceWith('', `networks: { default: { ${network} } }`).TaskTemplate?.Networks?.[0]?.Target ?? ''
+  assert.equal(target(`name: ${'x'.repeat(63)}`), 'x'.repeat(63))
+  assert.match(target(`name: ${'x'.repeat(64)}`), /^x{56}-[0-9a-f]{6}$/)
+  assert.equal(target('name: my.net, external: true'), 'my.net')
+})
+
+test('a variable without a value is passed on by its name', () => {
+  assert.deepEqual(containerWith('environment: [B, A=]').Env, ['A=', 'B'])
+})
+
+test('a mount target starts with a slash or a template', () => {
+  assert.equal(containerWith('tmpfs: ["{{.Service.Name}}"]').Mounts?.[0]?.Target, '{{.Service.Name}}')
+  for (const target of ['run/app', 'run:/app'])
+    assert.throws(() => stackWith(`tmpfs: ["${target}"]`), /start it with \/$/)
+})
+
+test('volumes_from is writable by default, passes mounts on, and leaves out a tmpfs', () => {
+  const { services } = stackWith(
+    'volumes_from: [b], volumes: [/own]',
+    `  b: { image: busybox, volumes_from: [c] }
+  c: { image: busybox, volumes: [/var/my.db, "/srv:/srv", { type: tmpfs, target: /tmp }] }`,
+  )
+  const [first, , last] = services.map(({ TaskTemplate: task }) =>
+    task?.ContainerSpec?.Mounts?.map(({ Source, Target, ReadOnly }) => [Source, Target, ReadOnly]),
+  )
+  const shared = [
+    ['shop_c_var_my.db', '/var/my.db', undefined],
+    ['/srv', '/srv', undefined],
+  ]
+  assert.deepEqual(first, [...shared, [undefined, '/own', undefined]])
+  assert.deepEqual(last, [...shared, [undefined, '/tmp', undefined]])
 })

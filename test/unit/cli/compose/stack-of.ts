@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import type { Environment } from '../../../../src/cli/compose/env-file.js'
 import type { ReadFile } from '../../../../src/cli/compose/load.js'
 import { loadProject, type Project } from '../../../../src/cli/compose/project.js'
@@ -5,7 +6,7 @@ import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
 
 /** Loads `compose.yaml` in `directory` as the project `shop`. */
 function projectOf(readFile: ReadFile, environment: Environment = {}, directory = '/project'): Project {
-  const files = [`${directory}/compose.yaml`]
+  const files = [posix.join(directory, 'compose.yaml')]
   return loadProject({ files, envFiles: [], name: 'shop', profiles: [], environment, readFile })
 }
 
@@ -24,4 +25,18 @@ export function projectOfText(text: string, environment?: Environment, directory
 
 export function stackOfText(text: string): Stack {
   return stackOf(only(text))
+}
+
+/** The texts of files, by their absolute paths. */
+export type Files = Readonly<Record<string, string>>
+
+/** Loads `/app/compose.yaml` from `files`, without a given name or variables. */
+export function projectOfFiles(files: Files): Project {
+  return loadProject({
+    files: ['/app/compose.yaml'],
+    envFiles: [],
+    profiles: [],
+    environment: {},
+    readFile: (path) => (files[path] === undefined ? undefined : Buffer.from(files[path])),
+  })
 }

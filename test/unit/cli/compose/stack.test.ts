@@ -2,7 +2,8 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
-import type { Stack } from '../../../../src/cli/compose/stack/stack.js'
+import { FolderError, type ReadFile } from '../../../../src/cli/compose/load.js'
+import { toStack, type Stack } from '../../../../src/cli/compose/stack/stack.js'
 import { normaliseServiceSpec } from '../../../../src/manager/control/services/normalise.js'
 import { checkSkepLabels } from '../../../../src/model/skep-labels.js'
 import {
@@ -11,10 +12,11 @@ import {
   NetworkSpecSchema,
   SecretSpecSchema,
   type ConfigReference,
+  type Mount,
   type ServiceSpec,
 } from '../../../../src/model/spec/index.js'
 import { readProjectFile } from './project-files.js'
-import { stackOf, stackOfText } from './stack-of.js'
+import { projectOfText, stackOf, stackOfText } from './stack-of.js'
 import { stackRecordingsFolder, stacksFolder, type StackRecording } from './stacks.js'
 
 for (const name of readdirSync(stacksFolder)) {
@@ -136,6 +138,7 @@ test('depends_on becomes dependencies, and a service that must complete for othe
 
 const impossible: readonly (readonly [what: string, text: string, message: string])[] = [
   ['a build that has not become an image', 'build: .', '2: services.a.image: must be set'],
+  ['an invalid image', 'image: A', '2: services.a: invalid image "A"'],
 ]
 
 for (const [what, text, message] of impossible) {
@@ -145,6 +148,148 @@ for (const [what, text, message] of impossible) {
     })
   })
 }
+
+const serviceWith = (keys: string, rest = '') =>
+  stackOfText(`services:\n  a: { image: busybox, ${keys} }\n${rest}`).services[0] ?? {}
+const containerWith = (keys: string, rest = '') => serviceWith(keys, rest).TaskTemplate?.ContainerSpec ?? {}
+const ofStack = { 'com.docker.stack.namespace': 'shop' }
+
+test('a service without options gets no empty fields', () => {
+  assert.deepEqual(serviceWith('healthcheck: {}, command: [], privileged: false'), {
+    Name: 'shop_a',
+    Labels: { ...ofStack, 'com.docker.stack.image': 'busybox' },
+    TaskTemplate: {
+      ContainerSpec: { Image: 'busybox:latest', Labels: ofStack, Privileges: { NoNewPrivileges: false } },
+      Resources: {},
+      Placement: {},
+      Networks: [{ Target: 'shop_default', Aliases: ['a'] }],
+      ForceUpdate: 0,
+    },
+    Mode: { Replicated: {} },
+    EndpointSpec: {},
+  })
+  assert.deepEqual(serviceWith('deploy: { mode: replicated-job }').Mode, { ReplicatedJob: {} })
+})
+
+test('an image with a digest gets no tag', () => {
+  const image = `busybox@sha256:${'0'.repeat(64)}`
+  const [service] = stackOfText(`services: { a: { image: "${image}" } }`).services
+  assert.equal(service?.TaskTemplate?.ContainerSpec?.Image, image)
+})
+
+test('capabilities get their full names, and cap_add overrides cap_drop', () => {
+  const { CapabilityAdd, CapabilityDrop } = containerWith(
+    'cap_add: [kill, CAP_CHOWN, chown], cap_drop: [KILL, mknod]',
+  )
+  assert.deepEqual([CapabilityAdd, CapabilityDrop], [['CAP_CHOWN', 'CAP_KILL'], ['CAP_MKNOD']])
+})
+
+test('secrets, ulimits, networks and ports are sorted, so that their order in the file restarts no task', () => {
+  const rest = 'secrets: { x: &given { external: true }, y: *given, z: *given }\nnetworks: { x: , y: , z: }'
+  const { TaskTemplate: task, EndpointSpec: endpoint } = serviceWith(
+    'secrets: [y, z, x], ulimits: { y: 1, z: 1, x: 1 }, networks: [y, z, x], ports: ["2:1", "3:1", "1:1"]',
+    rest,
+  )
+  const sorted = [
+    task?.ContainerSpec?.Secrets?.map(({ SecretName }) => SecretName),
+    task?.ContainerSpec?.Ulimits?.map(({ Name }) => Name),
+    task?.Networks?.map(({ Target }) => Target),
+    endpoint?.Ports?.map(({ PublishedPort }) => PublishedPort),
+  ]
+  assert.deepEqual(sorted.map(String), ['x,y,z', 'x,y,z', 'shop_x,shop_y,shop_z', '1,2,3'])
+})
+
+test('deploy.resources overrides the older keys', () => {
+  const { TaskTemplate: task } = serviceWith(`cpus: 2, mem_limit: 100, memswap_limit: 500, pids_limit: 0,
+    mem_reservation: 50, deploy: { resources: { limits: { memory: '200' }, reservations: { generic_resources: [{}] } } }`)
+  assert.deepEqual(task?.Resources, {
+    Limits: { NanoCPUs: 2e9, MemoryBytes: 200, Pids: 0 },
+    Reservations: { MemoryBytes: 50, GenericResources: [] },
+    SwapBytes: 300,
+  })
+})
+
+const recursive = (value: string) =>
+  `volumes: [{ type: bind, source: /a, target: /a, bind: { recursive: ${value} } }]`
+const bind = { Type: 'bind', Source: '/a' }
+const mounts: readonly (readonly [keys: string, mount: Mount])[] = [
+  [recursive('enabled'), bind],
+  [recursive('disabled'), { ...bind, BindOptions: { NonRecursive: true } }],
+  [recursive('writable'), { ...bind, BindOptions: { ReadOnlyNonRecursive: true } }],
+  [recursive('readonly'), { ...bind, BindOptions: { ReadOnlyForceRecursive: true } }],
+  ['volumes: [/a]', { Type: 'volume' }],
+  [
+    'volumes: ["plain:/a:rshared"]',
+    { Type: 'volume', Source: 'shop_plain', VolumeOptions: { Labels: ofStack } },
+  ],
+  [
+    'volumes: ["plugin:/a"]',
+    {
+      Type: 'volume',
+      Source: 'shop_plugin',
+      VolumeOptions: { Labels: ofStack, DriverConfig: { Name: 'x' } },
+    },
+  ],
+  [
+    'volumes: ["tuned:/a"]',
+    {
+      Type: 'volume',
+      Source: 'shop_tuned',
+      VolumeOptions: { Labels: ofStack, DriverConfig: { Options: { size: '1' } } },
+    },
+  ],
+  ['volumes: [{ type: cluster, source: plain, target: /a }]', { Type: 'cluster', Source: 'shop_plain' }],
+  ['volumes: [{ type: image, source: x, target: /a }]', { Type: 'image', Source: 'x' }],
+  [
+    'volumes: [{ type: tmpfs, target: /a, tmpfs: { mode: 0700 } }]',
+    { Type: 'tmpfs', TmpfsOptions: { Mode: 0o700 } },
+  ],
+  ['tmpfs: /a', { Type: 'tmpfs' }],
+]
+
+for (const [keys, mount] of mounts) {
+  test(`${keys} becomes a mount with only the options of its type`, () => {
+    const volumes = 'volumes: { plain: , plugin: { driver: x }, tuned: { driver_opts: { size: 1 } } }'
+    assert.deepEqual(containerWith(keys, volumes).Mounts, [{ ...mount, Target: '/a' }])
+  })
+}
+
+test('only the first colon of a security option becomes an equals sign', () => {
+  const { Labels } = serviceWith('security_opt: ["label:level:s0:c1,c2"]')
+  assert.equal(Labels?.['skep.security-opt'], '"label=level:s0:c1,c2"')
+})
+
+const secretOf = (source: string, readFile: ReadFile = () => undefined) =>
+  toStack(
+    projectOfText(`services: { a: { image: a, secrets: [s] } }\nsecrets: { s: { ${source} } }`),
+    readFile,
+  ).secrets
+
+test('a secret with a driver needs no data', () => {
+  assert.deepEqual(secretOf('driver: vault, driver_opts: { path: a }'), [
+    { Name: 'shop_s', Labels: ofStack, Driver: { Name: 'vault', Options: { path: 'a' } } },
+  ])
+})
+
+test('a secret whose data cannot be read is refused with the reason', () => {
+  const failing = (error: Error) => () => {
+    throw error
+  }
+  assert.throws(() => secretOf('environment: KEY'), /:2: secrets.s: variable KEY is not set$/)
+  assert.throws(() => secretOf('file: key'), /:2: secrets.s: cannot find \/project\/key$/)
+  assert.throws(() => secretOf('file: key', failing(new Error('no access'))), /:2: secrets.s: no access$/)
+  assert.throws(
+    () => secretOf('file: key', failing(new FolderError('key'))),
+    /:2: secrets.s: key is a folder, not a file; list the folder under the `volumes`/,
+  )
+})
+
+test('a service that must complete for others keeps its own restart policy', () => {
+  const waiting = '  b: { image: a, depends_on: { a: { condition: service_completed_successfully } } }'
+  assert.deepEqual(serviceWith('restart: on-failure', waiting).TaskTemplate?.RestartPolicy, {
+    Condition: 'on-failure',
+  })
+})
 
 /** Normalizes a stack's specs as a manager stores them, and sorts them by name. */
 function comparable({ networks, configs, secrets, services }: Omit<Stack, 'unused'>) {

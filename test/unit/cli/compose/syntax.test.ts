@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lookupIn, parseEnvFile, parseRawEnvFile } from '../../../../src/cli/compose/env-file.js'
+import {
+  lookupIn,
+  parseEnvFile,
+  parseRawEnvFile,
+  type Environment,
+} from '../../../../src/cli/compose/env-file.js'
 import { interpolate } from '../../../../src/cli/compose/interpolate.js'
-import { merge } from '../../../../src/cli/compose/merge.js'
+import { merge, uniqueItems } from '../../../../src/cli/compose/merge.js'
 import { parsePort } from '../../../../src/cli/compose/ports.js'
 import { toBoolean, toNumber } from '../../../../src/cli/compose/scalars.js'
 import { shellWords } from '../../../../src/cli/compose/shell-words.js'
-import { without } from '../../../../src/cli/compose/tree.js'
+import { textsOf, without, type Mapping } from '../../../../src/cli/compose/tree.js'
 import { parseVolume } from '../../../../src/cli/compose/volumes.js'
 
 const lookup = lookupIn({ SET: 'outer', EMPTY: '' })
@@ -107,4 +112,84 @@ test('null keeps an earlier value, except a command, and values of different kin
   assert.throws(() => merge(['a'], 'b'), /another kind/)
   assert.throws(() => merge('a', {}), /another kind/)
   for (const path of [[], ['b', 'c'], ['a', 'c']]) assert.deepEqual(without({ a: 1 }, path), { a: 1 })
+})
+
+test('an env file may have spaces, comments and escapes in many places', () => {
+  const files: readonly (readonly [text: string, variables: Environment])[] = [
+    ['A=  1\nB=\nC=2', { A: '1', B: '', C: '2' }],
+    ['  # one\n\n  # two\nA=it\'s "so"', { A: 'it\'s "so"' }],
+    ['SET', { SET: 'outer' }],
+    ['SET=inner\nA=$SET', { SET: 'inner', A: 'outer' }],
+    ['A="\\\\n\\n\\q$$"', { A: '\\n\n\\q$' }],
+  ]
+  for (const [text, variables] of files) assert.deepEqual(parseEnvFile(text, lookup), variables, text)
+  assert.deepEqual(parseRawEnvFile('# A=1\nB=2#\n=3', lookup), { B: '2#', '': '3' })
+})
+
+test('an unset variable without a default is reported, and a set one is not', () => {
+  const missing: string[] = []
+  const text = interpolate('$SET$A ${B} ${C:-$D} ${SET:?x} ${NO-a\nb}', lookup, (name) => missing.push(name))
+  assert.deepEqual([text, missing], ['outer   outer a\nb', ['A', 'B', 'D']])
+  assert.throws(() => interpolate('${SET x-y}', lookup), /invalid use of \$/)
+})
+
+test('a port has an address only if it names one', () => {
+  assert.deepEqual(parsePort('80/UDP'), [{ mode: 'ingress', target: 80, protocol: 'udp' }])
+  assert.deepEqual(parsePort('[::1]::80'), [{ mode: 'ingress', host_ip: '::1', target: 80, protocol: 'tcp' }])
+  assert.throws(() => parsePort('1-2-3:80'), /invalid port/)
+})
+
+test('a short volume has only the options that it names', () => {
+  assert.deepEqual(parseVolume('/a//b/../c/'), { type: 'volume', target: '/a/c' })
+  assert.deepEqual(parseVolume('data:C:\\x:ro'), {
+    type: 'volume',
+    source: 'data',
+    target: 'C:\\x',
+    read_only: true,
+  })
+})
+
+test('a command may end with a word, an operator or an escaped quote', () => {
+  assert.deepEqual(shellWords('a "b c"'), { words: ['a', 'b c'] })
+  assert.deepEqual(shellWords('a\\" "b"|c'), { words: ['a"', 'b'], operator: '|' })
+})
+
+test('a later item replaces an earlier one only if both mean the same thing', () => {
+  const lists: readonly (readonly [key: string, earlier: Mapping, same: Mapping, other: Mapping])[] = [
+    ['ports', { target: 1 }, { target: 1, protocol: 'tcp' }, { target: 1, published: '2' }],
+    ['volumes', { target: '/a' }, { target: '/a', source: 'x' }, { target: '/b' }],
+    ['devices', { target: '/a' }, { target: '/a', source: 'x' }, { target: '/b' }],
+    ['configs', { source: 'a' }, { source: 'x', target: '/a' }, { source: 'b' }],
+    ['secrets', { source: 'a' }, { source: 'x', target: '/run/secrets/a' }, { source: 'b' }],
+    ['env_file', { path: 'a' }, { path: 'a', required: false }, { path: 'b' }],
+  ]
+  for (const [key, earlier, same, other] of lists)
+    assert.deepEqual(uniqueItems([earlier, other, same], ['services', 'a', key]), [same, other], key)
+  const pools = [{ subnet: 'a' }, { subnet: 'b' }, { subnet: 'a', gateway: 'c' }] as const
+  assert.deepEqual(uniqueItems(pools, ['networks', 'a', 'ipam', 'config']), [pools[2], pools[1]])
+})
+
+test('commands and ulimits are replaced whole, and a command may repeat a word', () => {
+  for (const key of 'command entrypoint healthcheck.test post_start.0.command pre_stop.0.command'.split(
+    ' ',
+  )) {
+    const path = ['services', 'a', ...key.split('.')]
+    assert.deepEqual(uniqueItems(merge(['a'], ['b', 'b'], path), path), ['b', 'b'], key)
+  }
+  assert.equal(merge({ soft: 1, hard: 2 }, 3, ['services', 'a', 'ulimits', 'nofile']), 3)
+})
+
+test('a mapping does not merge with a list or a text, and only logging depends on its driver', () => {
+  for (const [earlier, later] of [
+    [{}, []],
+    [[], {}],
+    [{}, 'a'],
+    ['a', []],
+  ] as const)
+    assert.throws(() => merge(earlier, later), /another kind/)
+  assert.deepEqual(merge({ driver: 'x', a: 1 }, { driver: 'y' }, ['a', 'b', 'c']), { driver: 'y', a: 1 })
+})
+
+test('only scalars have a text', () => {
+  assert.deepEqual(textsOf(['a', 0, false, null, {}, []]), ['a', '0', 'false'])
 })
