@@ -10,7 +10,7 @@ import {
   type YAMLMap,
 } from 'yaml'
 import { ComposeError, Positions, type Position } from './positions.js'
-import type { Mapping, Path, Value } from './tree.js'
+import { isMapping, type Mapping, type Path, type Value } from './tree.js'
 
 /** One YAML document of a Compose file, or the result of merging several. */
 export interface Layer {
@@ -122,7 +122,7 @@ class DocumentReader {
   #merged(value: unknown, path: Path): readonly Mapping[] {
     const node = isAlias(value) ? value.resolve(this.#document) : value
     if (isSeq(node)) return node.items.flatMap((item) => this.#merged(item, path))
-    return isMap(node) ? [this.#mapping(node, path)] : []
+    return [this.#value(value, path)].filter(isMapping)
   }
 
   #note(node: unknown, path: Path): void {

@@ -91,6 +91,16 @@ const wrong: readonly (readonly [what: string, text: string, message: string])[]
     `${service}    labels: &a\n      b: *a`,
     '/app/compose.yaml:5: services.web.labels.b: alias *a refers to an anchor that does not exist, or to itself',
   ],
+  [
+    'a merge of an anchor that does not exist',
+    `${service}    <<: *defaults`,
+    '/app/compose.yaml:4: services.web: alias *defaults refers to an anchor that does not exist, or to itself',
+  ],
+  [
+    'a merge of what is around it',
+    `${service}    labels: &a\n      <<: *a`,
+    '/app/compose.yaml:5: services.web.labels: alias *a refers to an anchor that does not exist, or to itself',
+  ],
   ['a list instead of a mapping', '- a', '/app/compose.yaml:1: must be a mapping'],
   ['a file without services', 'services: {}', '/app/compose.yaml:1: services: no service is left to deploy'],
   ['an unknown key with special characters', `${service}a/b~c: 1`, '/app/compose.yaml:4: a/b~c: unknown key'],
