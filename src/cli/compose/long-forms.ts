@@ -111,7 +111,7 @@ const resources = `${service}deploy.resources.*.`
 export const longForms = new PathRules<Rewrite>({
   ...group(toResource, '', 'networks.* volumes.* secrets.* configs.*'),
   ...group(toLabels, '', 'networks.*.labels volumes.*.labels secrets.*.labels configs.*.labels'),
-  ...group(toLabels, '', 'networks.*.driver_opts volumes.*.driver_opts'),
+  ...group(toLabels, '', 'networks.*.driver_opts volumes.*.driver_opts secrets.*.driver_opts'),
   ...group(toBoolean, '', 'networks.*.external volumes.*.external secrets.*.external configs.*.external'),
   ...group(toBoolean, 'networks.*.', 'internal attachable enable_ipv4 enable_ipv6'),
 
@@ -163,6 +163,7 @@ export const longForms = new PathRules<Rewrite>({
     service,
     'depends_on.*.required depends_on.*.restart volumes.*.read_only volumes.*.volume.nocopy',
   ),
+  ...group(toBoolean, service, 'env_file.*.required volumes.*.bind.create_host_path'),
   ...group(
     toNumber,
     service,

@@ -129,3 +129,14 @@ test('YAML has octal numbers, merges, resets and empty documents', () => {
   ])
   assert.deepEqual(trees('# nothing'), [])
 })
+
+test('values that a variable or YAML gives another type get the type of their key', () => {
+  const { model } = load({
+    '/app/compose.yaml': `${service}    env_file: [{ path: absent.env, required: '\${REQUIRED:-false}' }]
+    volumes: [{ type: bind, source: a, target: /a, bind: { create_host_path: 'true' } }]
+    secrets: [key]
+secrets: { key: { driver: vault, driver_opts: { version: 2 } } }`,
+  })
+  assert.deepEqual(model.services['web']?.volumes?.[0]?.bind, { create_host_path: true })
+  assert.deepEqual(model.secrets['key']?.driver_opts, { version: '2' })
+})
